@@ -6,7 +6,7 @@
  *   r3: mark = random mod 3, dnat to ep[(ip, proto, port, mark)]
  *   h3t60: the same, but first what `aff` remembers of the client (ClientIP affinity)
  *
- * Read next: service-table.ts (what differs after a change), targets.ts, targets.ts (which endpoints a client gets).
+ * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from './devices.ts';
@@ -15,6 +15,12 @@ import { containersOf, affinityMap, drawingRules, needsAffinityMap } from './tar
 import { ServiceTable, type TableChange } from './service-table.ts';
 
 const keyOf = ({ ip }: Family): string => `${ip} daddr . meta l4proto . th dport`;
+/**
+ * The key of sets with intervals: the client, then the Service. There nft 1.0.6 compiles `meta l4proto` to a byte swap of two bytes
+ * on a value of one, which Linux 7.3 refuses. `ct protocol` needs no swap and, unlike `ip6 nexthdr`, skips extension headers. A
+ * packet without a connection does not match, and is not translated either.
+ */
+const rangeKeyOf = ({ ip }: Family): string => `${ip} saddr . ${ip} daddr . ct protocol . th dport`;
 const NODE_KEY = 'meta l4proto . th dport';
 /**
  * Only the side that begins a connection is refused. Most packets of this machine's own servers are answers, which pass without a
@@ -106,13 +112,13 @@ function fixedChains(network: NodeNetwork, family: Family): string[] {
       'type filter hook prerouting priority -110; policy accept;',
       stray('iifname'),
       PASS_ANSWERS,
-      `${KEY} @closed ${ip} saddr . ${KEY} != @allowed drop`,
+      `${KEY} @closed ${rangeKeyOf(family)} != @allowed drop`,
     ]),
     ...block('chain prerouting', [
       'type nat hook prerouting priority -100; policy accept;',
       // Another cluster of this host may have Services at the same addresses: its Pods mean those. Node ports are for all.
       `iifname "kt*" iifname != ${links} ${ip} daddr ${network.serviceCidr} return`,
-      `${ip} saddr . ${KEY} vmap @pods`,
+      `${rangeKeyOf(family)} vmap @pods`,
       ...dispatch,
     ]),
     ...block('chain passing', [
