@@ -70,6 +70,9 @@ export async function handleResource(
   for (const warning of kind.custom?.warnings ?? []) exchange.warn(warning);
   const deprecated = deprecationOf(kind);
   if (deprecated !== undefined) exchange.warn(deprecated);
+  // A path that begins with /watch only reads.
+  if (route.legacyWatch && route.subresource !== undefined) throw notFoundPath();
+  if (route.legacyWatch && exchange.request.method !== 'GET') throw notAllowed();
   const call: Call = { ...context, exchange, route, kind };
   if (route.subresource !== undefined) await handleSubresource(call, route.subresource);
   else if (route.name !== undefined) await handleNamed(call);
@@ -88,6 +91,8 @@ function notAllowed(): ApiError {
 
 async function handleCollection(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
+  // The path for all namespaces only reads.
+  if (kind.namespaced && route.namespace === undefined && exchange.request.method !== 'GET') throw notAllowed();
   switch (exchange.request.method) {
     case 'GET':
       if (booleanOf(exchange.query, 'watch') === true || route.legacyWatch) return await answerWatch(call, undefined);
@@ -206,7 +211,7 @@ function expectedOf(kind: Kind, subresource?: Subresource): ExpectedBody {
 
 async function answerCreate(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
-  if (!kind.verbs.includes('create') || (kind.namespaced && route.namespace === undefined)) throw notAllowed();
+  if (!kind.verbs.includes('create')) throw notAllowed();
   if (kind.group === '' && kind.resource === 'bindings') return await answerBindings(call);
   const options = writeOptions(exchange.query, 'CreateOptions');
   // An answer that is not stored has no table rows and no metadata.

@@ -483,3 +483,17 @@ test('a collection that is deleted is answered with what it held, in the form th
   t.deepEqual(((await f.ask({ url: MAPS })).json as Answered).items, []);
   t.deepEqual(((await f.ask({ method: 'DELETE', url: MAPS })).json as Answered).items, []);
 });
+
+for (const url of [
+  '/api/v1/configmaps',
+  '/api/v1/watch/configmaps',
+  '/api/v1/watch/namespaces/default/configmaps',
+  '/api/v1/watch/namespaces/default/configmaps/m0',
+])
+  test(`${url} only reads`, async (t) => {
+    const f = await withMaps(1);
+    status(t, await f.ask({ method: 'DELETE', url }), 405, 'MethodNotAllowed');
+    for (const method of ['POST', 'PUT'])
+      status(t, await f.ask({ method, url, body: { metadata: { name: 'm0' } } }), 405, 'MethodNotAllowed');
+    t.is((await f.ask({ method: 'GET', url: `${MAPS}/m0` })).status, 200);
+  });
