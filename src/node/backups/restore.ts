@@ -360,13 +360,14 @@ class Work {
     }
     await this.#options.before?.();
     if (stopped.length > 0) say(`stops ${stopped.map(titleOfStored).join(', ')}`);
-    await this.#remove(stopped);
+    // The claims first: no new Pod is scheduled with a claim that is being deleted. Deleting an owner would take its other claims along.
     const claims = new Set(volumes.keys());
-    await this.#untilGone('their Pods', async () => {
-      const { items } = await client.list<Pod>(PODS, { namespace: to });
-      return items.filter((pod) => usesAny(pod, claims)).map(({ metadata }) => `Pod ${metadata.name}`);
-    });
-    await this.#remove(present.filter((item) => isClaim(item) && claims.has(item.object.metadata.name ?? '')));
+    const replaced = present.filter((item) => isClaim(item) && claims.has(item.object.metadata.name ?? ''));
+    for (const { kind, object } of replaced)
+      await orAbsent(client.delete(kind, object.metadata.name ?? '', { namespace: to }));
+    for (const pod of (await client.list<Pod>(PODS, { namespace: to })).items)
+      if (usesAny(pod, claims)) await orAbsent(client.delete(PODS, pod.metadata.name ?? '', { namespace: to }));
+    await this.#untilDeleted(replaced);
     const removed = new Set(plan.changes.flatMap(({ type, title }) => (type === 'removed' ? [title] : [])));
     const surplus = present.filter(({ title }) => removed.has(title));
     if (surplus.length > 0) say(`removes ${surplus.length} objects`);
@@ -454,6 +455,11 @@ class Work {
     const { client, to: namespace } = this.#options;
     for (const { kind, object } of objects)
       await orAbsent(client.delete(kind, object.metadata?.name ?? '', { namespace, propagationPolicy: 'Background' }));
+    await this.#untilDeleted(objects);
+  }
+
+  async #untilDeleted(objects: readonly { kind: Kind; object: KubeObject }[]): Promise<void> {
+    const { client, to: namespace } = this.#options;
     await this.#untilGone('what was removed', async () => {
       const left: string[] = [];
       for (const { kind, object } of objects) {

@@ -255,7 +255,10 @@ const used = async (t: ExecutionContext, mode: string, shared: boolean): Promise
     drop: () => Promise.resolve(),
   };
   const source = await backedUp(plane);
+  const owner = await get<KubeObject>(plane, 'apps/v1', 'StatefulSet', 'db');
   const { plan, troubles } = await restored(plane, source, { volumes });
+  const { metadata } = await get<KubeObject>(plane, 'apps/v1', 'StatefulSet', 'db');
+  t.is(metadata?.uid, owner.metadata?.uid, 'its deletion would delete the claims that it owns');
   t.deepEqual(troubles, []);
   t.deepEqual(plan.stopped, ['StatefulSet db']);
   t.deepEqual(filled, [['pvc-old', 'pvc-id-1', shared]]);
