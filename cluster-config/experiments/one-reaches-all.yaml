@@ -15,13 +15,13 @@ faults:
   - { at: 3s, cut: [n2, n5], for: 10s }
   - { at: 3s, cut: [n4, n5], for: 10s }
 variants:
-  - { name: today }
   - { name: Raft as in the paper, rules: ./rules/patient-voters.ts }
+  - { name: completing voters, rules: ./rules/completing-voters.ts }
   - { name: a student's Raft, core: ./cores/raft.ts }
   - { name: Multi-Paxos, core: ./cores/paxos.ts }
 safety: { seeds: 0 }
 seeds: 10
 measures: [unansweredMs, writes]
 expect:
-  - { measure: unansweredMs, of: max, variant: today, below: 5000 }
-  - { measure: unansweredMs, of: mean, variant: Raft as in the paper, moreThan: today }
+  - { measure: unansweredMs, of: max, variant: completing voters, below: 5000 }
+  - { measure: unansweredMs, of: mean, variant: Raft as in the paper, moreThan: completing voters }

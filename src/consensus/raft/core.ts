@@ -107,6 +107,8 @@ export class Core {
   readonly mark: (mark: RaftMark) => void;
   readonly rules: RaftRules;
   readonly safeguards: Safeguards;
+  /** True if this member asks voters for the entries that it lacks, and takes them. Voters of some older releases send them when asked. */
+  readonly takesMissing: boolean;
   /** The view of this member that the rules get. */
   readonly member: Member;
   tick = 0;
@@ -180,6 +182,7 @@ export class Core {
     this.randomBelow = options.randomBelow;
     this.mark = options.mark ?? (() => undefined);
     this.rules = { ...TODAYS_RULES, ...checkedRules(options.config.rules) };
+    this.takesMissing = options.config.rules?.completes !== undefined;
     this.readBase = options.randomBelow(READ_BASES) * READ_IDS;
     this.log = this.safeguards.openLog(snapshot, entries);
     this.member = memberOf(this);

@@ -68,7 +68,7 @@ function askForVote(core: Core, to: NodeId, isWritten: boolean): void {
     lastLogIndex: core.log.lastIndex,
     lastLogTerm: core.log.lastTerm,
     transfer: core.campaignTransfer,
-    commitIndex: core.commitIndex,
+    ...(core.takesMissing ? { commitIndex: core.commitIndex } : {}),
   };
   if (isWritten) core.outbox.send(to, message);
   else core.outbox.sendAfterPersist(to, message);

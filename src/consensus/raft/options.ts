@@ -101,8 +101,6 @@ export const RAFT_MARKS = [
   'raft: vote of a member that is no voter by its own log',
   'raft: stood though no voter by its newest configuration',
   'raft: election lost',
-  'raft: candidate was sent the entries that it lacked',
-  'raft: candidate cut entries for those of a voter',
   'raft: elected in a joint configuration',
   'raft: leader of an older term refused',
   'raft: leader stepped down without a quorum',
@@ -147,4 +145,10 @@ export const RAFT_MARKS = [
   'raft: doubt about the last write given up, since a voter stays away',
 ] as const;
 
-export type RaftMark = (typeof RAFT_MARKS)[number];
+/** Situations that come up only with the rule `completes`. */
+export const COMPLETES_MARKS = [
+  'raft: candidate was sent the entries that it lacked',
+  'raft: candidate cut entries for those of a voter',
+] as const;
+
+export type RaftMark = (typeof RAFT_MARKS | typeof COMPLETES_MARKS)[number];

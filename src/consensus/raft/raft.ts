@@ -105,6 +105,7 @@ export class Raft extends RaftView {
 
   receive(from: NodeId, message: Message): void {
     const { core } = this;
+    if (message.type === 'missing' && !core.takesMissing) return;
     if (!core.admitTerm(from, message)) return;
     switch (message.type) {
       case 'vote':

@@ -61,7 +61,7 @@ export interface RaftRules {
   favours: (member: Member, candidate: Candidate) => boolean;
   /**
    * Returns true if a voter sends a candidate the entries that it lacks. This is asked when the vote was refused only because the candidate's
-   * log is short, and this member hears no leader.
+   * log is short, and this member hears no leader. Only a member that is given this rule asks for such entries and takes them.
    */
   completes: (member: Member, candidate: Candidate) => boolean;
   /** Returns true if the leader lets heartbeats be further apart while nothing happens. */
@@ -84,8 +84,8 @@ export const TODAYS_RULES: RaftRules = {
   asksFirst: () => true,
   // A member that returns from a partition must not depose a working leader (thesis §4.2.3).
   favours: ({ hearsLeader }) => !hearsLeader,
-  // Where only a member with a short log reaches a majority, nobody else could be elected.
-  completes: () => true,
+  // The message `missing` is in no paper, so only experiments use it (docs/raft-traps.md).
+  completes: () => false,
   rests: () => true,
   reads: () => 'confirm',
   sends: () => true,

@@ -51,7 +51,7 @@ export type Message =
       lastLogIndex: number;
       lastLogTerm: number;
       transfer: boolean;
-      /** Up to here the sender's log equals that of everybody. Absent: the sender does not know the message `missing`. */
+      /** Up to here the sender's log equals that of everybody. Absent: the sender does not take the message `missing`. */
       commitIndex?: number;
       /** In a pre-vote: the sender does not stand for election, it wants to know where the log ends (doubt.ts). */
       inquiry?: number;

@@ -112,7 +112,7 @@ test('raft §5.2: to begin an election a follower increments its term, votes for
   t.is(one.raft.role, 'candidate');
   t.is(one.raft.currentTerm, 3);
   t.is(one.raft.votedFor, 'n1');
-  const request = vote({ term: 3, lastLogIndex: 2, lastLogTerm: 2, commitIndex: 0 });
+  const request = vote({ term: 3, lastLogIndex: 2, lastLogTerm: 2 });
   t.deepEqual(asked, [
     { ...request, to: 'n2' },
     { ...request, to: 'n3' },

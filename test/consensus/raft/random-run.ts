@@ -45,6 +45,7 @@ export function randomRun(
     appendBytesMax: 40,
     inflightBytesMax: 120,
     uncommittedBytesMax: 400,
+    ...(torn ? { rules: { completes: () => true } } : {}),
   };
   const mark = (name: string): void => void marks.set(name, (marks.get(name) ?? 0) + 1);
   const network = new Network({ voters, seed, config, mutations, started, mark });

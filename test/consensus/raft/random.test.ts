@@ -118,7 +118,7 @@ test("mutation 'leads-before-own-vote' is found when an heir crashes and is aske
 function figureEight(mutations: RaftMutation[]): void {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
   // Entries longer than this travel alone, so that the old one arrives without the new one.
-  const network = new Network({ voters, config: { appendBytesMax: 1, rules: { completes: () => false } }, mutations });
+  const network = new Network({ voters, config: { appendBytesMax: 1 }, mutations });
   network.elect('n1');
   // (a) n1 leads and reaches only n2 with entry 3.
   network.loses = ({ from, to }) => from === 'n1' && to !== 'n2';

@@ -331,7 +331,7 @@ trap(
 );
 
 test('A3.8: a restarted node goes on with the newest configuration in its log', (t) => {
-  const network = new Network({ voters: three, config: { rules: { completes: () => false } } });
+  const network = new Network({ voters: three });
   network.elect('n1');
   network.isolate('n1');
   network.change('n1', { type: 'setAddress', id: 'n2', address: 'elsewhere' });
@@ -1343,6 +1343,8 @@ test('A3.29: a vote that is refused puts off no election; one that is given does
 
 // ── 30: where only a member with a short log reaches the others ───────────────────────────────────
 
+const completing = { rules: { completes: () => true } };
+
 /** n3 lacks the last entries, and alone has links to the others; the leader is gone. */
 function onlyTheShortOneReachesAll(config: Partial<RaftConfig> = {}): Network {
   const network = new Network({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'], config });
@@ -1358,13 +1360,13 @@ function onlyTheShortOneReachesAll(config: Partial<RaftConfig> = {}): Network {
 }
 
 test('A3.30: the only member that reaches all is sent what it lacks, and leads', (t) => {
-  const network = onlyTheShortOneReachesAll({ appendBytesMax: 1 });
+  const network = onlyTheShortOneReachesAll({ ...completing, appendBytesMax: 1 });
   t.true(network.run(100, () => network.leader?.id === 'n3' && network.propose('n3', 'd')));
   t.true(network.run(10, () => network.raft('n4').commitIndex === network.raft('n3').log.lastIndex));
 });
 
 test('A3.30: without the rule nobody is elected, as in every other Raft', (t) => {
-  const network = onlyTheShortOneReachesAll({ rules: { completes: () => false } });
+  const network = onlyTheShortOneReachesAll();
   t.false(network.run(1000, () => network.leader !== undefined && network.leader.id !== 'n1'));
 });
 
@@ -1381,14 +1383,14 @@ const missing = (fields: Partial<Message & { type: 'missing' }>): Message =>
   }) as Message;
 
 trap('A3.30: a candidate cuts nothing for a log that is older than its own', 'candidate-takes-older-log', (t) => {
-  const candidate = core({ logTerms: [1, 4], term: 5 });
+  const candidate = core({ config: completing, logTerms: [1, 4], term: 5 });
   candidate.timeOut();
   candidate.deliver('n2', missing({ entries: [entry(2, 3), entry(3, 3)], lastLogIndex: 3, lastLogTerm: 3 }));
   t.deepEqual(candidate.logTerms, [1, 4]);
 });
 
 trap('A3.30: a leader that counts on what was cut is not heard again', 'candidate-cuts-within-term', (t) => {
-  const candidate = core({ logTerms: [1, 2], term: 5 });
+  const candidate = core({ config: completing, logTerms: [1, 2], term: 5 });
   // The leader of term 5 knows that entry 2 is here. It falls silent before it has sent an entry of its own.
   candidate.deliver('n2', append({ term: 5, prevIndex: 2, prevTerm: 2 }));
   candidate.tick(3 * candidate.raft.electionTicks);
@@ -1401,12 +1403,23 @@ trap('A3.30: a leader that counts on what was cut is not heard again', 'candidat
 test('A3.30: a voter that hears a leader, or has lost entries, sends nothing', (t) => {
   const asked = vote({ term: 5, preVote: true, lastLogIndex: 1, lastLogTerm: 1, commitIndex: 1 });
   const sends = (one: Core): number => only(one.deliver('n2', asked), 'missing').length;
-  t.is(sends(core({ logTerms: [1, 2], term: 4 })), 1);
-  t.is(sends(core({ logTerms: [1, 2], term: 4, repairTo: 3 })), 0);
-  const follower = core({ logTerms: [1, 2], term: 5 });
+  t.is(sends(core({ config: completing, logTerms: [1, 2], term: 4 })), 1);
+  t.is(sends(core({ config: completing, logTerms: [1, 2], term: 4, repairTo: 3 })), 0);
+  const follower = core({ config: completing, logTerms: [1, 2], term: 5 });
   follower.deliver('n3', heartbeat({ term: 5 }));
   t.is(sends(follower), 0);
   // A member of an earlier release would not understand it.
   const { commitIndex: _, ...former } = asked as Message & { type: 'vote' };
-  t.is(only(core({ logTerms: [1, 2], term: 4 }).deliver('n2', former), 'missing').length, 0);
+  t.is(only(core({ config: completing, logTerms: [1, 2], term: 4 }).deliver('n2', former), 'missing').length, 0);
+});
+
+test('A3.30: without the rule a member neither asks for entries, nor sends or takes them', (t) => {
+  const member = core({ logTerms: [1, 2], term: 5 });
+  const requests = only(member.timeOut(), 'vote');
+  t.true(requests.length > 0 && requests.every((request) => !('commitIndex' in request)));
+  const entries = [entry(3, 3)];
+  member.deliver('n2', missing({ term: 6, prevIndex: 2, prevTerm: 2, entries, lastLogIndex: 3, lastLogTerm: 3 }));
+  t.deepEqual([member.logTerms, member.raft.currentTerm], [[1, 2], 5]);
+  const asked = vote({ term: 6, preVote: true, lastLogIndex: 1, lastLogTerm: 1, commitIndex: 1 });
+  t.deepEqual(only(member.deliver('n2', asked), 'missing'), []);
 });

@@ -74,14 +74,11 @@ test('the recorded faults alone bring about the same run', async (t) => {
   }
 });
 
-test('a majority that one member connects works, though that one has missed entries; without the rule it is stuck', async (t) => {
+test('with the rule `completes`, a majority that one member connects works', async (t) => {
   const drawn = drawCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
-  t.deepEqual((await played(drawn)).violations, []);
-  const { violations } = await playedWith(drawn, { completes: () => false });
-  t.regex(
-    violations[0]?.message ?? '',
-    /^after 30000 ms the core .* does not commit, although nothing is broken in it$/,
-  );
+  const { violations, marks } = await playedWith(drawn, { completes: () => true });
+  t.deepEqual(violations, []);
+  t.true('raft: candidate was sent the entries that it lacked' in marks);
 });
 
 test('every run has settings and faults of its own; every kind of fault is drawn by some', (t) => {

@@ -111,6 +111,11 @@ export class SimGroup extends HostedStage implements GroupState {
     return this.#options.rules?.favours === undefined;
   }
 
+  /** Returns true if a candidate was sent the entries that it lacked, which only the rules of an experiment allow. */
+  get completesLogs(): boolean {
+    return this.marks.has('raft: candidate was sent the entries that it lacked');
+  }
+
   /** The number of finished disk calls of all processes. */
   get diskCompletions(): number {
     let sum = this.#completions;

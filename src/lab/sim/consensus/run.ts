@@ -238,14 +238,14 @@ function drawCore(group: SimGroup): NodeId[] {
 }
 
 /**
- * In half of the runs the core's members get links to only one of them: a majority that is connected through one member has to work, too, even
+ * With the rule `completes`, in half of the runs the core's members get links to only one of them: a majority that is connected through one member has to work, too, even
  * when that one has missed entries. It must not lack more than the others still have in their logs, since then only a leader helps it.
  */
 function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
   const { knobs } = group;
   const prng = group.prng.fork('hub');
   const isDamaged = [knobs.rotten, knobs.liar, knobs.forgetful].some((id) => id !== undefined) || knobs.losesWrites;
-  if (isDamaged === true || group.isForeign || !prng.chance(0.5)) return undefined;
+  if (isDamaged === true || group.isForeign || !group.completesLogs || !prng.chance(0.5)) return undefined;
   const rafts = core.flatMap((id) => group.nodes.get(id)?.raft ?? []);
   const hubs = rafts.filter(({ id, log }) =>
     rafts.every(({ log: other, configuration }) => {

@@ -48,10 +48,11 @@ export class Script implements Interpreter {
 function createLab(args: string[], options: ScriptOptions): Lab {
   const count = number(args[0]);
   const learnerCount = args.includes('learners') ? number(args[args.indexOf('learners') + 1]) : 0;
-  const config: Record<string, number | string> = {};
+  const config: Record<string, unknown> = {};
   for (const setting of args.includes('with') ? args.slice(args.indexOf('with') + 1) : []) {
     const [key = '', value = ''] = setting.split('=');
-    config[key] = key === 'readMode' ? value : number(value);
+    if (key === 'completes') config['rules'] = { completes: () => true };
+    else config[key] = key === 'readMode' ? value : number(value);
   }
   const ids = Array.from({ length: count + learnerCount }, (_, i) => `n${i + 1}`);
   return new Lab({
