@@ -25,10 +25,18 @@
  * Read next: sessions.ts, overview.ts.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import type { ExtraRoutes } from '#src/server/apiserver/apiserver.ts';
-import { ANONYMOUS, authenticate, isFromOtherSite, unauthorized } from '#src/server/apiserver/authenticate.ts';
+import { PODS } from '#src/api/resources.ts';
+import {
+  sendReply,
+  thePath,
+  type Call,
+  type Need,
+  type Permissions,
+  type Reply,
+  type Route,
+} from '#src/server/apiserver/route.ts';
+import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
 import { consulting } from '#src/server/apiserver/exchange.ts';
-import { statusOf } from '#src/server/apiserver/status.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Random } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -82,14 +90,6 @@ export interface DashboardOptions {
 }
 
 const ROOT = '/ui';
-const DATA = ['login', 'session', 'logout', 'api/open']
-  .map((name) => `POST /${name}`)
-  .concat(
-    [
-      ...['overview', 'find', 'along', 'namespaces', 'members', 'network', 'reach', 'storage', 'moments'],
-      ...['changed', 'then', 'clusters', 'charts', 'chart'],
-    ].map((name) => `GET /api/${name}`),
-  );
 const TYPES: Record<string, string> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
@@ -102,37 +102,26 @@ const PAGE = 'index.html';
 const NONCE_MARK = 'NONCE';
 const NONCE_BYTES = 16;
 
-export function createDashboard(options: DashboardOptions): ExtraRoutes {
-  const { registry, random, files, sessions } = options;
+/** Opening a port is the right of `kubectl port-forward`, and is recorded as that. */
+const toForward: Permissions = ({ query }) => [
+  {
+    ...{ verb: 'create', resource: PODS, subresource: 'portforward' },
+    ...{ namespace: query.get('namespace') ?? '', name: query.get('pod') ?? '' },
+  },
+];
+
+export function createDashboard(options: DashboardOptions): Route[] {
+  const { registry, random, files, sessions, openid, clusters } = options;
   const turns = new UserTurns();
 
-  async function answerData(request: HttpRequest, what: string, audit: Audit): Promise<unknown> {
-    if (what === 'POST /login') return await sessions.login(request);
-    if (what === 'POST /session') return await sessions.open(bearerOf(request));
-    if (what === 'POST /logout') {
-      await sessions.close(request);
-      return {};
-    }
-    const { identity, behind = identity } = await consulting(registry, () => authenticate(registry, request));
-    if (identity.user === ANONYMOUS.user) throw unauthorized();
-    if (what === 'POST /api/open') return await openDoor(request, identity, audit);
-    const answer = async (): Promise<unknown> => await answerUser(request, identity, what);
-    return await turns.take(behind.user, async () => await consulting(registry, answer));
-  }
-
   /** The door needs a session that it can ask about later; who has shown a certificate gets one for it. */
-  async function openDoor(request: HttpRequest, identity: Identity, audit: Audit): Promise<unknown> {
-    const query = new URL(request.url, 'https://node').searchParams;
-    const [namespace = '', name = ''] = ['namespace', 'pod'].map((one) => query.get(one) ?? '');
+  async function openDoor({ request, identity, query }: Call): Promise<unknown> {
+    const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
     const port = Number(query.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
       throw new ApiError(400, 'BadRequest', "'port' must be a number from 1 to 65535");
-    // It is the right of `kubectl port-forward`, and is recorded as that.
-    const url = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods/${encodeURIComponent(name)}/portforward`;
-    return await recorded(audit?.(identity, { method: 'POST', url }), async () => {
-      const token = bearerOf(request) || (await sessions.open((await sessions.login(request)).token)).token;
-      return await options.doors.open(identity, { namespace, name, port, token });
-    });
+    const token = bearerOf(request) || (await sessions.open((await sessions.login(request)).token)).token;
+    return await options.doors.open(identity, { namespace, name, port, token });
   }
 
   /** @throws ApiError 410. */
@@ -141,46 +130,17 @@ export function createDashboard(options: DashboardOptions): ExtraRoutes {
     throw new ApiError(410, 'Gone', 'this node keeps no history: its setting telemetry is false');
   }
 
-  async function answerUser(request: HttpRequest, identity: Identity, what: string): Promise<unknown> {
-    const query = new URL(request.url, 'https://node').searchParams;
-    const namespace = query.get('namespace');
-    if (what === 'GET /api/overview') return await options.objects.overview(identity);
-    if (what === 'GET /api/namespaces') {
-      const resource = query.get('resource');
-      const listed = resource === null ? undefined : { group: query.get('group') ?? '', resource };
-      return await options.namespaces(identity, listed);
-    }
-    if (what === 'GET /api/find') return await options.find(identity, query.get('q') ?? '');
-    if (what === 'GET /api/network')
-      return await options.network.now(identity, { namespace: namespace ?? '', withTalks: query.has('talks') });
-    if (what === 'GET /api/storage') return await options.storage(identity, namespace ?? '');
-    if (what === 'GET /api/moments') return options.moments();
-    if (what === 'GET /api/clusters') return (await options.clusters?.list(identity)) ?? [];
-    if (what === 'GET /api/charts') return (await options.charts?.versions(query.get('chart') ?? '')) ?? [];
-    if (what === 'GET /api/chart') {
-      const [repository = '', chart = '', version = ''] = ['repository', 'chart', 'version'].map(
-        (name) => query.get(name) ?? '',
-      );
-      return await options.charts?.archive({ repository, chart, version });
-    }
-    if (what === 'GET /api/changed') return await pastOf().changed(identity, query);
-    if (what === 'GET /api/then') return await pastOf().objects(identity, query);
-    if (what === 'GET /api/reach') {
-      const [from = '', to = '', port = ''] = ['from', 'to', 'port'].map((name) => query.get(name) ?? '');
-      return await options.network.reach(identity, { from, to, port });
-    }
-    if (what === 'GET /api/along' && namespace !== null) return inNamespace(registry, identity, namespace);
-    if (what === 'GET /api/along')
-      return await owned(registry, identity, { uids: query.getAll('uid'), namespace: query.get('in') ?? '' });
-    registry.requirePath(identity, 'get', `${ROOT}/api/members`);
-    return await options.members();
-  }
+  const data = (name: string, needs: Need, answer: Route['answer']): Route =>
+    pageRoute(`GET /api/${name}`, needs, (call) =>
+      turns.take(call.sender.user, () => consulting(registry, () => answer(call))),
+    );
 
   async function sendFile(request: HttpRequest, response: HttpResponse, name: string): Promise<void> {
     const brotli = name !== PAGE && (request.headers['accept-encoding'] ?? '').includes('br');
     const file = await files?.read(name, { brotli });
     if (file === undefined) {
-      send(response, 404, { message: files === undefined ? 'this node has no dashboard' : `there is no /ui/${name}` });
+      const message = files === undefined ? 'this node has no dashboard' : `there is no /ui/${name}`;
+      sendReply(response, { status: 404, body: { message } });
       return;
     }
     const nonce = random.bytes(NONCE_BYTES).toHex();
@@ -197,69 +157,93 @@ export function createDashboard(options: DashboardOptions): ExtraRoutes {
     response.end(name === PAGE ? marked() : file.bytes);
   }
 
-  async function serve(request: HttpRequest, response: HttpResponse, path: string, audit: Audit): Promise<void> {
-    const what = `${request.method} ${path}`;
-    try {
-      if (DATA.includes(what)) {
-        send(response, 200, await answerData(request, what, audit));
-      } else if (options.clusters?.read(path) !== undefined) {
-        const { identity } = await consulting(registry, () => authenticate(registry, request));
-        if (identity.user === ANONYMOUS.user) throw unauthorized();
-        const { clusters } = options;
-        const { method, url } = request;
-        await recorded(audit?.(identity, { method, url }), () => clusters.pass(identity, request, response));
-      } else if (what === 'GET /openid') {
-        send(response, 200, { issuer: options.openid?.issuer ?? null });
-      } else if (options.openid !== undefined && what === 'GET /openid/begin') {
-        await options.openid.begin(request, response);
-      } else if (options.openid !== undefined && what === 'GET /openid/back') {
-        await options.openid.back(request, response);
-      } else if (request.method !== 'GET' && request.method !== 'HEAD') {
-        send(response, 405, { message: `there is no ${request.method} ${ROOT}${path}` });
-      } else if (path === '') {
-        response.head(308, { location: `${ROOT}/` });
-        response.end();
-      } else await sendFile(request, response, path === '/' ? PAGE : path.slice(1));
-    } catch (error) {
-      if (isApiError(error)) send(response, error.status, statusOf(error));
-      else send(response, 503, { message: messageOf(error) });
-    }
+  async function answerPage({ request, response, method, path }: Call): Promise<void> {
+    if (method !== 'GET' && method !== 'HEAD')
+      throw new ApiError(405, 'MethodNotAllowed', `there is no ${method} ${path}`);
+    if (path !== ROOT) return await sendFile(request, response, path.slice(ROOT.length + 1) || PAGE);
+    response.head(308, { location: `${ROOT}/` });
+    response.end();
   }
 
-  return (request, response, _operator, audit) => {
-    const path = request.url.split('?')[0] ?? '';
-    if (path !== ROOT && !path.startsWith(`${ROOT}/`)) return false;
-    if (isFromOtherSite(request)) send(response, 403, { message: 'the dashboard answers its own page only' });
-    else void serve(request, response, path.slice(ROOT.length), audit);
-    return true;
-  };
+  return [
+    pageRoute('* ', 'open', answerPage),
+    pageRoute('* /*', 'open', answerPage),
+    // These check a certificate, a login or a session themselves.
+    pageRoute('POST /login', 'open', ({ request }) => sessions.login(request)),
+    pageRoute('POST /session', 'open', ({ request }) => sessions.open(bearerOf(request))),
+    pageRoute('POST /logout', 'open', ({ request }) => sessions.close(request)),
+    pageRoute('GET /openid', 'open', () => ({ issuer: openid?.issuer ?? null })),
+    ...(openid === undefined
+      ? []
+      : [
+          lasting(pageRoute('GET /openid/begin', 'open', ({ request, response }) => openid.begin(request, response))),
+          lasting(pageRoute('GET /openid/back', 'open', ({ request, response }) => openid.back(request, response))),
+        ]),
+    ...(clusters === undefined
+      ? []
+      : [
+          lasting(
+            pageRoute('* /clusters/*', 'signed-in', ({ identity, request, response }) =>
+              clusters.pass(identity, request, response),
+            ),
+          ),
+        ]),
+    pageRoute('POST /api/open', ['signed-in', toForward], openDoor),
+    data('members', ['signed-in', thePath], () => options.members()),
+    data('overview', 'signed-in', ({ identity }) => options.objects.overview(identity)),
+    data('namespaces', 'signed-in', ({ identity, query }) => {
+      const resource = query.get('resource');
+      return options.namespaces(
+        identity,
+        resource === null ? undefined : { group: query.get('group') ?? '', resource },
+      );
+    }),
+    data('find', 'signed-in', ({ identity, query }) => options.find(identity, query.get('q') ?? '')),
+    data('network', 'signed-in', ({ identity, query }) =>
+      options.network.now(identity, { namespace: query.get('namespace') ?? '', withTalks: query.has('talks') }),
+    ),
+    data('reach', 'signed-in', ({ identity, query }) => {
+      const [from = '', to = '', port = ''] = valuesIn(query, 'from', 'to', 'port');
+      return options.network.reach(identity, { from, to, port });
+    }),
+    data('storage', 'signed-in', ({ identity, query }) => options.storage(identity, query.get('namespace') ?? '')),
+    data('moments', 'signed-in', () => options.moments()),
+    data('clusters', 'signed-in', ({ identity }) => clusters?.list(identity) ?? []),
+    lasting(data('charts', 'signed-in', ({ query }) => options.charts?.versions(query.get('chart') ?? '') ?? [])),
+    lasting(
+      data('chart', 'signed-in', ({ query }) => {
+        const [repository = '', chart = '', version = ''] = valuesIn(query, 'repository', 'chart', 'version');
+        return options.charts?.archive({ repository, chart, version });
+      }),
+    ),
+    data('changed', 'signed-in', ({ identity, query }) => pastOf().changed(identity, query)),
+    data('then', 'signed-in', ({ identity, query }) => pastOf().objects(identity, query)),
+    data('along', 'signed-in', ({ identity, query }) => {
+      const namespace = query.get('namespace');
+      if (namespace !== null) return inNamespace(registry, identity, namespace);
+      return owned(registry, identity, { uids: query.getAll('uid'), namespace: query.get('in') ?? '' });
+    }),
+  ];
 }
 
-type Audit = Parameters<ExtraRoutes>[3];
+const valuesIn = (query: URLSearchParams, ...names: string[]): string[] => names.map((name) => query.get(name) ?? '');
 
-async function recorded<T>(trail: ReturnType<NonNullable<Audit>>, work: () => Promise<T>): Promise<T> {
-  try {
-    const done = await work();
-    trail?.started(200);
-    return done;
-  } catch (error) {
-    if (isApiError(error)) trail?.refused(error);
-    throw error;
-  } finally {
-    trail?.complete(false);
-  }
+const lasting = (route: Route): Route => ({ ...route, lasts: true });
+
+/** `what`: the method and the path below /ui. */
+function pageRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
+  const [method = '', path = ''] = what.split(' ');
+  return { method, path: ROOT + path, needs, credentials: ofOwnPage, refusal, answer };
 }
 
-function send(response: HttpResponse, status: number, body: unknown): void {
-  if (response.closed) return;
-  const isBytes = body instanceof Uint8Array;
-  response.head(status, {
-    'content-type': isBytes ? 'application/octet-stream' : 'application/json',
-    'cache-control': 'no-store',
-    'x-content-type-options': 'nosniff',
-  });
-  response.end(isBytes ? body : new TextEncoder().encode(JSON.stringify(body)));
+/** @throws ApiError 403. */
+function ofOwnPage(request: HttpRequest): HttpRequest {
+  if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'the dashboard answers its own page only');
+  return request;
 }
+
+const refusal = (error: unknown): Reply | undefined =>
+  isApiError(error) ? undefined : { status: 503, body: { message: messageOf(error) } };
 
 /**
  * The security headers of the page: a browser may only run the page's own scripts and send requests to its own node. Nothing else is
@@ -293,10 +277,7 @@ export const ANSWERS_PER_USER_MAX = 16;
 /** The limit for all users together. */
 const ANSWERS_MAX = 256;
 
-/**
- * Limits how many requests to the dashboard are answered at the same time. They do not pass through the API's queues, and each of them
- * reads many objects.
- */
+/** Limits how many requests to the dashboard are answered at the same time: each takes one seat, and reads many objects. */
 export class UserTurns {
   readonly #running = new Map<string, number>();
   #all = 0;

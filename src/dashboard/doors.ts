@@ -8,25 +8,20 @@ import { ApiError } from '#src/api/api-error.ts';
 import { findKind } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { isFromOtherSite, unauthorized } from '#src/server/apiserver/authenticate.ts';
+import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
+import type { Gate } from '#src/server/apiserver/gate.ts';
+import type { Call, Reply, Route } from '#src/server/apiserver/route.ts';
 import { askOver, headerOf, type Answer, type HeaderList } from '#src/server/apiserver/http-client.ts';
 import { dialPod, type ForwardTarget } from '#src/server/apiserver/port-forward.ts';
 import { joinRaw } from '#src/server/apiserver/proxy.ts';
 import type { Identity } from '#src/client/client.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Random } from '#src/base/ports/clock.ts';
-import type {
-  Http,
-  HttpRequest,
-  HttpResponse,
-  HttpServer,
-  HttpServerIdentity,
-  HttpUpgrade,
-} from '#src/base/ports/http.ts';
+import type { Http, HttpRequest, HttpServer, HttpServerIdentity, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { OWN_IDENTITY } from './lists.ts';
-import { type Door } from './answers.ts';
+import type { Door } from './answers.ts';
 
 /** A door that nobody has used for this time is closed. */
 const UNUSED_MS = 30 * 60_000;
@@ -74,6 +69,7 @@ export function createDoors(of: {
   clock: Clock;
   random: Random;
   registry: Registry;
+  gate: () => Gate;
   streams: ForwardTarget['streams'];
   /** Where the API listens. */
   host: string;
@@ -137,23 +133,36 @@ export function createDoors(of: {
     void door.server?.close(GRACE_MS);
   }
 
-  /** @throws ApiError 401, 403, 404. */
-  async function admitted(door: OpenDoor, request: HttpRequest): Promise<Pod> {
+  /** The key in the cookie stands for the session that opened the door. @throws ApiError 403. */
+  function withSession(door: OpenDoor, request: HttpRequest): HttpRequest {
     if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
-    const given = cookiesIn(request).find(([name]) => name === cookieOf(door));
-    if (given?.[1] !== door.secret)
-      throw new ApiError(
-        403,
-        'Forbidden',
-        'this address opens from the dashboard only, in the browser that asked for it',
-      );
-    const judged = await registry.judgeToken?.(door.token, []);
-    if (judged?.ok !== true) {
-      close(door);
-      throw unauthorized();
-    }
+    if (!hasKey(door, request)) throw notInvited();
     door.usedMs = clock.monotonicMs();
-    return await podFor(judged.identity, door.place);
+    const { client: _certificate, ...rest } = request;
+    return { ...rest, headers: { authorization: `Bearer ${door.token}` } };
+  }
+
+  function routesOf(door: OpenDoor): Route[] {
+    const { namespace, name } = door.place;
+    const refusal = (error: unknown): Reply => {
+      const status = error instanceof ApiError ? error.status : 502;
+      // The session is over.
+      if (status === 401) close(door);
+      return { status, body: `${messageOf(error)}\n` };
+    };
+    return [
+      { method: 'GET', path: `${ENTRY}*`, needs: 'open', refusal, answer: (call) => enter(door, call) },
+      {
+        method: '*',
+        path: '*',
+        needs: ['signed-in', () => [{ verb: 'create', resource: PODS, subresource: 'portforward', namespace, name }]],
+        lasts: true,
+        credentials: (request) => withSession(door, request),
+        refusal,
+        answer: (call) => serve(door, call),
+        upgrade: (asked, { identity }) => upgrade(door, asked, identity),
+      },
+    ];
   }
 
   async function ask(door: OpenDoor, request: HttpRequest, pod: Pod, extra: HeaderList) {
@@ -169,18 +178,8 @@ export function createDoors(of: {
     }
   }
 
-  async function serve(door: OpenDoor, request: HttpRequest, response: HttpResponse): Promise<void> {
-    if (door.entry !== '' && request.url === ENTRY + door.entry) {
-      door.entry = '';
-      const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
-      // A page that goes on by itself: browsers send a strict cookie only to requests that this address began.
-      response.head(200, { 'set-cookie': cookie, 'content-type': 'text/html', 'referrer-policy': 'no-referrer' });
-      response.end(
-        new TextEncoder().encode('<!doctype html><title>…</title><meta http-equiv="refresh" content="0;url=/">'),
-      );
-      return;
-    }
-    const pod = await admitted(door, request);
+  async function serve(door: OpenDoor, { request, response, identity }: Call): Promise<void> {
+    const pod = await podFor(identity, door.place);
     const { stream, answer } = await ask(door, request, pod, [['Connection', 'close']]);
     response.onClose(() => stream.cancel('the client went away'));
     response.head(answer.status, answerHeaders(answer));
@@ -197,9 +196,9 @@ export function createDoors(of: {
     stream.cancel('the answer is whole');
   }
 
-  async function upgrade(door: OpenDoor, asked: HttpUpgrade): Promise<void> {
+  async function upgrade(door: OpenDoor, asked: HttpUpgrade, identity: Identity): Promise<void> {
     const { request } = asked;
-    const pod = await admitted(door, request);
+    const pod = await podFor(identity, door.place);
     const { stream, answer } = await ask(door, request, pod, [
       ['Connection', 'Upgrade'],
       ['Upgrade', request.headers['upgrade'] ?? ''],
@@ -230,12 +229,7 @@ export function createDoors(of: {
       // No client certificate is by this authority, so that browsers ask their users for none.
       clientAuthorityPem: own.certificatePem,
       listen: [{ host, port: 0 }],
-      handle(request, response) {
-        serve(door, request, response).catch((error: unknown) => refuse(response, error));
-      },
-      upgrade(asked) {
-        upgrade(door, asked).catch((error: unknown) => asked.refuse(statusOf(error), {}, textOf(error)));
-      },
+      ...of.gate().port(routesOf(door)),
     });
   }
 
@@ -266,6 +260,24 @@ export function createDoors(of: {
     },
   };
 }
+
+/** The address that works once gives the browser its key. @throws ApiError 403. */
+function enter(door: OpenDoor, { request, response }: Call): void {
+  if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
+  else if (!hasKey(door, request)) throw notInvited();
+  const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
+  // A page that goes on by itself: browsers send a strict cookie only to requests that this address began.
+  response.head(200, { 'set-cookie': cookie, 'content-type': 'text/html', 'referrer-policy': 'no-referrer' });
+  response.end(
+    new TextEncoder().encode('<!doctype html><title>…</title><meta http-equiv="refresh" content="0;url=/">'),
+  );
+}
+
+const hasKey = (door: OpenDoor, request: HttpRequest): boolean =>
+  cookiesIn(request).find(([name]) => name === cookieOf(door))?.[1] === door.secret;
+
+const notInvited = (): ApiError =>
+  new ApiError(403, 'Forbidden', 'this address opens from the dashboard only, in the browser that asked for it');
 
 /** Cookies belong to all ports of a host, so that each door needs a name of its own. */
 const cookieOf = ({ server }: OpenDoor): string => `kontiki-door-${server?.ports[0] ?? 0}`;
@@ -300,13 +312,4 @@ function answerHeaders({ headers }: Answer): Record<string, string | string[]> {
       return [name, values.length === 1 ? (values[0] ?? '') : values];
     }),
   );
-}
-
-const statusOf = (error: unknown): number => (error instanceof ApiError ? error.status : 502);
-const textOf = (error: unknown): Uint8Array => new TextEncoder().encode(`${messageOf(error)}\n`);
-
-function refuse(response: HttpResponse, error: unknown): void {
-  if (response.closed) return;
-  response.head(statusOf(error), { 'content-type': 'text/plain; charset=utf-8', 'cache-control': 'no-store' });
-  response.end(textOf(error));
 }

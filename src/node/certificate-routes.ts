@@ -28,12 +28,9 @@ import {
   ROLES,
   type ResourceRef,
 } from '#src/api/resources.ts';
+import type { Route } from '#src/server/apiserver/route.ts';
+import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
 import type { Client } from '#src/client/client.ts';
-
-export interface CertificateRoutes {
-  /** Undefined when the request is for something else. */
-  answer(method: string, route: string, body: () => Promise<unknown>): Promise<unknown> | undefined;
-}
 
 export function createCertificateRoutes(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
@@ -41,7 +38,7 @@ export function createCertificateRoutes(options: {
   records: Records;
   rotator: Rotator;
   rights: AccessRights;
-}): CertificateRoutes {
+}): Route[] {
   const { ports, keys, records, rotator, rights } = options;
   const { clock, crypto } = ports;
 
@@ -71,24 +68,13 @@ export function createCertificateRoutes(options: {
     return { withdrawn };
   }
 
-  return {
-    answer(method, route, body) {
-      switch (`${method} ${route}`) {
-        case 'GET certificates':
-          return rotator.view();
-        case 'POST certificates':
-          return body().then(act);
-        case 'GET access':
-          return records.access.list().then((access) => ({ access }));
-        case 'POST access':
-          return body().then(give);
-        default: {
-          const [folder, id = '', ...rest] = route.split('/');
-          return folder === 'access' && method === 'DELETE' && rest.length === 0 ? withdraw(id) : undefined;
-        }
-      }
-    },
-  };
+  return [
+    clusterRoute('GET certificates', 'administrator', () => rotator.view()),
+    clusterRoute('POST certificates', 'administrator', async ({ request }) => await act(await jsonOf(request))),
+    clusterRoute('GET access', 'administrator', async () => ({ access: await records.access.list() })),
+    clusterRoute('POST access', 'administrator', async ({ request }) => await give(await jsonOf(request))),
+    clusterRoute('DELETE access/*', 'administrator', ({ path }) => withdraw(lastPartOf(path))),
+  ];
 }
 
 function decoded(part: string): string {
@@ -112,13 +98,7 @@ function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rot
   return { action, roots: [...new Set(roots as Rotated[])] };
 }
 
-const PATH = 'secrets';
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
-
-export interface SecretsRoutes {
-  /** Undefined when the request is for something else. */
-  answer(method: string, route: string, body: () => Promise<unknown>): Promise<unknown> | undefined;
-}
 
 /**
  * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
@@ -132,16 +112,15 @@ export function createSecretsRoutes(options: {
   clusterId: string;
   /** The key that opens a backup of now, in hex. */
   clusterKey: () => string;
-}): SecretsRoutes {
+}): Route[] {
   const { sealing, kinds, clusterId, clusterKey } = options;
-  return {
-    answer(method, route, body) {
-      if (route === PATH && method === 'GET') return sealing.orders.report();
-      if (route === `${PATH}/key` && method === 'GET') return Promise.resolve({ clusterId, clusterKey: clusterKey() });
-      if (route !== PATH || method !== 'POST') return undefined;
-      return body().then(async (order) => ({ message: await sealing.orders.give(orderOf(order, kinds)) }));
-    },
-  };
+  return [
+    clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
+    clusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
+    clusterRoute('POST secrets', 'administrator', async ({ request }) => ({
+      message: await sealing.orders.give(orderOf(await jsonOf(request), kinds)),
+    })),
+  ];
 }
 
 /** Faults: CLUSTER_REQUEST. */

@@ -5,7 +5,7 @@
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { ExtraRoutes } from '#src/server/apiserver/apiserver.ts';
+import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
 import { roomOf } from '#src/dashboard/overview.ts';
@@ -16,7 +16,6 @@ import { RELAY, SUFFIX, type RelayHeader } from '#src/federation/links/connect.t
 import type { Office } from '#src/federation/office.ts';
 import { SELF_KEY, type Capacity, type ClusterName, type Room } from '#src/federation/own-records.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Guests, Link, LinkKind } from '#src/base/ports/transport.ts';
 import { apiOf } from '#src/network/node-facts.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -24,7 +23,7 @@ import type { FarFlow, AskedPort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
 import type { ServicesPart } from './federation-services.ts';
 import type { Ground } from './ground.ts';
-import { isMaster, jsonOf, refusal, send } from './routes.ts';
+import { clusterRoute, jsonOf } from './cluster-route.ts';
 import { versionOf } from './options.ts';
 import type { Asked, Why } from './why.ts';
 import type { Explanation } from '#src/dashboard/why/finding.ts';
@@ -167,34 +166,22 @@ export class FederationPart {
    *   POST /cluster/v1/federation/TASK    init, invite, join, leave, remove, place, accept, refuse, accepts; for
    *                                       system:masters
    */
-  readonly routes: ExtraRoutes = (request, response, identity) => {
-    const path = request.url.split('?')[0] ?? '';
-    if (path !== ROUTE && !path.startsWith(`${ROUTE}/`)) return false;
-    void this.#serve(request, response, { task: path.slice(ROUTE.length + 1), identity });
-    return true;
-  };
-
-  async #serve(
-    request: HttpRequest,
-    response: HttpResponse,
-    { task, identity }: { task: string; identity: Identity | undefined },
-  ): Promise<void> {
-    const isOpen = request.method === 'POST' && task === 'admit';
-    if (!isOpen && !isMaster(identity)) {
-      const message = `${ROUTE} is for administrators (group system:masters)`;
-      send(response, { status: identity ? 403 : 401, body: { message } });
-      return;
-    }
-    try {
-      const isRead = request.method === 'GET' && (task === '' || task === REACH);
-      if (!isRead && (request.method !== 'POST' || task === ''))
-        throw new Fault('FEDERATION_REQUEST', `there is no ${request.method} ${task} for a federation`, 'never');
-      const body = isRead ? Object.fromEntries(new URLSearchParams(request.url.split('?')[1])) : await jsonOf(request);
-      send(response, { status: 200, body: await this.#call(task === '' ? 'status' : task, body) });
-    } catch (error) {
-      send(response, refusal(error));
-    }
-  }
+  readonly routes: Route[] = [
+    clusterRoute('GET federation', 'administrator', ({ query }) => this.#call('status', Object.fromEntries(query))),
+    clusterRoute(`GET federation/${REACH}`, 'administrator', ({ query }) =>
+      this.#call(REACH, Object.fromEntries(query)),
+    ),
+    clusterRoute(
+      'POST federation/admit',
+      'open',
+      async ({ request }) => await this.#call('admit', await jsonOf(request)),
+    ),
+    clusterRoute(
+      'POST federation/*',
+      'administrator',
+      async ({ request, path }) => await this.#call(path.slice(ROUTE.length + 1), await jsonOf(request)),
+    ),
+  ];
 
   /** The cluster's leader does it, whichever node is asked. */
   async #call(what: string, body: unknown): Promise<unknown> {

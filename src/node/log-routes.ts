@@ -6,14 +6,12 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
-import { authenticate } from '#src/server/apiserver/authenticate.ts';
 import { consulting } from '#src/server/apiserver/exchange.ts';
-import { statusOf } from '#src/server/apiserver/status.ts';
+import { sendReply, type Call, type Route } from '#src/server/apiserver/route.ts';
 import type { Identity } from '#src/client/client.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { nodeNameOf } from '#src/server/registry/authorize.ts';
+import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import {
@@ -39,11 +37,7 @@ const SEARCHES_MAX = 20;
 const FOLLOWERS_MAX = 200;
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters'] };
 
-export function createLogRoutes(options: {
-  registry: Registry;
-  telemetry: Telemetry;
-  clock: Clock;
-}): (request: HttpRequest, response: HttpResponse) => boolean {
+export function createLogRoutes(options: { registry: Registry; telemetry: Telemetry; clock: Clock }): Route[] {
   const { registry, telemetry, clock } = options;
   const pods = kindOfPods();
   let searches = 0;
@@ -51,8 +45,6 @@ export function createLogRoutes(options: {
 
   /** Undefined: the user may read all logs. @throws ApiError 403. */
   async function namespacesFor(identity: Identity, { namespace, pod }: LogQuery): Promise<string[] | undefined> {
-    if (nodeNameOf(identity) !== undefined)
-      throw new ApiError(403, 'Forbidden', 'nodes read the logs of their Pods only, which is not done here');
     const verbs = registry.verbsFor(identity);
     const require = (one: string | undefined): void =>
       verbs.require(pods, 'get', { namespace: one, name: pod, subresource: 'log' });
@@ -124,7 +116,7 @@ export function createLogRoutes(options: {
     if (!follow) {
       // A trace tells by itself what happened.
       const entries = trace === undefined ? merged.entries : withSpans(merged.entries, spans);
-      send(response, 200, { ...merged, entries, away });
+      sendReply(response, { status: 200, body: { ...merged, entries, away } }, { compress: true });
       return;
     }
     response.head(200, { 'content-type': 'application/x-ndjson' });
@@ -143,46 +135,31 @@ export function createLogRoutes(options: {
     }
   }
 
-  async function serve(request: HttpRequest, response: HttpResponse): Promise<void> {
-    let release = (): void => undefined;
+  async function answer({ method, query: given, identity, response }: Call): Promise<void> {
+    if (method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
+    const query = logQueryOf(given, clock.wallMs());
+    if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)
+      throw new ApiError(429, 'TooManyRequests', 'too many search the logs at the moment; try again');
+    const count = (step: number): void => {
+      if (query.follow) followers += step;
+      else searches += step;
+    };
+    count(1);
     try {
-      if (request.method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
-      const { identity } = await authenticate(registry, request);
-      const query = logQueryOf(new URL(request.url, 'https://node').searchParams, clock.wallMs());
-      if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)
-        throw new ApiError(429, 'TooManyRequests', 'too many search the logs at the moment; try again');
-      if (query.follow) followers += 1;
-      else searches += 1;
-      release = () => {
-        if (query.follow) followers -= 1;
-        else searches -= 1;
-      };
       await search(identity, query, response);
-    } catch (error) {
-      const refusal = isApiError(error) ? error : new ApiError(500, 'InternalError', String(error));
-      send(response, refusal.status, statusOf(refusal));
     } finally {
-      release();
+      count(-1);
     }
   }
 
-  return (request, response) => {
-    if (request.url.split('?')[0] !== PATH) return false;
-    void serve(request, response);
-    return true;
-  };
+  // The answer has the namespaces in which the caller may read logs.
+  return [{ method: '*', path: PATH, needs: 'signed-in', lasts: true, answer }];
 }
 
 function kindOfPods(): Kind {
   const kind = findKind(PODS);
   assert(kind !== undefined, 'the kind of Pods is known');
   return kind;
-}
-
-function send(response: HttpResponse, status: number, body: unknown): void {
-  if (response.closed) return;
-  response.head(status, { 'content-type': 'application/json' }, { compress: true });
-  response.end(new TextEncoder().encode(JSON.stringify(body)));
 }
 
 const LOOK_MS = 1000;

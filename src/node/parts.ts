@@ -2,7 +2,8 @@
  * The parts of a node, and the identity that each has. Each part is made once, from those above it.
  * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
  */
-import { createApiServer, type ApiServer, type ExtraRoutes } from '#src/server/apiserver/apiserver.ts';
+import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
+import type { Route } from '#src/server/apiserver/route.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { createAuditLog, type AuditLog } from '#src/server/apiserver/audit/audit.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
@@ -126,7 +127,15 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     podsBefore: createPodsBefore({ client: ground.clientOf('system:apiserver', 'system:masters'), clock }),
   });
   const backups = backupsOf(ground, volumes);
-  const routes = routesOf(ground, { duties, kubelet, telemetry, rotator, volumes, restores: backups.restores });
+  const routes = routesOf(ground, {
+    duties,
+    kubelet,
+    telemetry,
+    rotator,
+    volumes,
+    restores: backups.restores,
+    gate: () => apiServer.gate,
+  });
   const silence =
     movingAddresses(config, own.identity).length === 0
       ? undefined
@@ -147,17 +156,19 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   tellProgram(kubelet.metrics, { version: versionInfo(options.host.commit), processFacts: options.processFacts });
   const diskRoom = createDiskRoom(ports);
   const auditLog = config.audit && createAuditLog({ ...ports, settings: config.audit });
+  const apiServer: ApiServer = apiServerOf(ground, { routes, auditLog, ingress, metricApis });
   return {
     own,
     wire,
     replica,
-    apiServer: apiServerOf(ground, { routes, auditLog, ingress, metricApis }),
+    apiServer,
     apiWorkers: createApiWorkers(ground, { auditLog }),
     auditLog,
     kubelet,
     kubeletServer: createKubeletServer({
       ...{ http: ground.access.http, clock, log: ports.log, node: config.name },
       registry: ground.registry,
+      gate: apiServer.gate,
       streams: ground.peers,
     }),
     duties,
@@ -267,7 +278,7 @@ function apiServerOf(
     auditLog,
     ingress,
     metricApis,
-  }: Pick<Parts, 'auditLog' | 'ingress'> & { routes: ExtraRoutes; metricApis: OwnMetricApis | undefined },
+  }: Pick<Parts, 'auditLog' | 'ingress'> & { routes: Route[]; metricApis: OwnMetricApis | undefined },
 ): ApiServer {
   const { ports, config } = options;
   return createApiServer({

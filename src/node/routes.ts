@@ -1,37 +1,16 @@
 /**
- * /cluster/v1: what nodes and the command line ask of a node that is not the Kubernetes API.
- *   GET  ca                 the serving authority; open, its hash is in the join token. ?sha256=HASH: the one of that token
- *   POST join               a new node, with the token's secret; forwarded to the leader
- *   POST reach              whether a machine that is about to join can be reached, with the token's secret (routes.ts)
- *   GET  status             this node, for system:masters
- *   GET  overview           the cluster as its leader sees it, whoever is asked; for system:masters
- *   POST members            promote, demote, remove, transfer, command-version; for system:masters, forwarded to the leader
- *   GET  snapshot           a backup of the whole state, secrets included; for system:masters
- *   GET  examination        what is wrong on the machines of all members; for system:masters (overview.ts)
- *   GET  actors             live actors, for system:masters
- *   GET  scheduling         policies that place Pods, or look on; for system:masters
- *   GET  volumes            replicated volumes with their copies; for system:masters (volumes.ts)
- *   POST volumes            a further copy of one, or one less; for system:masters
- *   GET  why                what an object waits for, with the caller's own rights (why.ts)
- *   POST client-certificate a certificate for clients of the peer links, for system:masters
- *   POST join-token         a token for further nodes, for system:masters
- *   GET, POST, DELETE join-tokens: routes.ts
- *   GET, POST secrets: certificate-routes.ts
- *   GET, POST, DELETE certificates, access: certificate-routes.ts
- *   GET backups, POST restores: backups/restores.ts
- *   GET  images             what images each node has, for system:masters
- *   POST images             a file of images, as its body, for all nodes; for system:masters
- *   POST images/push        an image of one node for all, for system:masters
- *   POST remove-containers  the operator takes the cluster down, for system:masters
+ * /cluster/v1: what nodes and the command line ask of a node beside the Kubernetes API. `clusterRoutes` is the table.
+ * Read next: cluster-route.ts (how a route is made), certificate-routes.ts, backups/restores.ts, why.ts, federation.ts.
  */
 import { issueClientFor, joinTokenOf, servingAuthorityOf, createJoinToken, admitNode } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import type { Records } from '#src/cluster/records.ts';
-import type { ExtraRoutes } from '#src/server/apiserver/apiserver.ts';
+import { ApiError } from '#src/api/api-error.ts';
+import type { Call, Route } from '#src/server/apiserver/route.ts';
+import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
-import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
+import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { Identity } from '#src/client/client.ts';
 import type { ImageExchange } from '#src/kubelet/images.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -52,8 +31,6 @@ import { requireReachable } from '#src/cluster/findings.ts';
 import { heardNow } from './silence.ts';
 import { leaderlessAt } from './status.ts';
 
-const PREFIX = '/cluster/v1/';
-const BODY = { bytesMax: 64 * 1024, timeoutMs: 5000 };
 /** The pause between two chunks of 1 MiB. */
 const BACKUP_REST_MS = 5;
 
@@ -68,7 +45,7 @@ interface RouteOptions {
   examination: Examiner;
   actors: () => unknown[];
   scheduling: () => Promise<unknown>;
-  why: (request: HttpRequest) => Promise<Answer>;
+  why: (call: Call) => Promise<unknown>;
   removeContainers: () => Promise<void>;
   /** Somebody has a whole backup. */
   backedUp: () => void;
@@ -87,158 +64,74 @@ interface RouteOptions {
   confirm: () => Promise<unknown>;
 }
 
-interface Answer {
-  status: number;
-  body: unknown;
-}
-
 function imageOf(body: unknown): string {
   const { image } = (body ?? {}) as { image?: unknown };
   if (typeof image === 'string' && image !== '') return image;
   throw new Fault('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
 }
 
-/** Answers a request of an administrator. */
-type Handler = (request: HttpRequest, identity: Identity) => unknown;
-
-export function clusterRoutes(options: RouteOptions): ExtraRoutes {
-  const members = createMemberChanges(options);
-  const forMasters = masterRoutes(options, members);
-  const reach = createReach(options);
-  const parts = [
-    createTokenRoutes(options),
-    createSecretsRoutes({
-      ...options,
-      clusterKey: () => keysAt(options.keys, options.store()).clusterKey,
-    }),
-    createCertificateRoutes(options),
-    options.restores,
-  ];
-
-  async function answer(request: HttpRequest, route: string, identity: Identity | undefined): Promise<Answer> {
-    const what = `${request.method} ${route}`;
-    if (what === 'POST join') return { status: 200, body: await members.join(await jsonOf(request)) };
-    if (what === 'POST reach') return { status: 200, body: await reach(await jsonOf(request)) };
-    if (what === 'GET why') return await options.why(request);
-    if (!isMaster(identity)) {
-      const message = `${PREFIX}${route} is for administrators (group system:masters)`;
-      return { status: identity ? 403 : 401, body: { message } };
-    }
-    for (const part of parts) {
-      const answered = part.answer(request.method, route, () => jsonOf(request));
-      if (answered !== undefined) return { status: 200, body: await answered };
-    }
-    const handler = forMasters.get(what);
-    if (!handler) return { status: 404, body: { message: `there is no ${what} here` } };
-    return { status: 200, body: await handler(request, identity) };
-  }
-
-  async function serve(
-    request: HttpRequest,
-    response: HttpResponse,
-    route: string,
-    identity: Identity | undefined,
-  ): Promise<void> {
-    if (request.method === 'GET' && route === 'snapshot' && isMaster(identity)) {
-      await answerBackup(response, options);
-      return;
-    }
-    if (request.method === 'GET' && route === 'ca') {
-      const hash = new URLSearchParams(request.url.split('?')[1]).get('sha256') ?? '';
-      let authority: string;
-      try {
-        authority = servingAuthorityOf(options.ports.crypto, options.keys, hash);
-      } catch (error) {
-        send(response, refusal(error));
-        return;
-      }
-      // The date shows a joiner that its clock is wrong.
-      const date = new Date(options.ports.clock.wallMs()).toUTCString();
-      response.head(200, { 'content-type': 'application/x-pem-file', date });
-      response.end(new TextEncoder().encode(authority));
-      return;
-    }
-    send(response, await answer(request, route, identity).catch(refusal));
-  }
-
-  return (request, response, identity) => {
-    const path = request.url.split('?')[0] ?? '';
-    if (!path.startsWith(PREFIX)) return false;
-    void serve(request, response, path.slice(PREFIX.length), identity);
-    return true;
-  };
-}
-
-export const isMaster = (identity: Identity | undefined): identity is Identity =>
-  identity?.groups.includes('system:masters') === true;
-
-function masterRoutes(
-  options: RouteOptions,
-  members: ReturnType<typeof createMemberChanges>,
-): ReadonlyMap<string, Handler> {
-  const { keys, records, images } = options;
+export function clusterRoutes(options: RouteOptions): Route[] {
+  const { keys, records, images, volumes, examination } = options;
   const { crypto, clock } = options.ports;
-  return new Map<string, Handler>([
-    ['GET status', () => options.status()],
-    ['GET overview', () => options.overview()],
-    ['POST members', async (request) => ({ message: await members.change(await jsonOf(request)) })],
-    ['GET scheduling', () => options.scheduling()],
-    ['GET volumes', () => options.volumes.view()],
-    [
-      'POST volumes',
-      async (request) => {
-        await options.volumes.order(await jsonOf(request));
-        return await options.volumes.view();
-      },
-    ],
-    ['GET examination', ({ url }) => (url.endsWith('?own') ? options.examination.own() : options.examination.all())],
-    ['GET actors', () => ({ actors: options.actors() })],
-    [
-      'POST client-certificate',
-      (request, { user }) =>
-        issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, user, request.client?.fingerprint),
-    ],
-    ['POST join-token', async () => ({ token: await joinTokenOf({ crypto, keys, records }) })],
-    ['GET images', async () => ({ nodes: await images.list() })],
-    [
-      'POST images',
-      (request) => {
-        if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
-        return images.load(request.parts());
-      },
-    ],
-    ['POST images/push', async (request) => ({ deliveries: await images.push(imageOf(await jsonOf(request))) })],
-    [
-      'POST remove-containers',
-      async () => {
-        await options.removeContainers();
-        return {};
-      },
-    ],
-  ]);
+  const members = createMemberChanges(options);
+  const reach = createReach(options);
+  return [
+    // The hash of the authority is in the join token.
+    clusterRoute('GET ca', 'open', (call) => answerAuthority(call, options)),
+    // These two check the secret of a join token.
+    clusterRoute('POST join', 'open', async ({ request }) => await members.join(await jsonOf(request))),
+    clusterRoute('POST reach', 'open', async ({ request }) => await reach(await jsonOf(request))),
+    clusterRoute('GET why', 'signed-in', options.why),
+    // This node, and the cluster as its leader sees it.
+    clusterRoute('GET status', 'administrator', () => options.status()),
+    clusterRoute('GET overview', 'administrator', () => options.overview()),
+    // Promote, demote, remove, transfer, command-version.
+    clusterRoute('POST members', 'administrator', async ({ request }) => ({
+      message: await members.change(await jsonOf(request)),
+    })),
+    clusterRoute('GET snapshot', 'administrator', ({ response }) => answerBackup(response, options)),
+    clusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
+    clusterRoute('GET volumes', 'administrator', () => volumes.view()),
+    clusterRoute('POST volumes', 'administrator', async ({ request }) => {
+      await volumes.order(await jsonOf(request));
+      return await volumes.view();
+    }),
+    clusterRoute('GET examination', 'administrator', ({ query }) =>
+      query.has('own') ? examination.own() : examination.all(),
+    ),
+    clusterRoute('GET actors', 'administrator', () => ({ actors: options.actors() })),
+    // For clients of the peer links.
+    clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
+      issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, identity.user, request.client?.fingerprint),
+    ),
+    clusterRoute('GET images', 'administrator', async () => ({ nodes: await images.list() })),
+    clusterRoute('POST images', 'administrator', ({ request }) => {
+      if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
+      return images.load(request.parts());
+    }),
+    clusterRoute('POST images/push', 'administrator', async ({ request }) => ({
+      deliveries: await images.push(imageOf(await jsonOf(request))),
+    })),
+    // The operator takes the cluster down.
+    clusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
+    ...tokenRoutes(options),
+    ...createSecretsRoutes({ ...options, clusterKey: () => keysAt(keys, options.store()).clusterKey }),
+    ...createCertificateRoutes(options),
+    ...options.restores.routes,
+    // The command line recognizes a node of an earlier release by these words.
+    clusterRoute('* *', 'administrator', ({ method, path }) => {
+      throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);
+    }),
+  ];
 }
 
-export async function jsonOf(request: HttpRequest): Promise<unknown> {
-  try {
-    return JSON.parse(new TextDecoder().decode(await request.body(BODY)));
-  } catch (error) {
-    throw isFault(error) ? error : new Fault('CLUSTER_REQUEST', 'the body of the request is no JSON', 'never', error);
-  }
-}
-
-export function refusal(error: unknown): Answer {
-  if (!isFault(error)) return { status: 500, body: { message: messageOf(error) } };
-  const conflicts = ['CLUSTER_NAME_TAKEN', 'REPLICA_VERSION'];
-  let status = error.retry === 'never' ? 400 : 503;
-  if (error.code === 'CLUSTER_TOKEN') status = 401;
-  if (error.code === 'CLUSTER_TOKEN_ENDED') status = 410;
-  if (conflicts.includes(error.code)) status = 409;
-  return { status, body: { code: error.code, message: error.message } };
-}
-
-export function send(response: HttpResponse, { status, body }: Answer): void {
-  response.head(status, { 'content-type': 'application/json' });
-  response.end(new TextEncoder().encode(JSON.stringify(body)));
+/** The serving authority; `?sha256=HASH`: that of one token, while the cluster has several. */
+function answerAuthority({ query, response }: Call, { ports, keys }: RouteOptions): void {
+  const authority = servingAuthorityOf(ports.crypto, keys, query.get('sha256') ?? '');
+  // The date shows a joiner that its clock is wrong.
+  const date = new Date(ports.clock.wallMs()).toUTCString();
+  response.head(200, { 'content-type': 'application/x-pem-file', date });
+  response.end(new TextEncoder().encode(authority));
 }
 
 /** Sends the backup as fast as the client takes it, with pauses, so that heartbeats are on time. */
@@ -248,43 +141,31 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   const { clusterId, name: node, keys } = options;
   const facts = { clusterId, node, takenAtMs: clock.wallMs(), term, voters, keys };
   const rest = (): Promise<void> => pause(clock, BACKUP_REST_MS);
-  try {
-    // The backup then has all writes that were acknowledged before this request.
-    await options.confirm();
-  } catch (error) {
-    send(response, refusal(error));
-    return;
-  }
+  // The backup then has all writes that were acknowledged before this request.
+  await options.confirm();
   response.head(200, { 'content-type': 'application/octet-stream' });
   const why = await sendBackup(response, backupChunks(options.store(), facts, rest), clock);
   if (why === undefined) options.backedUp();
   else log.scope('backup').warn('a backup was not sent whole', { why });
 }
 
-const PATH = 'join-tokens';
-
-interface TokenRoutes {
-  /** Undefined when the request is for something else. */
-  answer(method: string, route: string, body: () => Promise<unknown>): Promise<unknown> | undefined;
-}
-
-/** /cluster/v1/join-tokens, for administrators: GET lists them, POST makes one, DELETE join-tokens/ID withdraws one. */
-function createTokenRoutes(options: { ports: Ports; keys: Keys; records: Records }): TokenRoutes {
-  const { ports, keys, records } = options;
-  const create = async (body: unknown): Promise<unknown> =>
-    await createJoinToken(
-      { crypto: ports.crypto, random: ports.random, keys, records },
-      parseTerms(body, ports.clock.wallMs()),
-    );
-  return {
-    answer(method, route, body) {
-      if (route === PATH && method === 'GET') return records.tokens.list().then((tokens) => ({ tokens }));
-      if (route === PATH && method === 'POST') return body().then(create);
-      const [folder, id = '', ...rest] = route.split('/');
-      if (folder !== PATH || rest.length > 0 || method !== 'DELETE') return undefined;
-      return records.tokens.withdraw(id).then(() => ({}));
-    },
-  };
+function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: Keys; records: Records }): Route[] {
+  const { crypto, random, clock } = ports;
+  return [
+    clusterRoute('POST join-token', 'administrator', async () => ({
+      token: await joinTokenOf({ crypto, keys, records }),
+    })),
+    clusterRoute('GET join-tokens', 'administrator', async () => ({ tokens: await records.tokens.list() })),
+    clusterRoute(
+      'POST join-tokens',
+      'administrator',
+      async ({ request }) =>
+        await createJoinToken({ crypto, random, keys, records }, parseTerms(await jsonOf(request), clock.wallMs())),
+    ),
+    clusterRoute('DELETE join-tokens/*', 'administrator', async ({ path }) => {
+      await records.tokens.withdraw(lastPartOf(path));
+    }),
+  ];
 }
 
 const DIAL_MS = 2000;

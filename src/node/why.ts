@@ -2,12 +2,10 @@
  * `GET /cluster/v1/why?type=pod&name=web&namespace=default`: any node answers it to any user, with the user's own rights. Facts
  * that only a process knows are asked of the leader (controllers, scheduler) and of the Pod's node (kubelet).
  */
-import { authenticate } from '#src/server/apiserver/authenticate.ts';
-import { statusOf } from '#src/server/apiserver/status.ts';
-import { ApiError, isApiError } from '#src/api/api-error.ts';
+import type { Call } from '#src/server/apiserver/route.ts';
+import { ApiError } from '#src/api/api-error.ts';
 import { presentMember } from '#src/cluster/record-data.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
-import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -18,10 +16,7 @@ import type { Explanation } from '#src/dashboard/why/finding.ts';
 const TIMEOUT_MS = 1000;
 /** Answered by the kubelet that has the Pod; all others by the leader. */
 const KUBELET = 'kubelet';
-/**
- * Questions of one user that are answered at the same time. Any user may ask often, and these requests take no seat in the queues
- * of the API.
- */
+/** Questions of one user that are answered at the same time. Each may wait for other nodes. */
 const ANSWERS_PER_USER_MAX = 32;
 /** Answered at once to all users together. */
 const ANSWERS_MAX = 1024;
@@ -48,14 +43,9 @@ export interface Asked {
 }
 
 export interface Why {
-  answer: (request: HttpRequest) => Promise<WhyAnswer>;
+  answer: (call: Pick<Call, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
   /** The same for another part of the program. Faults: ApiError. */
   explain: (identity: Identity, asked: Asked) => Promise<Explanation>;
-}
-
-export interface WhyAnswer {
-  status: number;
-  body: unknown;
 }
 
 export function createWhy(options: {
@@ -106,8 +96,7 @@ export function createWhy(options: {
 
   wire.onRequest(WHY_METHOD, (_from, payload) => Promise.resolve(answer(payload as Question)));
 
-  async function why(request: HttpRequest, identity: Identity): Promise<unknown> {
-    const query = new URL(request.url, 'https://node').searchParams;
+  async function why(query: URLSearchParams, identity: Identity): Promise<unknown> {
     const [type, name] = [query.get('type') ?? '', query.get('name') ?? ''];
     if (type === '' || name === '')
       throw new ApiError(400, 'BadRequest', "'type' and 'name' must be given: ?type=pod&name=web&namespace=default");
@@ -151,16 +140,10 @@ export function createWhy(options: {
       else running.set(user, left);
     }
   };
-  async function answerTo(request: HttpRequest): Promise<WhyAnswer> {
-    try {
-      const { identity, behind } = await authenticate(registry, request);
-      return { status: 200, body: await seated((behind ?? identity).user, () => why(request, identity)) };
-    } catch (error) {
-      if (!isApiError(error)) throw error;
-      return { status: error.status, body: statusOf(error) };
-    }
-  }
-  return { answer: answerTo, explain: explainAs };
+  return {
+    answer: ({ query, identity, sender }) => seated(sender.user, () => why(query, identity)),
+    explain: explainAs,
+  };
 }
 
 /** What a process alone knows of an object. Servers ask it of each other, and of agents. */

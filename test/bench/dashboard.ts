@@ -6,7 +6,6 @@
 import { readFileSync } from 'node:fs';
 import { brotliCompressSync } from 'node:zlib';
 import { chromium, type CDPSession, type Page, type Response } from 'playwright-core';
-import type { ExtraRoutes } from '#src/server/apiserver/apiserver.ts';
 import { formatTime } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Write, Client } from '#src/client/client.ts';
@@ -34,20 +33,20 @@ interface Window {
 }
 
 export async function dashboardBench(): Promise<void> {
-  let routes: ExtraRoutes | undefined;
-  const server = await realServer({ extraRoutes: (...exchange) => routes?.(...exchange) === true });
   const files = createPageFiles();
   const unused = undefined as never;
   const rest = { sessions: unused, objects: unused, find: unused, members: unused, network: unused, storage: unused };
-  routes = createDashboard({
-    ...rest,
-    registry: server.registry,
-    random: createRandom(),
-    files,
-    namespaces: () => Promise.resolve(['default']),
-    doors: undefined as never,
-    moments: unused,
-  });
+  const server = await realServer(({ registry }) => ({
+    extraRoutes: createDashboard({
+      ...rest,
+      registry,
+      random: createRandom(),
+      files,
+      namespaces: () => Promise.resolve(['default']),
+      doors: undefined as never,
+      moments: unused,
+    }),
+  }));
   await files.read('index.html', { brotli: false });
   await fill(server.registry.clientFor(ADMIN));
   const browser = await chromium.launch({ executablePath: CHROMIUM ?? '', args: ['--no-sandbox'] });

@@ -7,6 +7,8 @@ import { createClock, createRandom } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { ByteStream } from '#src/base/ports/transport.ts';
+import { createLog } from '#src/drivers/log/log.ts';
+import { gateOf } from '#test/support/gate.ts';
 
 /** A connection as the kubelet of a Pod makes it. */
 async function dial(port: number): Promise<ByteStream> {
@@ -39,11 +41,10 @@ async function fixture() {
   const pod = { metadata: { name: 'site', namespace: 'default', uid: 'u' }, spec: { nodeName: 'n1', containers: [] } };
   const registry = {
     judgeToken: () => Promise.resolve(state.isOver ? { ok: false, why: '' } : { ok: true, identity: ANN }),
-    verbsFor: () => ({
-      require() {
-        if (!state.may) throw new Error('forbidden');
-      },
-    }),
+    requireAllowed() {
+      if (!state.may) throw new Error('forbidden');
+    },
+    verbsFor: () => ({ require: () => registry.requireAllowed() }),
     clientFor: () => ({ get: () => Promise.resolve(pod) }),
   };
   const streams = {
@@ -53,6 +54,7 @@ async function fixture() {
   const doors = createDoors({
     ...{ http, clock: createClock(), random: createRandom(), host: '127.0.0.1' },
     registry: registry as never,
+    gate: () => gateOf({ registry: registry as never, clock: createClock(), log: createLog({ level: 'error' }) }),
     streams: streams as never,
     certificate: () => Promise.resolve({ certificatePem, privateKeyPem: keys.privateKeyPem }),
   });

@@ -3,9 +3,10 @@ import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { createLogRoutes } from '#src/node/log-routes.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
+import { gateOf } from '#test/support/gate.ts';
 
 test('who may read the logs of one Pod sees the spans of no other', async (t) => {
-  const { registry, admin, clock, run } = await apiFixture();
+  const { registry, admin, clock, log, run } = await apiFixture();
   const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
   const common = { apiVersion: `${group}/${version}`, metadata: { name: 'one', namespace: 'default' } };
   const rules = [{ apiGroups: [''], resources: ['pods/log'], resourceNames: ['web'], verbs: ['get'] }];
@@ -27,7 +28,7 @@ test('who may read the logs of one Pod sees the spans of no other', async (t) =>
         away: [],
       }),
   } as unknown as Telemetry;
-  const serve = createLogRoutes({ registry, telemetry, clock });
+  const serve = gateOf({ registry, clock, log }).port(createLogRoutes({ registry, telemetry, clock })).handle;
   const ask = (query: string) =>
     run(
       new Promise<{ status: number; body: { entries?: { pod: string }[] } }>((resolve) => {

@@ -1,10 +1,11 @@
 import test from 'ava';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { createMetricsRoutes } from '#src/node/all-routes.ts';
+import { createMetricsRoutes } from '#src/node/metrics-routes.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
+import { gateOf } from '#test/support/gate.ts';
 
 test('who may ask for all metrics may not write any', async (t) => {
-  const { registry, admin, run } = await apiFixture();
+  const { registry, admin, run, clock, log } = await apiFixture();
   const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
   const ref = (resource: string) => ({ group, version, resource });
   for (const [user, nonResourceURLs, verbs] of [
@@ -19,8 +20,7 @@ test('who may ask for all metrics may not write any', async (t) => {
     await run(admin.create(ref('clusterrolebindings'), { ...common, kind: 'ClusterRoleBinding', roleRef, subjects }));
   }
   const written: Uint8Array[] = [];
-  const serve = createMetricsRoutes({
-    registry,
+  const routes = createMetricsRoutes({
     telemetry: {
       ask(question, body) {
         if (question === 'metrics.write') written.push(body as Uint8Array);
@@ -28,6 +28,7 @@ test('who may ask for all metrics may not write any', async (t) => {
       },
     },
   });
+  const serve = gateOf({ registry, clock, log }).port(routes).handle;
   const write = (commonName: string, changes: { method?: string; type?: string } = {}) =>
     run(
       new Promise<number>((resolve) => {

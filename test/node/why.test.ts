@@ -1,7 +1,7 @@
 /** `GET /cluster/v1/why`: whoever asks much keeps nobody else from an answer. */
 import test from 'ava';
 import { createWhy } from '#src/node/why.ts';
-import type { HttpRequest } from '#src/base/ports/http.ts';
+import type { ApiError } from '#src/api/api-error.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -17,12 +17,14 @@ test('the limit of requests is one for each user', async (t) => {
     kubelet: () => [],
     elsewhere: () => Promise.resolve(undefined),
   });
-  const ask = (commonName: string) =>
-    why.answer({
-      url: '/cluster/v1/why?type=namespace&name=default',
-      headers: {},
-      client: { commonName, organizations: ['system:masters'] },
-    } as unknown as HttpRequest);
+  const query = new URLSearchParams('type=namespace&name=default');
+  const ask = (user: string) => {
+    const identity = { user, groups: ['system:masters'] };
+    return why.answer({ query, identity, sender: identity }).then(
+      () => ({ status: 200 }),
+      ({ status }: ApiError) => ({ status }),
+    );
+  };
   const [busy, other] = await f.run(
     Promise.all([Promise.all(Array.from({ length: 40 }, () => ask('ann'))), ask('bob')]),
   );

@@ -33,7 +33,7 @@ const LONELY_MS = 2000;
 const FOLLOW_MS = 30_000;
 /** So long a request waits for a server: links are made in a moment, and a server that dies has others beside it. */
 const SERVER_WAIT_MS = 3000;
-/** A little longer than a server takes for any request (REQUEST_DEADLINE_MS in apiserver.ts). */
+/** A little longer than a server takes for any request (REQUEST_DEADLINE_MS in gate.ts). */
 const HEAD_TIMEOUT_MS = 70_000;
 
 export interface ServerChoice {

@@ -6,6 +6,8 @@
  *   POST restores       {namespace, …}: a plan, with its id; {run: ID}: begins with it
  *   POST restores/look  {id}: how far it is
  */
+import type { Route } from '#src/server/apiserver/route.ts';
+import { clusterRoute, jsonOf } from '../cluster-route.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import { presentMember, nodeOf } from '#src/cluster/record-data.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -75,8 +77,7 @@ export interface Listed {
 }
 
 export interface Restores {
-  /** Undefined: it is another route. */
-  answer(method: string, route: string, body: () => Promise<unknown>): Promise<unknown> | undefined;
+  routes: Route[];
   /** For a rehearsal, which also removes what it has made. */
   open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
 }
@@ -277,18 +278,20 @@ export function createRestores(options: {
 
   return {
     open,
-    answer(method, route, body) {
-      if (method === 'GET' && route === 'backups') return ask({ list: true });
-      if (method === 'POST' && route === 'backups') return takeNow();
-      if (method === 'POST' && route === 'restores/look')
-        return body().then((given) => ask({ look: idIn(given, 'id') }));
-      if (method !== 'POST' || route !== 'restores') return undefined;
-      return body().then((given) =>
-        (given as { run?: unknown } | null)?.run === undefined
-          ? ask({ plan: checked(given) })
-          : ask({ run: idIn(given, 'run') }),
-      );
-    },
+    routes: [
+      clusterRoute('GET backups', 'administrator', () => ask({ list: true })),
+      clusterRoute('POST backups', 'administrator', () => takeNow()),
+      clusterRoute(
+        'POST restores/look',
+        'administrator',
+        async ({ request }) => await ask({ look: idIn(await jsonOf(request), 'id') }),
+      ),
+      clusterRoute('POST restores', 'administrator', async ({ request }) => {
+        const given = await jsonOf(request);
+        const isPlan = (given as { run?: unknown } | null)?.run === undefined;
+        return await (isPlan ? ask({ plan: checked(given) }) : ask({ run: idIn(given, 'run') }));
+      }),
+    ],
   };
 }
 

@@ -1,8 +1,5 @@
-import type { ApiError } from '#src/api/api-error.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
-import { utf8 } from '#src/server/registry/bytes.ts';
 import type { AuditTrail } from './audit/audit.ts';
-import { statusOf } from './status.ts';
 
 const SWITCHING_PROTOCOLS = 101;
 
@@ -25,9 +22,4 @@ export function audited(upgrade: HttpUpgrade, trail: AuditTrail | undefined): Ht
       upgrade.refuse(status, headers, body);
     },
   };
-}
-
-/** An upgrade whose answer is also written to the audit log. */
-export function refuseUpgrade(upgrade: HttpUpgrade, error: ApiError): void {
-  upgrade.refuse(error.status, { 'content-type': 'application/json' }, utf8(JSON.stringify(statusOf(error))));
 }

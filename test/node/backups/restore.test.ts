@@ -305,7 +305,7 @@ test('a rehearsal restores a quiet copy, sees its Pods ready, and removes it', a
   const { admin: client, clock } = plane;
   const seen = new Set<string>();
   const restores: Restores = {
-    answer: () => undefined,
+    routes: [],
     async open({ namespace, to = namespace }, more) {
       const backup = await readNamespace(await openBackup(source), { name: namespace, crypto, clusterKey: KEY });
       const restore = await planRestore({ client, clock, uuid: () => 'id', backup, to, volumes: NO_VOLUMES, ...more });

@@ -12,6 +12,7 @@ import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exch
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { runFor, settleBeside } from '#test/support/virtual.ts';
+import { gateOf } from '#test/support/gate.ts';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const jane = { commonName: 'jane', organizations: ['people'] };
@@ -129,7 +130,7 @@ test('the dashboard shows what the webhook allows, from the first answer on', as
   t.deepEqual([listing?.('default'), listing?.('kube-system'), listing?.()], [true, false, false]);
   const members = () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null });
   const page = createDashboard({ registry, random: createSimRandom(createPrng(1)), members } as never);
-  const answer = send((request, response) => void page(request, response, undefined), {
+  const answer = send(gateOf(b.f).port(page).handle, {
     url: '/ui/api/members',
     client: jane,
   });

@@ -6,6 +6,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
+import { gateOf } from '#test/support/gate.ts';
 
 const RBAC = { group: 'rbac.authorization.k8s.io', version: 'v1' };
 const LEAF = { certificatePem: '', privateKeyPem: '', clientAuthorityPem: '' };
@@ -31,7 +32,15 @@ async function kubeletLab(taken: number[] = [], foreign = ''): Promise<Lab> {
     request: (node: string, _method: string, { path }: { path: string }) =>
       Promise.resolve({ status: 200, contentType: 'text/plain', body: `${node} ${path}` }),
   } as unknown as Peers;
-  const server = createKubeletServer({ http, clock: f.clock, log: f.log, registry: f.registry, streams, node: 'n1' });
+  const server = createKubeletServer({
+    http,
+    clock: f.clock,
+    log: f.log,
+    registry: f.registry,
+    gate: gateOf(f),
+    streams,
+    node: 'n1',
+  });
   const ask = async (request: FakeRequest): Promise<FakeAnswer> => {
     const answer = send((one, response) => served?.handle(one, response), request);
     await f.run(answer.done);

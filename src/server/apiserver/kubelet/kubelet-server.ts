@@ -6,22 +6,15 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { findKind } from '#src/api/kinds.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type {
-  Http,
-  HttpRequest,
-  HttpResponse,
-  HttpServeOptions,
-  HttpServer,
-  HttpUpgrade,
-} from '#src/base/ports/http.ts';
+import type { Http, HttpServeOptions, HttpServer, HttpUpgrade } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
-import { ANONYMOUS, authenticate, unauthorized } from '../authenticate.ts';
-import { consulting, Exchange } from '../exchange.ts';
-import { apiErrorOf, statusOf } from '../status.ts';
+import { Exchange } from '../exchange.ts';
+import { NODES } from '#src/api/resources.ts';
+import type { Gate } from '../gate.ts';
+import type { Permission, Permissions, Route } from '../route.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
@@ -54,71 +47,19 @@ export function createKubeletServer(options: {
   clock: Clock;
   log: Log;
   registry: Registry;
+  gate: Gate;
   streams: Peers;
   node: string;
 }): KubeletServer {
-  const { http, clock, registry, streams, node } = options;
+  const { http, gate } = options;
   const log = options.log.scope('kubelet-server');
-  const own = registry.verbsFor({ user: 'system:apiserver', groups: ['system:masters'] });
+  const handlers = gate.port(kubeletRoutes(options));
   let server: HttpServer | undefined;
-  let open = 0;
-
-  /** @throws ApiError 401, 403, 429. */
-  async function admit(
-    request: HttpRequest,
-    method = request.method,
-  ): Promise<{ identity: Identity; query: URLSearchParams; asked: AskedKubelet }> {
-    if (open > OPEN_MAX)
-      throw new ApiError(429, 'TooManyRequests', `this kubelet answers ${OPEN_MAX} requests at once`);
-    const [path = '/', ...query] = request.url.split('?');
-    // Nobody stands in for others here.
-    const headers = Object.fromEntries(
-      Object.entries(request.headers).filter(([name]) => !name.startsWith('impersonate-')),
-    );
-    const { identity } = await authenticate(registry, { ...request, headers });
-    if (identity === ANONYMOUS) throw unauthorized();
-    await consulting(registry, () => requireAccess(registry, identity, { node, method, path }));
-    return { identity, query: new URLSearchParams(query.join('?')), asked: { node, path, own, streams, clock } };
-  }
-
-  async function handle(request: HttpRequest, response: HttpResponse): Promise<void> {
-    let exchange = new Exchange({ request, response, query: new URLSearchParams(), identity: ANONYMOUS });
-    open += 1;
-    try {
-      const { identity, query, asked } = await admit(request);
-      exchange = new Exchange({ request, response, query, identity });
-      await answerOfKubelet(exchange, asked);
-    } catch (error) {
-      if (exchange.answered) response.abort(messageOf(error));
-      else exchange.sendError(apiErrorOf(error));
-    }
-    open -= 1;
-  }
-
-  /** A WebSocket begins with GET, and what it carries here changes things: to read is not enough for it. */
-  async function upgrade(asked: HttpUpgrade): Promise<void> {
-    open += 1;
-    try {
-      const { asked: kubelet, query } = await admit(asked.request, 'POST');
-      await upgradeAtKubelet(asked, { ...kubelet, query });
-    } catch (error) {
-      const refusal = apiErrorOf(error);
-      asked.refuse(refusal.status, { 'content-type': 'application/json' }, utf8(JSON.stringify(statusOf(refusal))));
-    }
-    open -= 1;
-  }
 
   return {
     async start({ host, port, ...identity }) {
       try {
-        server = await serveNear({ host, port }, (place) =>
-          http.serve({
-            ...identity,
-            listen: [place],
-            handle: (request, response) => void handle(request, response),
-            upgrade: (asked) => void upgrade(asked),
-          }),
-        );
+        server = await serveNear({ host, port }, (place) => http.serve({ ...identity, ...handlers, listen: [place] }));
       } catch (error) {
         log.warn('the kubelet has no HTTP server of its own; nodes/NAME/proxy answers', {
           host,
@@ -157,24 +98,52 @@ async function serveNear({ host, port }: Place, serveAt: (place: Place) => Promi
   });
 }
 
-/** @throws ApiError 403. */
-function requireAccess(
-  registry: Registry,
-  identity: Identity,
-  { node, method, path }: { node: string; method: string; path: string },
-): void {
-  const { verb, subresources } = accessTo(method, path);
-  const kind = findKind({ group: '', version: 'v1', resource: 'nodes' });
-  const verbs = registry.verbsFor(identity);
-  let refusal: unknown;
-  for (const subresource of subresources) {
+export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: Peers; node: string }): Route[] {
+  const { registry, clock, streams, node } = of;
+  const kubelet = {
+    node,
+    streams,
+    clock,
+    own: registry.verbsFor({ user: 'system:apiserver', groups: ['system:masters'] }),
+  };
+  let open = 0;
+
+  /** @throws ApiError 429. */
+  async function counted(work: () => Promise<void>): Promise<void> {
+    if (open >= OPEN_MAX)
+      throw new ApiError(429, 'TooManyRequests', `this kubelet answers ${OPEN_MAX} requests at once`);
+    open += 1;
     try {
-      if (kind !== undefined) return verbs.require(kind, verb, { name: node, subresource });
-    } catch (error) {
-      refusal ??= error;
+      await work();
+    } finally {
+      open -= 1;
     }
   }
-  throw refusal as Error;
+
+  const permissions: Permissions = ({ method, path }) => {
+    const { verb, subresources } = accessTo(method, path);
+    const [first, ...others] = subresources;
+    const on = (subresource = 'proxy'): Permission => ({ verb, resource: NODES, name: node, subresource });
+    return [on(first), ...others.map(on)];
+  };
+  return [
+    {
+      method: '*',
+      path: '*',
+      needs: ['signed-in', permissions],
+      lasts: true,
+      // Nobody stands in for others here.
+      credentials: (request) => ({
+        ...request,
+        headers: Object.fromEntries(
+          Object.entries(request.headers).filter(([name]) => !name.startsWith('impersonate-')),
+        ),
+      }),
+      answer: ({ request, response, query, identity, path }) =>
+        counted(() => answerOfKubelet(new Exchange({ request, response, query, identity }), { ...kubelet, path })),
+      upgrade: (upgrade, { path, query }) => counted(() => upgradeAtKubelet(upgrade, { ...kubelet, path, query })),
+    },
+  ];
 }
 
 /**

@@ -1,0 +1,38 @@
+/** What the routes below /cluster/v1 share: JSON bodies, and faults that are answered with their codes. */
+import { ApiError } from '#src/api/api-error.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { HttpRequest } from '#src/base/ports/http.ts';
+import type { Need, Reply, Route } from '#src/server/apiserver/route.ts';
+
+const PREFIX = '/cluster/v1/';
+const BODY = { bytesMax: 64 * 1024, timeoutMs: 5000 };
+
+/** `what`: the method and the path below /cluster/v1, as in 'GET status' or 'DELETE access/*'. */
+export function clusterRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
+  const [method = '', path = ''] = what.split(' ');
+  // A stranger who sends its body slowly must not hold a seat.
+  const lasts = needs === 'open' && method === 'POST' ? ({ lasts: true } as const) : {};
+  return { method, path: PREFIX + path, needs, ...lasts, refusal, answer };
+}
+
+/** What stands for the `*` of a route. */
+export const lastPartOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+
+export async function jsonOf(request: HttpRequest): Promise<unknown> {
+  try {
+    return JSON.parse(new TextDecoder().decode(await request.body(BODY)));
+  } catch (error) {
+    throw isFault(error) ? error : new Fault('CLUSTER_REQUEST', 'the body of the request is no JSON', 'never', error);
+  }
+}
+
+function refusal(error: unknown): Reply | undefined {
+  if (error instanceof ApiError) return undefined;
+  if (!isFault(error)) return { status: 500, body: { message: messageOf(error) } };
+  const conflicts = ['CLUSTER_NAME_TAKEN', 'REPLICA_VERSION'];
+  let status = error.retry === 'never' ? 400 : 503;
+  if (error.code === 'CLUSTER_TOKEN') status = 401;
+  if (error.code === 'CLUSTER_TOKEN_ENDED') status = 410;
+  if (conflicts.includes(error.code)) status = 409;
+  return { status, body: { code: error.code, message: error.message } };
+}

@@ -1,0 +1,106 @@
+/**
+ * Prometheus' HTTP API below /prometheus, as Grafana asks it (docs/metrics.md):
+ *   /prometheus/api/v1/…                 the whole cluster, for who may read this path (nonResourceURLs)
+ *   /prometheus/namespaces/NS/api/v1/…   the series of one namespace, for who may `get` pods.metrics.k8s.io there
+ *   …/federate                           the newest samples as text, in place of api/v1/…
+ *   …/-/ready, …/-/healthy               whether the history of this node answers
+ *   /prometheus/api/v1/write             takes samples, for who may `create` at this path: readers may `post` questions
+ */
+import { ApiError, isApiError } from '#src/api/api-error.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import { thePath, type Call, type Permissions, type Reply, type Route } from '#src/server/apiserver/route.ts';
+import type { Telemetry } from '#src/telemetry/telemetry.ts';
+
+const PATH =
+  /^\/prometheus\/(?:namespaces\/([a-z0-9][-a-z0-9]{0,62})\/)?(?:api\/v1\/([\w/.%:-]+)|(federate|-\/(?:ready|healthy)))$/;
+/** A little more than a query may take. */
+const ANSWER_MS_MAX = 130_000;
+const BODY = { bytesMax: 1024 * 1024, timeoutMs: 10_000 };
+const WRITE = '/prometheus/api/v1/write';
+const WRITTEN = { bytesMax: 16 * 1024 * 1024, timeoutMs: 30_000 };
+/** Of all users together; the telemetry process has a queue of its own. */
+const ASKED_MAX = 300;
+
+interface Answer {
+  status: number;
+  /** Of the body, if it is not JSON. */
+  type?: string;
+  body: Uint8Array;
+}
+
+const POD_METRICS = { group: 'metrics.k8s.io', version: 'v1beta1', resource: 'pods' };
+
+const toRead: Permissions = (asked) => {
+  const [, namespace] = PATH.exec(asked.path) ?? [];
+  return namespace === undefined ? thePath(asked) : [{ verb: 'get', resource: POD_METRICS, namespace }];
+};
+const toWrite: Permissions = () => [{ verb: 'create', path: WRITE }];
+
+export function createMetricsRoutes({ telemetry }: { telemetry: Pick<Telemetry, 'ask'> }): Route[] {
+  let asked = 0;
+
+  /** Counts those who ask at the same time. @throws ApiError when there are too many. */
+  async function seated<T>(work: () => Promise<T>): Promise<T> {
+    if (asked >= ASKED_MAX)
+      throw new ApiError(429, 'TooManyRequests', 'too many ask for metrics at the moment; try again');
+    asked += 1;
+    try {
+      return await work();
+    } finally {
+      asked -= 1;
+    }
+  }
+
+  /** Takes samples by remote write 1.0. @throws ApiError. */
+  async function written({ request }: Call): Promise<Answer> {
+    if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples are sent with POST');
+    // Senders of newer versions fall back to this one after a 415.
+    if ((request.headers['content-type'] ?? '').includes('io.prometheus.write.v2'))
+      throw new ApiError(415, 'UnsupportedMediaType', 'samples are taken by remote write 1.0: application/x-protobuf');
+    return await seated(async () => {
+      const body = await request.body(WRITTEN);
+      const { status, message } = (await telemetry.ask('metrics.write', body, { timeoutMs: WRITTEN.timeoutMs })) as {
+        status: number;
+        message: string;
+      };
+      return { status, type: 'text/plain; charset=utf-8', body: new TextEncoder().encode(message) };
+    });
+  }
+
+  /** @throws ApiError. */
+  async function read({ request, method, path, query }: Call): Promise<Answer> {
+    const [, namespace, asksFor, page] = PATH.exec(path) ?? [];
+    const rest = asksFor ?? page;
+    if (rest === undefined)
+      throw new ApiError(404, 'NotFound', `there is nothing at ${path}; see /prometheus/api/v1/query`);
+    if (method !== 'GET' && method !== 'POST')
+      throw new ApiError(405, 'MethodNotAllowed', 'Prometheus’ API is asked with GET or POST');
+    return await seated(async () => {
+      const form = method === 'POST' ? new TextDecoder().decode(await request.body(BODY)) : '';
+      const params = [...query, ...new URLSearchParams(form)];
+      const question = { path: rest, params, ...(namespace !== undefined && { namespace }) };
+      return (await telemetry.ask('metrics.api', question, { timeoutMs: ANSWER_MS_MAX })) as Answer;
+    });
+  }
+
+  const route = (path: string, needs: Permissions, find: (call: Call) => Promise<Answer>): Route => ({
+    ...{ method: '*', path, needs, refusal },
+    lasts: true,
+    async answer(call) {
+      const { status, type = 'application/json', body } = await find(call);
+      if (call.response.closed) return;
+      call.response.head(status, { 'content-type': type }, { compress: true });
+      call.response.end(body);
+    },
+  });
+  return [route('/prometheus/*', toRead, read), route(WRITE, toWrite, written)];
+}
+
+/** In the form that clients of Prometheus show. */
+function refusal(error: unknown): Reply | undefined {
+  if (isApiError(error)) return undefined;
+  return {
+    status: isFault(error) ? 503 : 500,
+    body: { status: 'error', errorType: 'unavailable', error: messageOf(error) },
+  };
+}

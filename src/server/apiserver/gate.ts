@@ -1,0 +1,500 @@
+/**
+ * The gate that every request to a port of a node passes: it authenticates, waits for a seat, asks the authorizer and audits.
+ * Behind it are the tables of routes (route.ts) and the Kubernetes API. No handler is reached in another way.
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Metrics } from '#src/base/metrics.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
+import type { Identity } from '#src/client/client.ts';
+import { NotPermitted } from '#src/server/registry/authorize.ts';
+import { Waits } from '#src/server/registry/core.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import { isRemote } from './aggregated.ts';
+import { createAudit, type Audit, type AuditOptions, type AuditTrail } from './audit/audit.ts';
+import {
+  ANONYMOUS,
+  asksToStandIn,
+  authenticate,
+  certifiedIdentity,
+  unauthorized,
+  type Caller,
+} from './authenticate.ts';
+import { withBearerInHeader } from './bearer-protocol.ts';
+import { BodyReader } from './body.ts';
+import { isWebSocket } from './connect-options.ts';
+import { consulting, Deadlines, Exchange } from './exchange.ts';
+import { widthOf } from './fairness/configuration.ts';
+import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
+import { durationMsOf } from './query.ts';
+import { parseTarget, requestInfoOf, type RequestInfo, type Target } from './request-info.ts';
+import { createRequestMetrics, type RequestMetrics } from './request-metrics.ts';
+import { encodeReply, findRoute, sendReply, type Asked, type Permission, type Reply, type Route } from './route.ts';
+import { apiErrorOf, notFoundPath, RETRY_AFTER_SECONDS, statusOf } from './status.ts';
+import { audited } from './stream-protocols.ts';
+import { messagesFor, webSocketResponse } from './web-socket-answer.ts';
+
+/** Watches and followed logs that may be open at the same time. */
+export const LONG_RUNNING_MAX = 20_000;
+/** A request without an answer after this time gets 504; in Kubernetes after 60 s. */
+export const REQUEST_DEADLINE_MS = 60_000;
+
+export interface GateOptions {
+  registry: Registry;
+  clock: Clock;
+  log: Log;
+  metrics: Metrics;
+  audit?: AuditOptions | undefined;
+  /** The reason why the cluster has no leader, as a text for people; undefined when there is one. */
+  outage?: (() => string | undefined) | undefined;
+}
+
+/**
+ * The Kubernetes API. The gate asks the authorizer about its paths. For resources the registry's verbs ask it, since only they know
+ * what a request amounts to: an apply may create.
+ */
+export interface KubernetesApi {
+  answer(exchange: Exchange, target: Target): Promise<void>;
+  upgrade(
+    upgrade: HttpUpgrade,
+    target: Target,
+    caller: { identity: Identity; annotations: Record<string, string> },
+  ): Promise<void>;
+}
+
+export interface Gate {
+  readonly fairness: Fairness;
+  /** The handlers of a port. `api` gets what no route matches; without it that is 404. */
+  port(
+    routes: readonly Route[],
+    api?: KubernetesApi,
+  ): { handle: (request: HttpRequest, response: HttpResponse) => void; upgrade: (upgrade: HttpUpgrade) => void };
+  /** Refuses further requests to the Kubernetes API, and resolves when those under way have ended. Streams go on. */
+  settle(): Promise<void>;
+}
+
+interface GateState {
+  options: GateOptions;
+  fairness: Fairness;
+  deadlines: Deadlines;
+  bodyReader: BodyReader;
+  requests: RequestMetrics;
+  audit: Audit | undefined;
+  longRunning: number;
+  /** Requests under way that are no streams. */
+  short: number;
+  /** Present when the server ends: called at the end of each such request. */
+  settling?: () => void;
+}
+
+type Handler = Route | KubernetesApi;
+
+const isRoute = (handler: Handler): handler is Route => 'needs' in handler;
+const isKubernetesPath = (url: string): boolean => url.startsWith('/api/') || url.startsWith('/apis/');
+
+const NO_ROUTE: Route = { method: '*', path: '*', needs: 'signed-in', answer: () => Promise.reject(notFoundPath()) };
+
+export function createGate(options: GateOptions): Gate {
+  const { clock, metrics, registry } = options;
+  const state: GateState = {
+    options,
+    fairness: createFairness({ clock, metrics }),
+    deadlines: new Deadlines(clock, REQUEST_DEADLINE_MS),
+    bodyReader: new BodyReader(),
+    requests: createRequestMetrics({ metrics, clock, countOf: (kind) => registry.countOf(kind) }),
+    audit: options.audit === undefined ? undefined : createAudit({ ...options.audit, clock, metrics }),
+    longRunning: 0,
+    short: 0,
+  };
+  return {
+    fairness: state.fairness,
+    port(routes, api) {
+      const handlerOf = (request: HttpRequest): Handler =>
+        api !== undefined && isKubernetesPath(request.url) ? api : (findRoute(routes, request) ?? api ?? NO_ROUTE);
+      return {
+        handle: (request, response) => void serve(state, handlerOf(request), request, response),
+        upgrade: (upgrade) => void serveUpgrade(state, handlerOf(upgrade.request), upgrade),
+      };
+    },
+    settle: () =>
+      new Promise((resolve) => {
+        state.settling = () => {
+          if (state.short === 0) resolve();
+        };
+        state.settling();
+      }),
+  };
+}
+
+/** Handles one request from beginning to end. Never rejects. */
+async function serve(state: GateState, handler: Handler, request: HttpRequest, response: HttpResponse): Promise<void> {
+  let target: Target;
+  try {
+    target = targetOf(handler, request);
+  } catch (error) {
+    const query = new URLSearchParams();
+    new Exchange({ request, response, query, identity: ANONYMOUS }).sendError(apiErrorOf(error));
+    return;
+  }
+  const known = identified(state.options.registry, handler, request);
+  const caller = known instanceof Promise ? await known : known;
+  const { identity, stranger } = caller;
+  const newest = identity !== ANONYMOUS && readsNewest(request, target) ? askAhead(state.options) : undefined;
+  // The question leaves at the end of this turn. Its answer takes about as long as all that is to be done before the read.
+  if (newest !== undefined) await new Promise<void>((resolve) => state.options.clock.soon(resolve));
+  const info = infoOf(handler, request, target);
+  const trail = state.audit?.begin(request, auditedUser(caller), info);
+  if (isRoute(handler)) {
+    await serveRoute(state, handler, { request, response, target, caller, info, trail });
+    return;
+  }
+  const seen = trail?.watchRequest(request) ?? request;
+  const exchange = new Exchange({ request: seen, response, query: target.query, identity, observer: trail });
+  if (trail !== undefined) exchange.add({ 'audit-id': trail.id });
+  const waits = new Waits(state.options.clock);
+  exchange.waits = waits;
+  exchange.newest = newest;
+  const measured = state.requests.begin(info, target.query);
+  if (request.client?.expiresMs !== undefined) state.requests.certificate(request.client.expiresMs);
+  let isMistake = false;
+  try {
+    if (stranger !== undefined) throw stranger as Error;
+    await serveInTurn(state, handler, exchange, { target, info });
+  } catch (error) {
+    isMistake = refuse(state, exchange, error);
+  }
+  measured.end(exchange.status, waits.totalMs);
+  trail?.complete(isMistake, exchange.annotations);
+}
+
+/** The paths of a route are its own: a door has `/api/…` of the Pod behind it. @throws ApiError 400. */
+function targetOf(handler: Handler, { url }: HttpRequest): Target {
+  if (!isRoute(handler)) return parseTarget(url);
+  const [path = '', ...query] = url.split('?');
+  return { route: { type: 'path', path }, query: new URLSearchParams(query.join('?')) };
+}
+
+function askedOf({ method, url }: HttpRequest, { query }: Target): Asked {
+  return { method, path: url.split('?', 1)[0] ?? '', query };
+}
+
+function permissionsOf({ needs }: Route, asked: Asked): Permission[] {
+  if (typeof needs === 'string') return [];
+  return (typeof needs === 'function' ? needs : needs[1])(asked);
+}
+
+/** A route that needs a permission for a resource is recorded as a request for that resource. */
+function infoOf(handler: Handler, request: HttpRequest, target: Target): RequestInfo {
+  const info = requestInfoOf(request, target);
+  const [first] = isRoute(handler) ? permissionsOf(handler, askedOf(request, target)) : [];
+  if (first === undefined || 'path' in first) return info;
+  const { verb, resource, subresource = '', namespace = '', name = '' } = first;
+  const { group, version } = resource;
+  return { ...info, isResource: true, verb, group, version, resource: resource.resource, subresource, namespace, name };
+}
+
+/**
+ * Bodies of these routes hold keys and tokens, so none is audited. They have no deadline and go on while the server stops, which is
+ * when operators ask for its status.
+ */
+async function serveRoute(
+  state: GateState,
+  route: Route,
+  given: {
+    request: HttpRequest;
+    response: HttpResponse;
+    target: Target;
+    caller: Known;
+    info: RequestInfo;
+    trail: AuditTrail | undefined;
+  },
+): Promise<void> {
+  const { request, target, caller, info, trail } = given;
+  const { identity, behind: sender = identity } = caller;
+  const response = new ObservedResponse(given.response, trail);
+  const asked = askedOf(request, target);
+  let seat: Seat | undefined;
+  let isMistake = false;
+  try {
+    if (caller.stranger !== undefined) throw caller.stranger as Error;
+    // Administrators must reach a node whose seats are all taken.
+    if (route.needs !== 'administrator' || !isAdministrator(request))
+      seat = state.fairness.exempt(identity, info) ?? (await state.fairness.admit(identity, info));
+    await requireNeed(state.options.registry, route, { ...asked, request, identity });
+    if (route.lasts === true) seat?.release();
+    const client = state.options.registry.clientFor(identity);
+    const body: unknown = await route.answer({ ...asked, request, response, identity, sender, client });
+    if (!response.hasHead) sendReply(response, { status: 200, body });
+  } catch (error) {
+    const reply = replyTo(state, route, error);
+    isMistake = reply.status === 500;
+    if (isMistake) state.options.log.warn('a request failed', { path: asked.path, error: messageOf(error) });
+    if (!response.hasHead) {
+      trail?.refused(error instanceof ApiError ? error : new ApiError(reply.status, '', messageOf(error)));
+      sendReply(response, reply);
+    } else if (!response.closed) response.abort(messageOf(error));
+  }
+  seat?.release();
+  trail?.complete(isMistake);
+}
+
+function replyTo({ options }: GateState, handler: Handler, error: unknown): Reply {
+  const own = isRoute(handler) ? handler.refusal?.(error) : undefined;
+  if (own !== undefined) return own;
+  const refusal = apiErrorOf(error, options.outage);
+  return { status: refusal.status, body: statusOf(refusal) };
+}
+
+const isAdministrator = (request: HttpRequest): boolean =>
+  !asksToStandIn(request) && certifiedIdentity(request)?.groups.includes('system:masters') === true;
+
+/** @throws ApiError 401, 403. */
+async function requireNeed(
+  registry: Registry,
+  route: Route,
+  { request, identity, ...asked }: Asked & { request: HttpRequest; identity: Identity },
+): Promise<void> {
+  const { needs } = route;
+  if (needs === 'open') return;
+  const isAnonymous = identity.user === ANONYMOUS.user;
+  if (needs === 'administrator') {
+    if (isAdministrator(request)) return;
+    const message = `${asked.path} is for administrators (group system:masters), who show a client certificate`;
+    throw isAnonymous ? new ApiError(401, 'Unauthorized', message) : new ApiError(403, 'Forbidden', message);
+  }
+  if (isAnonymous && typeof needs !== 'function') throw unauthorized();
+  if (needs !== 'signed-in') await requireAny(registry, identity, permissionsOf(route, asked));
+}
+
+/** The refusal is that of the first permission. @throws ApiError 403. */
+async function requireAny(registry: Registry, identity: Identity, permissions: readonly Permission[]): Promise<void> {
+  await consulting(registry, () => {
+    let refusal: NotPermitted | undefined;
+    for (const one of permissions) {
+      try {
+        if ('path' in one) registry.requirePath(identity, one.verb, one.path);
+        else registry.requireAllowed({ ...one, identity });
+        return;
+      } catch (error) {
+        if (!(error instanceof NotPermitted)) throw error;
+        refusal ??= error;
+      }
+    }
+    throw refusal ?? unauthorized();
+  });
+}
+
+/** Tells the audit log of the status that a route sends. */
+class ObservedResponse implements HttpResponse {
+  hasHead = false;
+  readonly #inner: HttpResponse;
+  readonly #trail: AuditTrail | undefined;
+
+  constructor(inner: HttpResponse, trail: AuditTrail | undefined) {
+    this.#inner = inner;
+    this.#trail = trail;
+  }
+
+  get closed(): boolean {
+    return this.#inner.closed;
+  }
+
+  head(...[status, headers, options]: Parameters<HttpResponse['head']>): void {
+    this.hasHead = true;
+    this.#inner.head(status, this.#trail === undefined ? headers : { ...headers, 'audit-id': this.#trail.id }, options);
+    this.#trail?.started(status);
+  }
+
+  write = (chunk: Uint8Array): boolean => this.#inner.write(chunk);
+  drained = (): Promise<void> => this.#inner.drained();
+  bufferedBytes = (): number => this.#inner.bufferedBytes();
+  end = (chunk?: Uint8Array): void => this.#inner.end(chunk);
+  abort = (reason: string): void => this.#inner.abort(reason);
+  onClose = (handle: () => void): void => this.#inner.onClose(handle);
+}
+
+/** Asks the quorum for a read. Whoever reads is told when that fails. */
+function askAhead({ registry }: GateOptions): Promise<number> {
+  const newest = registry.newest();
+  newest.catch(() => undefined);
+  return newest;
+}
+
+/** Returns true if the request reads an object or a list that must not be older than the request. */
+function readsNewest({ method }: HttpRequest, { route, query }: Target): boolean {
+  const isRead = method === 'GET' && route.type === 'resource' && route.subresource === undefined && !route.legacyWatch;
+  return isRead && (query.size === 0 || !(query.has('resourceVersion') || query.has('watch') || query.has('continue')));
+}
+
+/** The audit record names the authenticated user, and beside it the impersonated one. */
+function auditedUser({ identity, behind }: Caller): { identity: Identity; as?: Identity } {
+  return behind === undefined ? { identity } : { identity: behind, as: identity };
+}
+
+/** Waits for a seat and then answers, within the deadline. */
+async function serveInTurn(
+  state: GateState,
+  api: KubernetesApi,
+  exchange: Exchange,
+  { target, info }: { target: Target; info: RequestInfo },
+): Promise<void> {
+  const { options } = state;
+  if (info.longRunning && state.longRunning >= LONG_RUNNING_MAX) throw tooMany();
+  if (state.settling !== undefined) throw new Fault('API_ENDS', 'this server ends; another one answers', 'elsewhere');
+  const timer = info.longRunning ? undefined : armDeadline(state, exchange);
+  state[info.longRunning ? 'longRunning' : 'short'] += 1;
+  let seat: Seat | undefined;
+  try {
+    // Administrators have seats of their own.
+    const isHeld = info.isResource && !exchange.identity.groups.includes('system:masters');
+    if (isHeld && info.subresource !== 'proxy' && !isRemote(options.registry, target.route))
+      exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
+    // A watch occupies its seat only while it starts; other streams take none.
+    if (!info.longRunning || info.verb === 'watch') {
+      const taken = state.fairness.exempt(exchange.identity, info) ?? (await queued(state, exchange, target, info));
+      seat = taken;
+      exchange.add(taken.headers);
+      if (info.longRunning) exchange.onHead = () => taken.release();
+    }
+    if (exchange.answered) return;
+    const { route } = target;
+    if (route.type === 'path')
+      await requireAny(options.registry, exchange.identity, [{ verb: info.verb, path: route.path }]);
+    await consulting(options.registry, () => api.answer(exchange, target));
+  } finally {
+    timer?.cancel();
+    seat?.release();
+    state[info.longRunning ? 'longRunning' : 'short'] -= 1;
+    tellEnd(state);
+  }
+}
+
+const tellEnd = ({ settling }: GateState): void => settling?.();
+
+async function queued(
+  { options, fairness }: GateState,
+  { identity, waits }: Exchange,
+  target: Target,
+  info: RequestInfo,
+): Promise<Seat> {
+  const width = (): number => widthOf(info, target.query, () => storedCount(options.registry, info));
+  const admitted = fairness.admit(identity, info, width);
+  return await (waits?.during(admitted) ?? admitted);
+}
+
+/** The number of objects in the collection, from the local state; undefined when another server has them, or nobody. */
+function storedCount(registry: Registry, { group, version, resource, namespace }: RequestInfo): number | undefined {
+  const kind = registry.kinds.find({ group, version, resource });
+  return kind === undefined ? undefined : registry.countOf(kind, namespace === '' ? undefined : namespace);
+}
+
+/** `?timeout=` shortens the deadline. @throws ApiError 400. */
+function armDeadline({ options, deadlines }: GateState, exchange: Exchange): Timer {
+  const askedMs = durationMsOf(exchange.query, 'timeout');
+  const deadlineMs = Math.min(askedMs ?? REQUEST_DEADLINE_MS, REQUEST_DEADLINE_MS);
+  const expire = (): void => {
+    exchange.sendError(
+      new ApiError(
+        504,
+        'Timeout',
+        `request did not complete within ${deadlineMs / 1000}s; the outcome of a write is unknown`,
+        { details: {} },
+      ),
+    );
+  };
+  return deadlineMs === REQUEST_DEADLINE_MS ? deadlines.after(expire) : options.clock.after(deadlineMs, expire);
+}
+
+/** Handles an upgrade. Never rejects. The audit record has its start, the switch of protocols and the end of the connection. */
+async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgrade): Promise<void> {
+  const { registry, clock, outage } = state.options;
+  const upgrade = isRoute(handler) ? given : withBearerInHeader(given);
+  const { request } = upgrade;
+  state.longRunning += 1;
+  let trail: AuditTrail | undefined;
+  try {
+    if (state.longRunning > LONG_RUNNING_MAX) throw tooMany();
+    const target = targetOf(handler, request);
+    const answered = isRoute(handler) ? undefined : answeredInMessages(registry, request, target);
+    if (answered !== undefined) {
+      await serve(state, handler, request, webSocketResponse(upgrade, { clock, ...messagesFor(answered, upgrade) }));
+      return;
+    }
+    const caller = await identified(registry, handler, request);
+    const { identity, stranger } = caller;
+    const judged = isRoute(handler) ? { ...request, method: 'POST' } : request;
+    trail = state.audit?.begin(request, auditedUser(caller), infoOf(handler, judged, target));
+    if (stranger !== undefined) throw stranger as Error;
+    const annotations: Record<string, string> = {};
+    const told = audited(upgrade, trail);
+    if (isRoute(handler)) {
+      const asked = { ...askedOf(judged, target), identity };
+      await requireNeed(registry, handler, { ...asked, request });
+      if (handler.upgrade === undefined) throw notFoundPath();
+      await handler.upgrade(told, asked);
+    } else await consulting(registry, () => handler.upgrade(told, target, { identity, annotations }));
+    trail?.complete(false, annotations);
+  } catch (error) {
+    trail?.refused(apiErrorOf(error, outage));
+    const reply = replyTo(state, handler, error);
+    const { headers, bytes } = encodeReply(reply);
+    upgrade.refuse(reply.status, headers, bytes);
+    trail?.complete(false);
+  } finally {
+    state.longRunning -= 1;
+  }
+}
+
+/** Watches and logs over a WebSocket are ordinary requests; only their answer leaves over the WebSocket. */
+function answeredInMessages(registry: Registry, request: HttpRequest, target: Target): 'watch' | 'log' | undefined {
+  if (!isWebSocket(request.headers) || isRemote(registry, target.route)) return undefined;
+  const { verb, subresource } = requestInfoOf(request, target);
+  if (verb === 'watch') return 'watch';
+  return verb === 'get' && subresource === 'log' ? 'log' : undefined;
+}
+
+type Known = Caller & { stranger?: unknown };
+
+/** Authenticates the request, and counts and records a refusal like any other answer. It returns a promise only for tokens. */
+function identified(registry: Registry, handler: Handler, given: HttpRequest): Known | Promise<Known> {
+  const strange = (stranger: unknown): Known => {
+    const behind = certifiedIdentity(given);
+    return { identity: ANONYMOUS, stranger, ...(behind === undefined ? {} : { behind }) };
+  };
+  try {
+    const request = isRoute(handler) ? (handler.credentials?.(given) ?? given) : given;
+    // What an open route gets as a token is its own, such as a login of the dashboard: no webhook is to see it.
+    if (isRoute(handler) && handler.needs === 'open') return { identity: certifiedIdentity(request) ?? ANONYMOUS };
+    if (registry.webhook !== undefined && asksToStandIn(request))
+      return consulting(registry, () => authenticate(registry, request)).catch(strange);
+    const known = authenticate(registry, request);
+    return known instanceof Promise ? known.catch(strange) : known;
+  } catch (stranger) {
+    return strange(stranger);
+  }
+}
+
+/** Returns true if the error is a mistake in our code. */
+function refuse({ options }: GateState, exchange: Exchange, error: unknown): boolean {
+  const refusal = apiErrorOf(error, options.outage);
+  if (refusal.status >= 500) {
+    const { method, url } = exchange.request;
+    options.log.warn('a request failed', { method, url, status: refusal.status, error: messageOf(error) });
+    if (refusal.reason === 'InternalError' && error instanceof Error)
+      options.log.error('this is a mistake of ours', { stack: error.stack });
+  }
+  if (!exchange.answered) {
+    exchange.sendError(refusal);
+    return refusal.reason === 'InternalError';
+  }
+  // The head has been sent: only a cut connection tells the client that the answer is incomplete.
+  if (!exchange.response.closed) exchange.response.abort(refusal.message);
+  return refusal.reason === 'InternalError';
+}
+
+function tooMany(): ApiError {
+  return new ApiError(429, 'TooManyRequests', 'Too many requests, please try again later.', {
+    details: { retryAfterSeconds: RETRY_AFTER_SECONDS },
+  });
+}

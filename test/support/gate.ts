@@ -1,0 +1,6 @@
+/** A gate without an audit log, for tests of one table of routes. */
+import { createMetrics } from '#src/base/metrics.ts';
+import { createGate, type Gate, type GateOptions } from '#src/server/apiserver/gate.ts';
+
+export const gateOf = ({ registry, clock, log }: Pick<GateOptions, 'registry' | 'clock' | 'log'>): Gate =>
+  createGate({ registry, clock, log, metrics: createMetrics() });
