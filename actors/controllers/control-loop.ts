@@ -10,6 +10,14 @@ import { messageOf } from '#src/base/fault.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createWorkQueue } from './work-queue.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_LISTED: ExpiringProblemKind = {
+  part: 'controllers',
+  effect: 'Some objects are not reconciled until they change.',
+  afterMs: 0,
+  expiresMs: 300_000,
+};
 
 export interface ControlLoop {
   /** This node leads from now on. */
@@ -67,7 +75,7 @@ export function keyedLoop(context: ControllerContext, parts: KeyedLoopParts): Ke
   const refresh = (): void => {
     if (term === 0) return;
     queue.addAll(keys()).catch((error: unknown) => {
-      log.error('not everything could be looked at', { queue: name, error: messageOf(error) });
+      log.error('not everything could be looked at', { queue: name, error: messageOf(error) }, NOT_LISTED);
     });
   };
   return {
@@ -108,6 +116,12 @@ export function everySweep(
   const loop = createLoop({
     ...{ clock, look: () => sweep(office), pauseMs: config.sweepMs },
     failed: (error) => log.warn('a sweep failed; the next one tries again', { sweep: name, error: messageOf(error) }),
+    log,
+    problem: {
+      part: `controller ${name}`,
+      effect: `Old ${name} are not removed.`,
+      needsLeader: true,
+    },
   });
   return {
     start(term) {

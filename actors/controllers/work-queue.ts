@@ -6,6 +6,7 @@ import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
 import { SLICE_MS, Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** Keys of one queue that are handled side by side, unless it says otherwise. */
 export const WORKERS = 16;
@@ -15,6 +16,8 @@ export const WAVE_MS = 50;
 const TAKEN_MAX = 1024;
 export const KEY_RETRY_MIN_MS = 100;
 export const KEY_RETRY_MAX_MS = 60_000;
+/** Races with other writers are over sooner. */
+const PROBLEM_AFTER_MS = 20_000;
 
 export interface WorkQueue {
   add(key: string): void;
@@ -96,11 +99,20 @@ interface QueueSetup {
   workers?: number;
 }
 
-/** `handle` must not throw for what is expected; a throw is logged and the key is tried again with back-off. */
+/**
+ * `handle` must not throw for what is expected. A throw is logged and the key is tried again with back-off; a key that keeps failing
+ * is a problem of the node.
+ */
 export function createWorkQueue(setup: QueueSetup): WorkQueue {
   const { clock, log, workers = WORKERS } = setup;
   const meters = createQueueMeters(setup.metrics, setup.name, clock);
   meters.depth(() => line.length);
+  const problem: ProblemKind = {
+    part: `controller ${setup.name}`,
+    effect: 'The objects named here do not reach their desired state.',
+    afterMs: PROBLEM_AFTER_MS,
+    needsLeader: true,
+  };
   const keys = new Map<string, Key>();
   const line = new Line();
   let running = 0;
@@ -146,10 +158,12 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
   /** Puts a key that was handled in line again, if it has changed meanwhile or the work has failed. */
   const settle = (name: string, key: Key, error: unknown) => {
     const isDirty = key.state === 'runningDirty';
+    if (error === undefined && key.failures > 0) log.problems.ended(problem, name);
     key.failures = error === undefined ? 0 : key.failures + 1;
     let delayMs = WAVE_MS;
     if (error !== undefined) {
       meters.retried();
+      log.problems.failed(problem, messageOf(error), name);
       delayMs = Math.min(KEY_RETRY_MIN_MS * 2 ** (key.failures - 1), KEY_RETRY_MAX_MS);
       log.warn('handling failed; trying again', { queue: setup.name, key: name, delayMs, error: messageOf(error) });
     } else if (!isDirty) {
@@ -190,6 +204,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
       run += 1;
       for (const key of keys.values()) key.timer?.cancel();
       keys.clear();
+      log.problems.ended(problem);
       line.clear();
     },
     get length() {

@@ -12,6 +12,15 @@ import { writeSurely, type Errand } from './sure-writes.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTED } from './preemption.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_BOUND: ExpiringProblemKind = {
+  part: 'scheduler',
+  effect: 'Some Pods stay Pending though a node has room.',
+  afterMs: 30_000,
+  expiresMs: 30_000,
+  needsLeader: true,
+};
 
 /** The time for which a node keeps room for a Pod that may be bound to it. A leader without a quorum resigns long before. */
 const DOUBT_MS_MAX = 120_000;
@@ -62,7 +71,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
   };
   const refused: Binder['refused'] = (binding, error, failed) => {
     if (!isApiError(error, 'NotFound'))
-      log.warn('a binding failed', { pod: binding.info.key, error: messageOf(error) });
+      log.warn('a binding failed', { pod: binding.info.key, error: messageOf(error) }, NOT_BOUND);
     failed(binding);
   };
   /** Sends all open bindings, and takes those from `open` whose outcome is known. */

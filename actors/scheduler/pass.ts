@@ -20,6 +20,14 @@ import { objectKey } from '#src/client/informer.ts';
 import { CLAIM_ELSEWHERE } from './plugins/volume-binding.ts';
 import { volumeNeeds } from './storage.ts';
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_BOUND: ExpiringProblemKind = {
+  part: 'scheduler',
+  effect: 'Pods stay Pending.',
+  expiresMs: 60_000,
+  needsLeader: true,
+};
 
 /** The longest time that placement may hold the event loop before other work gets a turn. */
 const SLICE_MS = 4;
@@ -196,7 +204,7 @@ class InFlight {
   send(work: (doubted: () => void) => Promise<void>): void {
     const doubt = Promise.withResolvers<void>();
     const ended: Promise<void> = work(doubt.resolve)
-      .catch((error: unknown) => this.#log.error('a batch of bindings failed', { error: messageOf(error) }))
+      .catch((error: unknown) => this.#log.error('a batch of bindings failed', { error: messageOf(error) }, NOT_BOUND))
       .finally(() => this.#open.delete(ended));
     this.#open.add(ended);
     const awaited: Promise<void> = Promise.race([ended, doubt.promise]).finally(() => this.#awaited.delete(awaited));

@@ -28,6 +28,14 @@ import { DEFAULT_PROFILE } from './profiles.ts';
 import { SchedulingQueue } from './queue.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { Storage } from './storage.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const PASS_FAILED: ExpiringProblemKind = {
+  part: 'scheduler',
+  effect: 'Pods stay Pending.',
+  expiresMs: 60_000,
+  needsLeader: true,
+};
 
 export { place, type Placement } from './place.ts';
 export type { PolicyFiles, PolicyReport, SchedulerSettings } from './placer.ts';
@@ -124,7 +132,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       const thisRun = run;
       const work = term === 0 ? Promise.resolve() : pass.run(term, () => thisRun === run);
       void work
-        .catch((error: unknown) => log.error('a pass failed', { error: messageOf(error) }))
+        .catch((error: unknown) => log.error('a pass failed', { error: messageOf(error) }, PASS_FAILED))
         .finally(() => {
           isBusy = false;
           wake();

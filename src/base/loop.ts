@@ -1,11 +1,13 @@
 /**
  * Work that is done again and again: look, act, and after a pause once more. All loops of a node are of this kind, so that each
- * ends when it is stopped, never has two rounds at a time, and goes on after a failure.
+ * ends when it is stopped, never has two rounds at a time, goes on after a failure, and reports a streak of failures as a problem.
  */
 import type { Clock, Timer, Log } from './ports/clock.ts';
 import { messageOf } from './fault.ts';
 import type { Companion, CompanionNeeds, Companions } from './ports/companions.ts';
 import type { Connection } from './ports/http.ts';
+import type { ProblemKind } from './ports/problems.ts';
+import { createProblemReceiver, type ProblemMessage } from './problem-relay.ts';
 
 export interface Loop {
   /**
@@ -22,7 +24,9 @@ export interface Loop {
   soon(delayMs?: number): void;
 }
 
-export interface LoopOptions {
+export type LoopOptions = LoopTimes & (Fallible | Infallible);
+
+interface LoopTimes {
   clock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'>;
   /** One round. It may return the pause after it, where that is not the usual one. To be the last round it stops the loop. */
   look: () => Promise<number | void> | number | void;
@@ -35,12 +39,25 @@ export interface LoopOptions {
   retryMs?: number;
   /** As long as `retryMs` where none is named. */
   retryMsMax?: number;
-  /** Tells of a failed round, and in which time the next one comes. Absent: a round cannot fail, and if it does, that is a mistake which ends the program. */
+}
+
+interface Fallible {
+  log: Log;
+  /** What it means for users when rounds keep failing. The first round that succeeds ends the problem, and so does `stop`. */
+  problem: ProblemKind;
+  /** Handles a failed round, and learns when the next one comes. Absent: the first failure of a streak is logged. */
   failed?: (error: unknown, inMs: number) => void;
 }
 
+/** A round cannot fail. If it does, that is a bug, which ends the program. */
+interface Infallible {
+  log?: undefined;
+  problem?: undefined;
+  failed?: undefined;
+}
+
 export function createLoop(options: LoopOptions): Loop {
-  const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed } = options;
+  const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
   let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
   let timer: Timer | undefined;
   /** While it waits: when the next round begins. */
@@ -58,6 +75,11 @@ export function createLoop(options: LoopOptions): Loop {
     timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => void round(run));
   }
 
+  function endStreak(): void {
+    failures = 0;
+    log?.problems.ended(problem);
+  }
+
   async function round(ofRun: number): Promise<void> {
     state = 'looking';
     askedMs = Infinity;
@@ -66,13 +88,15 @@ export function createLoop(options: LoopOptions): Loop {
       const told = look();
       // Most rounds of an idle node end at once, and to wait for them takes longer than they do.
       restMs = (told instanceof Promise ? await told : told) ?? clock.shared?.(pauseMs) ?? pauseMs;
-      failures = 0;
+      if (failures > 0 && ofRun === run) endStreak();
     } catch (error) {
-      if (failed === undefined) throw error;
+      if (problem === undefined && failed === undefined) throw error;
       if (ofRun !== run) return;
       restMs = Math.min(retryMs * 2 ** failures, retryMsMax);
       failures += 1;
-      failed(error, restMs);
+      log?.problems.failed(problem, messageOf(error));
+      if (failed !== undefined) failed(error, restMs);
+      else if (failures === 1) log?.warn(`${problem.part} failed; retrying`, { error: messageOf(error) });
     }
     if (ofRun === run) wait(Math.min(restMs, askedMs));
   }
@@ -80,7 +104,6 @@ export function createLoop(options: LoopOptions): Loop {
   return {
     start(firstMs = pauseMs) {
       if (state !== 'stopped') return;
-      failures = 0;
       if (firstMs === 0) void round(run);
       else wait(firstMs);
     },
@@ -88,6 +111,7 @@ export function createLoop(options: LoopOptions): Loop {
       run += 1;
       state = 'stopped';
       timer?.cancel();
+      endStreak();
     },
     soon(delayMs = 0) {
       if (state === 'looking') askedMs = Math.min(askedMs, delayMs);
@@ -134,6 +158,8 @@ export async function askEach<T>(nodes: readonly string[], ask: (node: string) =
 
 /** A process that ran this long did not die of a failed start, so that the next pause is short again. */
 const STEADY_MS = 60_000;
+/** A process is no longer a problem when it has run this long, and twice as long as the one that died before it. */
+const RECOVERED_MS = 10_000;
 
 export interface KeptCompanion {
   /** Starts the process after this time. Does nothing while it runs or waits for a start. */
@@ -158,19 +184,27 @@ export function keepCompanion(options: {
   needs?: CompanionNeeds;
   /** `the relay`, for the log. */
   what: string;
+  /** What it means for users when the process keeps dying. */
+  problem: ProblemKind;
   /** The pause before it is started again; it doubles with each start that fails, up to the longest. */
   retryMs: number;
   retryMsMax: number;
   /** The first messages to each new process. If there are none yet, it fails, and is asked again. */
   first: () => object[] | Promise<object[]>;
+  /** Gets all messages but the process's problems, which go to the node's list. */
   message: (message: unknown) => void;
   ended?: (why: string) => void;
 }): KeptCompanion {
-  const { companions, clock, log, command, needs, what, retryMs, first } = options;
+  const { companions, clock, log, command, needs, what, problem, retryMs, first } = options;
+  const reported = createProblemReceiver(log.problems);
+  let recovery: Timer | undefined;
   let state: KeptCompanion['state'] = 'stopped';
   let companion: Companion | undefined;
   /** Grows with each stop, which may come while the first messages are awaited. */
   let stops = 0;
+  /** How long the last process ran before it died. */
+  let lastRunMs = 0;
+  let hasFailed = false;
 
   /** Returns the pause after a long run, and fails after a short one. */
   async function run(): Promise<number> {
@@ -184,12 +218,18 @@ export function keepCompanion(options: {
     companion = companions.start(
       command,
       {
-        message: options.message,
+        message(message) {
+          if ((message as { type?: unknown } | undefined)?.type === 'problem') reported.take(message as ProblemMessage);
+          else options.message(message);
+        },
         ended(why) {
+          recovery?.cancel();
+          reported.clear();
           companion = undefined;
           state = 'ended';
           options.ended?.(why);
-          if (clock.monotonicMs() - beganMs <= STEADY_MS) end.reject(new Error(why));
+          lastRunMs = Math.min(clock.monotonicMs() - beganMs, STEADY_MS);
+          if (lastRunMs < STEADY_MS) end.reject(new Error(why));
           else {
             log.warn(`${what} ended; it is started again`, { why, inMs: retryMs });
             end.resolve(retryMs);
@@ -199,13 +239,16 @@ export function keepCompanion(options: {
       needs,
     );
     state = 'running';
+    if (hasFailed) recovery = clock.after(Math.max(RECOVERED_MS, 2 * lastRunMs), () => log.problems.ended(problem));
+    hasFailed = false;
     for (const message of messages) companion.send(message);
     return await end.promise;
   }
 
   const loop = createLoop({
-    ...{ clock, look: run, pauseMs: retryMs, retryMs, retryMsMax: options.retryMsMax },
-    failed(error, inMs) {
+    ...{ clock, log, problem, look: run, pauseMs: retryMs, retryMs, retryMsMax: options.retryMsMax },
+    failed(error: unknown, inMs: number) {
+      hasFailed = true;
       log.warn(`${what} ${state === 'ended' ? 'ended; it is started again' : 'does not start'}`, {
         why: messageOf(error),
         inMs,
@@ -226,6 +269,8 @@ export function keepCompanion(options: {
       stops += 1;
       state = 'stopped';
       loop.stop();
+      recovery?.cancel();
+      reported.clear();
       companion?.end();
       companion = undefined;
     },

@@ -10,6 +10,16 @@ import { lastRemoved, nodeOf, presentMember } from './record-data.ts';
 import { answersNow, LIVE_MS } from './voters.ts';
 import type { Records } from './records.ts';
 import { createLoop } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_REMOVED: ExpiringProblemKind = {
+  part: 'membership',
+  effect: 'A member that never started stays in the cluster.',
+  remedy: "Remove it with 'kontiki member remove'.",
+  afterMs: 60_000,
+  expiresMs: 120_000,
+  needsLeader: true,
+};
 
 export const MEMBER_ACTIONS = ['promote', 'demote', 'remove', 'transfer', 'command-version'] as const;
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
@@ -237,7 +247,7 @@ export function createUnstartedSweep(options: {
         log.info(reason);
         await records.note({ atMs: clock.wallMs(), reason });
       } catch (error) {
-        log.info('a member that never started was not removed yet', { member: id, why: messageOf(error) });
+        log.info('a member that never started was not removed yet', { member: id, why: messageOf(error) }, NOT_REMOVED);
       }
     }
   }

@@ -28,6 +28,15 @@ import {
   type CertificateView,
   type RotationFacts,
 } from './rotation.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_ROTATED: ExpiringProblemKind = {
+  part: 'trust-rotation',
+  effect: 'The rotation of keys and trust roots does not advance.',
+  afterMs: 30_000,
+  expiresMs: 30_000,
+  needsLeader: true,
+};
 
 const LOOK_MS = 1000;
 /** A rotation that has waited for long is looked at less often: it may wait for weeks for people. */
@@ -155,7 +164,7 @@ export function createRotator(options: {
       if (role === 'leader') await ownKey.step();
       if (sealed !== undefined && !isQuiet) await step(sealed);
     } catch (error) {
-      log.debug('the trust roots are not replaced yet; trying again', { why: messageOf(error) });
+      log.debug('the trust roots are not replaced yet; trying again', { why: messageOf(error) }, NOT_ROTATED);
     }
   }
 

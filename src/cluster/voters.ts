@@ -10,6 +10,15 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const VOTERS_STAY: ExpiringProblemKind = {
+  part: 'membership',
+  effect: 'The cluster survives fewer failures than it could.',
+  afterMs: 60_000,
+  expiresMs: 30_000,
+  needsLeader: true,
+};
 
 export const VOTERS_WANTED_MAX = 5;
 /** A member that has answered within this time is alive. */
@@ -262,7 +271,7 @@ export function createVoterManager(options: {
         log.info('voters changed', { voters: decision.voters.join(','), why: decision.reason });
         await options.note(decision.reason);
       } catch (error) {
-        log.info('voters not changed', { why: messageOf(error) });
+        log.info('voters not changed', { why: messageOf(error) }, VOTERS_STAY);
       }
     }
     const isWaited = status.voters.length < 3 || status.learners.some((id) => status.progress[id]?.caughtUp === false);

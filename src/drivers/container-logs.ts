@@ -28,6 +28,13 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from './clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_LINKED: ExpiringProblemKind = {
+  part: 'container-logs',
+  effect: 'Log collectors that read /var/log miss containers of this node.',
+  expiresMs: 60_000,
+};
 
 const HOST_FOLDER = '/var/log';
 const PODS = 'pods';
@@ -206,6 +213,7 @@ function createOnce(log: Log): (what: string, act: () => void) => void {
     try {
       act();
     } catch (error) {
+      log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
       if (told.has(what)) return;
       told.add(what);
       log.warn(what, { error: messageOf(error) });

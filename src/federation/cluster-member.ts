@@ -9,6 +9,14 @@ import type { Peers } from '#src/base/ports/transport.ts';
 import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
 import { openMember, type Member, type MemberOptions } from './member.ts';
 import { DISK_PREFIX, othersOf, type FederationTimes, type Bond } from './own-records.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_STARTED: ExpiringProblemKind = {
+  part: 'federation',
+  effect: 'This cluster takes no part in its federation.',
+  expiresMs: 60_000,
+  needsLeader: true,
+};
 
 /** A member that has ended by itself is opened again after this. */
 const REOPEN_MS = 500;
@@ -92,7 +100,11 @@ export class ClusterMember {
     try {
       await this.#open(bond, this.#term);
     } catch (error) {
-      this.#log.warn('the member of the federation did not start; trying again', { why: messageOf(error) });
+      this.#log.warn(
+        'the member of the federation did not start; trying again',
+        { why: messageOf(error) },
+        NOT_STARTED,
+      );
       this.#later();
     }
   }

@@ -102,12 +102,8 @@ const clusterOf = (records: ReadonlyMap<ClusterName, MemberRecord>, member: stri
 
 /** The lines of this group must not look like those of the cluster's own. */
 function scopedLog(log: Log): Log {
-  const own = log.scope('federation');
   return {
-    debug: (...line) => own.debug(...line),
-    info: (...line) => own.info(...line),
-    warn: (...line) => own.warn(...line),
-    error: (...line) => own.error(...line),
+    ...log.scope('federation'),
     scope: (subsystem) => log.scope(`federation/${subsystem}`),
   };
 }

@@ -20,6 +20,16 @@ import {
   type Room,
   type Bond,
 } from './own-records.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const DUTY_WAITS: ExpiringProblemKind = {
+  part: 'federation',
+  effect: 'Changes of membership in the federation do not take effect.',
+  remedy: "See 'kontiki federation status'.",
+  afterMs: 60_000,
+  expiresMs: 30_000,
+  needsLeader: true,
+};
 
 const LOOK_MS = 1000;
 /** Capacity changes with every Pod. A part of it is too little to write. */
@@ -92,7 +102,7 @@ export function startSteward(options: StewardOptions): () => void {
       try {
         await work(federation.reader.local());
       } catch (error) {
-        log.debug('a duty for the federation waits', { work: work.name, why: messageOf(error) });
+        log.debug('a duty for the federation waits', { work: work.name, why: messageOf(error) }, DUTY_WAITS);
       }
     }
   }

@@ -51,5 +51,11 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
       written = text;
     },
     failed: (error) => log.warn('the status of this agent is not on disk', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'status-file',
+      effect: "'kontiki status' on this machine shows an old state.",
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
   }).start(0);
 }

@@ -137,6 +137,13 @@ function keepKubeconfig(options: {
       if (why !== told) log.warn('the kubeconfig of this node is not up to date', { why });
       told = why;
     },
+    log,
+    problem: {
+      part: 'kubeconfig',
+      effect: 'The kubeconfig in the data directory is not updated or renewed.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+      needsLeader: true,
+    },
   }).start(0);
 }
 

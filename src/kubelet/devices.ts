@@ -14,6 +14,14 @@ import type { Client } from '#src/client/client.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
 import { createSequences } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_RELEASED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'Volumes or devices of deleted Pods are not released.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
 
 const VERSION = 'v1.DRAPlugin';
 const SERVICE = 'k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin';
@@ -140,7 +148,7 @@ export function createDeviceDrivers(options: {
         .then((notes) => {
           sweep(new Set(notes.map(({ podUid }) => podUid)).difference(podUids));
         })
-        .catch((error: unknown) => log.warn('devices in use are not known', { error: messageOf(error) }));
+        .catch((error: unknown) => log.warn('devices in use are not known', { error: messageOf(error) }, NOT_RELEASED));
     },
   };
 }
@@ -203,6 +211,7 @@ export function createSweeper(options: {
           const why = messageOf(error);
           if (told.get(podUid) !== why) log.warn(`${failure}; trying again`, { pod: podUid, error: why });
           told.set(podUid, why);
+          log.problems.failed(NOT_RELEASED, `${failure}: ${why}`, podUid);
         })
         .finally(() => running.delete(podUid));
     }

@@ -53,6 +53,16 @@ import { createStartLimit, Workers } from './workers.ts';
 import { createStaticPods, isStatic, type StaticPods } from './static-pods.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
 import { createOwnFolders, createShownVolumes } from './volumes/own-folders.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_STARTED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'No Pod starts on this node.',
+  remedy: 'Remove the cause and restart the node.',
+  blocks: 'new-pods',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 export type { KubeletConfig } from './parts.ts';
 
@@ -297,7 +307,9 @@ class NodeKubelet implements Kubelet {
     this.#devicePlugins?.start();
     this.#sync
       .start()
-      .catch((error: unknown) => this.#options.log.error('the kubelet could not begin', { error: messageOf(error) }));
+      .catch((error: unknown) =>
+        this.#options.log.error('the kubelet could not begin', { error: messageOf(error) }, NOT_STARTED),
+      );
   }
 
   isReady(): boolean {

@@ -81,6 +81,12 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
       }
     },
     failed: (error) => log.debug('the node status waits for the API', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'node-status',
+      effect: 'The node will count as not ready, and its Pods will be replaced.',
+      needsLeader: true,
+    },
   });
   return {
     start: () => loop.start(0),

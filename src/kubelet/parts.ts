@@ -31,6 +31,14 @@ import type { ContainerDefaults } from './spec/security.ts';
 import type { PodFile } from './static-pods.ts';
 import type { MeasuredPod, OwnUsage, HostRoom } from './stats/usage.ts';
 import type { Refusal } from './admission-rules.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const LEFTOVERS: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'Deleted Pods keep disk space and addresses on this node.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
 
 /** Resources that a container reserves on its node. */
 export interface Claimed {
@@ -198,7 +206,7 @@ export class Leftovers {
       const holders = [...seen.sandboxes, ...seen.containers].map(({ podUid }) => podUid);
       this.#sweepVolumes(new Set([...explained, ...holders])).catch((error: unknown) => {
         this.#hasSweptVolumes = false;
-        log.warn('volumes of deleted pods stay', { error: messageOf(error) });
+        log.warn('volumes of deleted pods stay', { error: messageOf(error) }, LEFTOVERS);
       });
     }
     for (const sandbox of [...seen.sandboxes, ...lostSandboxes(seen)]) {
@@ -206,7 +214,9 @@ export class Leftovers {
       this.#removing.add(sandbox.id);
       this.#removeSandbox(sandbox, seen)
         .then(removed)
-        .catch((error: unknown) => log.warn('a sandbox stays', { sandbox: sandbox.id, error: messageOf(error) }))
+        .catch((error: unknown) =>
+          log.warn('a sandbox stays', { sandbox: sandbox.id, error: messageOf(error) }, LEFTOVERS),
+        )
         .finally(() => this.#removing.delete(sandbox.id));
     }
   }

@@ -19,6 +19,14 @@ import type { Workers } from './workers.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import { createLoop, pause, type Loop } from '#src/base/loop.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const POD_FAILED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'That Pod does not start.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 /** Runtime events are hints and may be lost; so often everything is compared. */
 const LOOK_MS = 10_000;
@@ -72,6 +80,12 @@ export class PodSync {
         await this.#lookOnce().finally(() => (this.#isLooking = false));
       },
       failed: (error) => log.warn('the runtime does not answer; looking again', { error: messageOf(error) }),
+      log,
+      problem: {
+        part: 'container-runtime',
+        effect: 'No container starts or stops on this node.',
+        remedy: 'Check that the container engine runs and answers.',
+      },
     });
   }
 
@@ -220,7 +234,7 @@ export class PodSync {
     kubelet.metrics
       .pod('create', () => worker.activate())
       .catch((error: unknown) =>
-        kubelet.log.error('a pod could not be taken up', { pod: name, error: messageOf(error) }),
+        kubelet.log.error('a pod could not be taken up', { pod: name, error: messageOf(error) }, POD_FAILED),
       );
   }
 

@@ -8,6 +8,14 @@ import type { KubeletParts, PullingAccount } from './parts.ts';
 import { isRegistryAway } from './images.ts';
 import { createPodTokens } from './volumes/claims.ts';
 import { readImageReference, registryOf } from '#src/base/image-reference.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_LOGIN: ExpiringProblemKind = {
+  part: 'image-credentials',
+  effect: 'Images are pulled without the login of the credential provider.',
+  afterMs: 0,
+  expiresMs: 120_000,
+};
 
 /** A pull that takes longer is told while it lasts. */
 const PULL_TOLD_MS = 1000;
@@ -104,7 +112,7 @@ async function loginsOf(kubelet: KubeletParts, { pod, image, event }: ImageWish)
   try {
     return (await config.logins?.(image, account)) ?? [];
   } catch (error) {
-    log.warn('a login is missing', { error: messageOf(error) });
+    log.warn('a login is missing', { error: messageOf(error) }, NO_LOGIN);
     return [];
   }
 }

@@ -15,6 +15,14 @@ import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+
+const WRONG_FILE: ProblemKind = {
+  part: 'static-pods',
+  effect: 'The Pod of that file does not start, or keeps its earlier form.',
+  remedy: 'Correct the file.',
+};
 
 /** The interval of Kubernetes' fileCheckFrequency. */
 const LOOK_MS = 20_000;
@@ -110,6 +118,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     if (problems.length > 0 && problems.join('\n') !== told)
       log.warn('static pods cannot be read', { problems: problems.join('; ') });
     told = problems.join('\n');
+    observe(log.problems, WRONG_FILE, problems.length === 0 ? undefined : problems.join('; '));
     const uids = (pods: Map<string, Pod>): string => [...pods.values()].map(({ metadata }) => metadata.uid).join();
     const isNew = uids(next) !== uids(known);
     known = next;
@@ -121,6 +130,12 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   const loop = createLoop({
     ...{ clock, look: () => files && look(files), pauseMs: LOOK_MS },
     failed: (error) => log.warn('static pods cannot be read', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'static-pods',
+      effect: 'Changes of static Pods have no effect.',
+      needsLeader: true,
+    },
   });
   return {
     start() {

@@ -8,6 +8,7 @@ import type { HostNode } from './service-rules.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** '' where Pods have no network of their own, and no policy counts. */
 export const SUBNETS = 'kontiki/subnets';
@@ -140,16 +141,18 @@ export function createApplier(options: {
   log: Log;
   /** `the service rules`, for messages. */
   what: string;
+  /** What it means for users when it keeps failing. */
+  problem: ProblemKind;
   apply: () => Promise<void>;
   /** The time without a change after which it is applied again. */
   repairMs: number;
 }): Applier {
-  const { clock, log, apply, repairMs } = options;
+  const { clock, log, problem, apply, repairMs } = options;
   let isStopped = false;
   let awaiting: PromiseWithResolvers<void>[] = [];
 
   const loop = createLoop({
-    ...{ clock, pauseMs: repairMs, retryMs: RETRY_MS, retryMsMax: RETRY_MAX_MS },
+    ...{ clock, log, problem, pauseMs: repairMs, retryMs: RETRY_MS, retryMsMax: RETRY_MAX_MS },
     async look() {
       const mine = awaiting;
       awaiting = [];
@@ -161,7 +164,8 @@ export function createApplier(options: {
         throw error;
       }
     },
-    failed: (error) => log.warn(`${options.what} could not be applied; trying again`, { error: messageOf(error) }),
+    failed: (error: unknown) =>
+      log.warn(`${options.what} could not be applied; trying again`, { error: messageOf(error) }),
   });
 
   // Before the first change there is nothing to apply.

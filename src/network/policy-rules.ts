@@ -278,6 +278,10 @@ export function createPodNetwork(options: {
       );
       await dataplane.applyPolicies(wanted);
     },
+    problem: {
+      part: 'network-policies',
+      effect: 'Changes of NetworkPolicies are not enforced on this node, and Pods that they select do not start.',
+    },
   });
 
   function changed(): void {

@@ -30,6 +30,15 @@ import { byService } from '#src/client/indices.ts';
 import { inSlices, Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_OWNED: ExpiringProblemKind = {
+  part: 'service-rules',
+  effect: 'This node does not update the rules of Services.',
+  remedy: 'Restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 /** Rules are applied again this often even without a change, in case someone removed them. */
 const REPAIR_MS = 30_000;
@@ -98,6 +107,10 @@ export function createProxy(options: ProxyOptions): Proxy {
     async apply() {
       if (dataplane.owns()) await dataplane.applyRoutes(podRoutes(nodes.list(), nodeName));
     },
+    problem: {
+      part: 'pod-routes',
+      effect: 'Pods on this machine may not reach Pods on other machines.',
+    },
   });
   let isStopped = false;
 
@@ -132,7 +145,7 @@ export function createProxy(options: ProxyOptions): Proxy {
     start() {
       for (const copy of [services, slices, nodes]) copy.start();
       own().catch((error: unknown) => {
-        if (!isStopped) log.error('the data plane cannot be owned', { error: messageOf(error) });
+        if (!isStopped) log.error('the data plane cannot be owned', { error: messageOf(error) }, NOT_OWNED);
       });
     },
     async stop() {
@@ -183,6 +196,11 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier {
       );
       took?.observe({}, (clock.monotonicMs() - fromMs) / 1000);
     },
+    problem: {
+      part: 'service-rules',
+      effect: 'Services on this machine do not answer, or lead to Pods that are gone.',
+      blocks: 'traffic',
+    },
   });
 }
 
@@ -209,6 +227,10 @@ function createBalancers(
         await dataplane.announce(wasCutOff ? [] : announcedBy(own, { services, nodes, pool, slicesOf: ofService }));
       const names = new Set(hostNodesOf(copies.nodes.list(), nodeName).map(({ name }) => name));
       await dataplane.applyHealthChecks(healthChecks(copies.services.list(), ofService, names));
+    },
+    problem: {
+      part: 'load-balancers',
+      effect: 'This machine does not answer for the addresses of load balancers.',
     },
   });
   const checking = createLoop({

@@ -161,6 +161,11 @@ export function createAgentDoor(options: {
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
     failed: (error) => log.warn('the agents cannot be looked up', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'agents',
+      effect: 'This server does not learn of new or removed agents.',
+    },
   });
   return {
     start: () => loop.start(0),

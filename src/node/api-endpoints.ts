@@ -163,6 +163,12 @@ export function createApiEndpointsKeeper(options: {
       if (term !== undefined) await look(term);
     },
     failed: (error) => log.debug('the endpoints of the API are looked at again later', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'api-endpoints',
+      effect: "The Service 'kubernetes' may lead Pods to servers that are gone.",
+      needsLeader: true,
+    },
   });
 
   /** Nodes tell something every few seconds. */

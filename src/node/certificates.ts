@@ -177,6 +177,13 @@ export function createNodeCertificates(
       log[isAnyDue() && why !== told ? 'warn' : 'debug']('the certificates of this node are not up to date', { why });
       told = why;
     },
+    log,
+    problem: {
+      part: 'certificates',
+      effect: 'The certificates of this node are not renewed. When they expire, it loses its links.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+      needsLeader: true,
+    },
   });
 
   return {

@@ -260,6 +260,13 @@ function createFirstObjects(options: DutiesOptions, admin: Client, leading: () =
       giving.stop();
     },
     failed: (error) => log.warn('the first objects are not there yet; trying again', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'default-objects',
+      effect: 'Default namespaces, roles or classes may be missing.',
+      remedy: 'Check whether an admission webhook or policy refuses them.',
+      needsLeader: true,
+    },
   });
 
   return {
@@ -320,6 +327,12 @@ export function createSealingWork(options: {
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
     failed: (error) => log.warn('older logs are not removed yet', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'encryption',
+      effect: 'Old logs and snapshots with unencrypted Secrets stay on this disk.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
   });
   return {
     start() {

@@ -174,6 +174,12 @@ class Age {
       ...{ clock: options.clock, look: () => this.#look(), pauseMs: LOOK_MS },
       failed: (error) =>
         options.log.debug('the age of what other clusters have told is not shown yet', { why: messageOf(error) }),
+      log: options.log,
+      problem: {
+        part: 'federation',
+        effect: 'Objects do not show that reports of other clusters are stale.',
+        needsLeader: true,
+      },
     });
     this.#loop.start();
   }

@@ -10,6 +10,15 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_SERVER: ExpiringProblemKind = {
+  part: 'kubelet-server',
+  effect: "Programs that call the kubelet's port directly get no answer.",
+  remedy: 'Remove the cause and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 const PODS_MAX = 110;
 
@@ -77,7 +86,7 @@ export function startKubeletServer(options: {
     else if (got !== undefined) kubelet.servedAt(got);
   };
   start().catch((error: unknown) =>
-    ports.log.warn('the kubelet has no HTTP server of its own', { error: messageOf(error) }),
+    ports.log.warn('the kubelet has no HTTP server of its own', { error: messageOf(error) }, NO_SERVER),
   );
 }
 

@@ -11,6 +11,15 @@ import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wir
 import { bootstrapOrJoin, type NodeIdentity } from './bootstrap.ts';
 import { clientAddressOf, networkAddresses, type NodeAddresses } from './network-address.ts';
 import type { NodeOptions } from './options.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_CLIENT_ADDRESS: ExpiringProblemKind = {
+  part: 'client-address',
+  effect: 'This node cannot take over the address for clients.',
+  remedy: 'Run it as root, with ip and nft installed.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 /** What a node has before it takes part. */
 export interface Links {
@@ -89,6 +98,8 @@ export async function prepareNetwork(
   if (moving !== undefined && !isRouted)
     ports.log.warn(
       `this node cannot answer for ${moving.ip} (setting network.clientAddress): that needs root, ip and nft`,
+      {},
+      NO_CLIENT_ADDRESS,
     );
   return { addresses, secondPods: second?.pods, isRouted };
 }

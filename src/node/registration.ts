@@ -10,6 +10,13 @@ import { isFault, messageOf, Fault } from '#src/base/fault.ts';
 import { COPY, type Wire, type Caller, type Relative } from '#src/consensus/wire/wire.ts';
 import { followsOn, markCopy } from '#src/cluster/identity.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const MOVED: ProblemKind = {
+  part: 'registration',
+  effect: 'This node takes no part in its cluster.',
+  afterMs: 0,
+};
 
 const RETRY_MS = 500;
 /** Turns without a leader after which this node dials all peers itself. */
@@ -81,8 +88,12 @@ export function createRegistration(options: RegistrationOptions): Registration {
     // Until the log has the new address, the others look for this node at its old one, or do not look for it at all.
     wire.reachOut(moved || lonelyTurns >= LONELY_TURNS);
     if (leader === undefined && moved) await tellAnybody();
-    if (moved && lonelyTurns === LOST_TURNS && !wire.states().some(({ connected }) => connected))
-      log.warn(lostMessage(wire, known, options.start.peerAddress));
+    if (moved && lonelyTurns === LOST_TURNS && !wire.states().some(({ connected }) => connected)) {
+      const message = lostMessage(wire, known, options.start.peerAddress);
+      log.warn(message);
+      log.problems.failed(MOVED, message);
+    }
+    if (leader !== undefined) log.problems.ended(MOVED);
     if (leader === undefined || !isMember) return false;
     if (moved) {
       if (leader === self) await membership.setAddress(member, options.start.peerAddress);
@@ -105,6 +116,12 @@ export function createRegistration(options: RegistrationOptions): Registration {
         loop.stop();
         options.onFatal(error);
       } else log.debug('not registered yet', { why: messageOf(error) });
+    },
+    log,
+    problem: {
+      part: 'registration',
+      effect: 'The cluster does not know the current address of this node.',
+      needsLeader: true,
     },
   });
   return {

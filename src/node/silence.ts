@@ -100,6 +100,13 @@ export function createSilenceWatch(options: {
     ...{ clock, look, pauseMs: LOOK_MS },
     // The member may have no Node object yet, or this node has ceased to lead.
     failed: (error) => log.debug('who answers is looked at again', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'failover',
+      effect: 'Addresses of load balancers move late when a node fails.',
+      needsLeader: true,
+      afterMs: 30_000,
+    },
   });
   return {
     start: () => loop.start(),

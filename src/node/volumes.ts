@@ -202,6 +202,12 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const loop = createLoop({
     ...{ clock, look: mend, pauseMs: MEND_MS },
     failed: (error) => log.debug('volumes keep their copies for now', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'volume-repair',
+      effect: 'Replicated volumes do not get lost copies back.',
+      needsLeader: true,
+    },
   });
   return {
     mark: () => cluster.mark(),

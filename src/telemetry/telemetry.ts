@@ -14,6 +14,7 @@ import type { Peers } from '#src/base/ports/transport.ts';
 import { askOther, KEEPS_NONE, serveOthers, type Ask } from './between-nodes.ts';
 import type { PodAnswers } from './pods.ts';
 import type { TelemetrySettings } from './settings.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
 
 export interface Answers {
   answers: { node: string; answer: unknown }[];
@@ -160,7 +161,7 @@ function createRunner(options: {
     send: (message: ToTelemetry) => companion.send(message),
   });
 
-  function take(message: FromTelemetry): void {
+  function take(message: Exclude<FromTelemetry, ProblemMessage>): void {
     if (message.type === 'log') log[message.level](message.message, message.fields);
     else dialogue.take(message);
   }
@@ -173,8 +174,12 @@ function createRunner(options: {
       started();
       return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies ToTelemetry];
     },
-    message: (message) => take(message as FromTelemetry),
+    message: (message) => take(message as Exclude<FromTelemetry, ProblemMessage>),
     ended: (why) => dialogue.lost(`the telemetry of this node ended: ${why}`),
+    problem: {
+      part: 'telemetry',
+      effect: 'This node stores no metrics, logs or traces. While it leads, no alerts are sent.',
+    },
   });
 
   return {
@@ -210,6 +215,7 @@ export type ToTelemetry =
 
 export type FromTelemetry =
   | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields?: LogFields }
+  | ProblemMessage
   | Spoken;
 
 // Questions and their answers, both ways over one channel of messages: the node asks its process, and the process asks the node.

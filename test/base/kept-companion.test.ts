@@ -4,6 +4,10 @@ import type { Companions } from '#src/base/ports/companions.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { drained } from '../support/virtual.ts';
+import { createProblemSender } from '#src/base/problem-relay.ts';
+import type { Problems } from '#src/base/ports/problems.ts';
+
+const DOWN = { part: 'relay', effect: 'Nothing is relayed.' };
 
 test('a process that ends is started again, later and later, and is told all anew', async (t) => {
   const { clock, move } = byHand();
@@ -20,6 +24,7 @@ test('a process that ends is started again, later and later, and is told all ane
   let hasFirst = true;
   const kept = keepCompanion({
     ...{ companions, clock, log: memoryLog(), command: 'relay', what: 'the relay', retryMs: 100, retryMsMax: 300 },
+    problem: DOWN,
     first: () => (hasFirst ? [{ first: true }] : Promise.reject(new Error('no key yet'))),
     message: () => undefined,
   });
@@ -59,4 +64,56 @@ test('a process that ends is started again, later and later, and is told all ane
   await pass(10_000);
   t.is(starts.length, 7);
   t.is(kept.state, 'stopped');
+});
+
+/** A companion that dies `lifeMs` after each start. */
+function dying(life: { ms: number }) {
+  const { clock, move } = byHand();
+  const log = memoryLog(clock);
+  const inside: Problems[] = [];
+  const kept = keepCompanion({
+    ...{ clock, log, command: 'relay', what: 'the relay', problem: DOWN, retryMs: 500, retryMsMax: 4000 },
+    companions: {
+      logFile: (name) => name,
+      folder: (name) => name,
+      start(_command, on) {
+        inside.push(createProblemSender((message) => on.message(structuredClone(message))));
+        const timer = clock.after(life.ms, () => on.ended('out of memory'));
+        return { send: () => undefined, end: () => timer.cancel() };
+      },
+    },
+    first: () => [],
+    message: () => undefined,
+  });
+  kept.start();
+  const pass = async (ms: number): Promise<string[]> => {
+    for (let left = ms; left > 0; left -= 500) {
+      await drained();
+      move(500);
+    }
+    await drained();
+    return log.problems.list().map(({ part, cause }) => `${part}: ${cause}`);
+  };
+  return { pass, inside };
+}
+
+for (const lifeMs of [0, 20_000])
+  test(`a process that dies ${lifeMs} ms after each start is a problem until one keeps running`, async (t) => {
+    const life = { ms: lifeMs };
+    const { pass } = dying(life);
+    t.deepEqual(await pass(45_000), ['relay: out of memory']);
+    t.deepEqual(await pass(14_000), ['relay: out of memory'], 'also while the next one runs');
+    life.ms = Infinity;
+    t.deepEqual(await pass(70_000), []);
+  });
+
+test('the problems of a process are those of its node, and end with the process', async (t) => {
+  const { pass, inside } = dying({ ms: 100_000 });
+  const full = { part: 'queue', effect: 'Lines are dropped.', afterMs: 0 };
+  inside[0]!.failed(full, 'disk full', 'a');
+  inside[0]!.failed(full, 'disk full', 'b');
+  t.deepEqual(await pass(500), ['queue: a: disk full (and 1 more)']);
+  inside[0]!.ended(full, 'a');
+  t.deepEqual(await pass(500), ['queue: b: disk full']);
+  t.deepEqual(await pass(100_000), []);
 });

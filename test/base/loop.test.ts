@@ -3,16 +3,20 @@ import { createLoop, pause, type LoopOptions } from '#src/base/loop.ts';
 import { sharedPause } from '#src/drivers/clock.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { drained } from '../support/virtual.ts';
+import { memoryLog } from '../support/memory-log.ts';
 
 /** A loop whose rounds are noted with their times. */
-function lab(options: Partial<LoopOptions> = {}) {
+function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {}) {
   const { clock, move } = byHand();
   const rounds: number[] = [];
   const told: string[] = [];
+  const log = memoryLog(clock);
   const loop = createLoop({
     clock,
+    log,
+    problem: { part: 'a-part', effect: 'Nothing works.' },
     pauseMs: 100,
-    failed: (error) => told.push((error as Error).message),
+    failed: (error: unknown) => told.push((error as Error).message),
     ...options,
     look() {
       rounds.push(clock.monotonicMs());
@@ -27,7 +31,7 @@ function lab(options: Partial<LoopOptions> = {}) {
     }
     await drained();
   };
-  return { clock, loop, rounds, told, run };
+  return { clock, loop, rounds, told, run, problems: log.problems };
 }
 
 test('a round comes after each pause, until the loop is stopped', async (t) => {
@@ -137,4 +141,32 @@ test('loops that began at different times soon have their rounds together, and k
   t.is(rounds.second.length, 15);
   t.deepEqual(rounds.five, [5130, 10_000, 15_000]);
   t.deepEqual(rounds.short.slice(0, 2), [330, 530], 'what is short waits for something, and is not moved');
+});
+
+test('a streak of failures is a problem with its first time and last error, until a round succeeds', async (t) => {
+  let isBroken = true;
+  const { clock, loop, rounds, run, problems } = lab({
+    pauseMs: 1000,
+    look() {
+      if (isBroken) throw new Error(`round ${rounds.length}`);
+    },
+  });
+  const sinceMs = clock.wallMs();
+  loop.start(0);
+  await run(4000);
+  t.deepEqual(problems.list(), [], 'a short streak is only logged');
+  await run(1000);
+  t.deepEqual(problems.list(), [{ part: 'a-part', sinceMs, cause: 'round 6', effect: 'Nothing works.' }]);
+  isBroken = false;
+  await run(1000);
+  t.deepEqual(problems.list(), []);
+});
+
+test('a loop that is stopped has no problem', async (t) => {
+  const { loop, run, problems } = lab({ pauseMs: 5000, look: () => Promise.reject(new Error('broken')) });
+  loop.start(0);
+  await run(5000);
+  t.is(problems.list().length, 1);
+  loop.stop();
+  t.deepEqual(problems.list(), []);
 });

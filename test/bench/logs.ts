@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClock } from '#src/drivers/clock.ts';
-import type { Log } from '#src/base/ports/clock.ts';
 import type { Line } from '#src/telemetry/logs/line.ts';
 import { createLogs } from '#src/telemetry/logs/logs.ts';
 import { openHistory } from '#src/telemetry/logs/store/history.ts';
 import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts';
 import type { PodName } from '#src/telemetry/pods.ts';
 import { row } from './load.ts';
+import { createLog } from '#src/drivers/log/log.ts';
 
 const CONTAINERS = 100;
 const BATCH = 1000;
@@ -21,7 +21,7 @@ const BATCH = 1000;
 const QUIET_MS = 10_000;
 const DAY_MS = 86_400_000;
 
-const log: Log = { debug() {}, info() {}, warn: console.warn, error: console.error, scope: () => log };
+const log = createLog({ level: 'warn' });
 
 export async function logsBench({ quick }: { quick: boolean }): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-logs-'));

@@ -12,7 +12,14 @@ test('what fails is tried again less and less often, and at once after a change'
     attempts += 1;
     return Promise.reject(new Error('no such program'));
   };
-  const applier = createApplier({ clock, log: memoryLog(), what: 'a part', apply, repairMs: 2000 });
+  const applier = createApplier({
+    clock,
+    log: memoryLog(),
+    what: 'a part',
+    problem: { part: 'a-part', effect: 'Nothing works.' },
+    apply,
+    repairMs: 2000,
+  });
   applier.changed();
   for (let i = 0; i < 240; i += 1) {
     move(250);

@@ -16,9 +16,9 @@ import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { hostPortRuleset } from '#src/drivers/dataplane/host-port-rules.ts';
 import { removeNodeNetwork } from '#src/drivers/dataplane/remains.ts';
 import type { NodeNetwork, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import { createLog } from '#src/drivers/log/log.ts';
 
-const quiet: Log = { debug() {}, info() {}, warn() {}, error() {}, scope: () => quiet };
+const quiet = createLog({ write: () => undefined });
 const SERVER = `const u=require('node:dgram').createSocket('udp6',(_,r)=>u.send(process.argv[1],r.port,r.address)).bind(8080);require('node:http').createServer((q,s)=>s.end(process.argv[1]+' '+q.socket.remoteAddress)).listen(8080,()=>console.log('up'))`;
 /** So many requests, one after the other, each over a connection of its own; a line for each. */
 const ASK = `

@@ -1,20 +1,24 @@
 /** A log that keeps its lines, for tests that read or ignore them. */
-import type { Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import type { Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import { logOf } from '#src/base/log.ts';
+import { createProblems } from '#src/base/problems.ts';
 
 export interface MemoryLog extends Log {
   lines: { level: LogLevel; message: string; fields: LogFields | undefined }[];
 }
 
-export function memoryLog(): MemoryLog {
+/** With a test's clock its problems begin and expire in that clock's time. */
+export function memoryLog(
+  clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = { monotonicMs: () => 0, wallMs: () => 0 },
+): MemoryLog {
   const lines: MemoryLog['lines'] = [];
-  const at = (level: LogLevel) => (message: string, fields?: LogFields) => void lines.push({ level, message, fields });
   const log: MemoryLog = {
     lines,
-    debug: at('debug'),
-    info: at('info'),
-    warn: at('warn'),
-    error: at('error'),
-    scope: () => log,
+    ...logOf({
+      write: (level, message, fields) => void lines.push({ level, message, fields }),
+      scope: () => log,
+      problems: createProblems(clock),
+    }),
   };
   return log;
 }

@@ -1,3 +1,5 @@
+import type { ExpiringProblemKind, Problems } from './problems.ts';
+
 /** Time. Real: `drivers/clock.ts`; virtual: `sim/clock.ts`. */
 export interface Timer {
   /** After this the callback does not run. Idempotent. */
@@ -44,11 +46,16 @@ export interface Random {
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFields = Record<string, string | number | boolean | undefined>;
 
+/** Writes one line. A failure that can last names its `problem`, so that it is never only in the log. */
+type LogLine = (message: string, fields?: LogFields, problem?: ExpiringProblemKind) => void;
+
 export interface Log {
-  debug(message: string, fields?: LogFields): void;
-  info(message: string, fields?: LogFields): void;
-  warn(message: string, fields?: LogFields): void;
-  error(message: string, fields?: LogFields): void;
+  debug: LogLine;
+  info: LogLine;
+  warn: LogLine;
+  error: LogLine;
+  /** The node's lasting failures; all scopes share them. */
+  readonly problems: Problems;
   /** A log whose lines name this subsystem (`raft`, `kubelet`). */
   scope(subsystem: string): Log;
 }

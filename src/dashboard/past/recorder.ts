@@ -127,6 +127,12 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     look: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
     pauseMs: EVERY_MS,
     failed: (error) => log.debug('changes of objects are told later', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'object-history',
+      effect: 'Changes of objects are not recorded.',
+      afterMs: 30_000,
+    },
   });
 
   return {

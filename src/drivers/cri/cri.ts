@@ -219,6 +219,12 @@ function createLooks(
   const loop = createLoop({
     ...{ clock: quietClock, look: round, pauseMs: LOOK_MS },
     failed: (error) => log.debug('the engine cannot be looked at', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'container-runtime',
+      effect: 'Containers that exit are noticed late.',
+      remedy: 'Check that containerd runs.',
+    },
   });
 
   return (handle) => {

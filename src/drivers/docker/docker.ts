@@ -40,6 +40,14 @@ import { createSubPaths } from '../volumes/sub-path.ts';
 import { createDockerVolumes } from './volumes.ts';
 import { hostname } from 'node:os';
 import { runCtr } from '../engines/ctr.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_INSPECTED: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'The state of a container is unknown.',
+  remedy: 'Restart the Docker engine.',
+  expiresMs: 60_000,
+};
 
 export { connectEngine, pingEngine } from './engine.ts';
 
@@ -262,7 +270,7 @@ async function listedContainer(host: Host, listed: ContainerInfo): Promise<Conta
     const info = await inspectListed(host, listed);
     return info && (await stateOf(host, info));
   } catch (error) {
-    host.log.warn('a container cannot be inspected', { container: listed.Id, error: messageOf(error) });
+    host.log.warn('a container cannot be inspected', { container: listed.Id, error: messageOf(error) }, NOT_INSPECTED);
     return uncertainState(listed);
   }
 }

@@ -3,6 +3,8 @@
  */
 import type { Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
 import { fstatSync, ftruncateSync, openSync, readSync, writeFileSync, writeSync } from 'node:fs';
+import { logOf } from '#src/base/log.ts';
+import { createProblems } from '#src/base/problems.ts';
 
 const ranks: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
@@ -19,22 +21,19 @@ export interface LogSettings {
  * The real Log. Text lines read `12:03:44.120 WARN  raft: sentence key=value`; a line never
  * breaks, whatever the message holds, so that `grep` and `tail` see whole events.
  */
-export function createLog(settings: LogSettings = {}, subsystem = 'node'): Log {
+export function createLog(settings: LogSettings = {}, root = 'node'): Log {
   const minimum = ranks[settings.level ?? 'info'];
   const write = settings.write ?? ((line: string) => void process.stderr.write(line));
   const format = settings.json === true ? jsonLine : textLine;
-  const at =
-    (level: LogLevel) =>
-    (message: string, fields: LogFields = {}): void => {
-      if (ranks[level] >= minimum) write(format({ time: new Date(), level, subsystem, message, fields }));
-    };
-  return {
-    debug: at('debug'),
-    info: at('info'),
-    warn: at('warn'),
-    error: at('error'),
-    scope: (name) => createLog(settings, name),
-  };
+  const problems = createProblems({ monotonicMs: () => performance.now(), wallMs: () => Date.now() });
+  const scope = (subsystem: string): Log =>
+    logOf({
+      ...{ scope, problems },
+      write(level, message, fields = {}) {
+        if (ranks[level] >= minimum) write(format({ time: new Date(), level, subsystem, message, fields }));
+      },
+    });
+  return scope(root);
 }
 
 interface Event {

@@ -13,6 +13,23 @@ import type { PluginCalls } from './answers.ts';
 import { createServer, type Socket } from 'node:net';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_SERVED: ExpiringProblemKind = {
+  part: 'plugins',
+  effect: 'Device plug-ins cannot register on this node.',
+  remedy: 'Remove the cause and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
+
+const NOT_REGISTERED: ExpiringProblemKind = {
+  part: 'plugins',
+  effect: 'Its volumes or devices cannot be used on this node.',
+  remedy: 'See the log of the plug-in.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+};
 
 /** The interval at which the folder of sockets is read. */
 const LOOK_MS = 1_000;
@@ -88,7 +105,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
           log.info('a plug-in is registered', { type: info.type, name: info.name });
         } catch (error) {
           known.notBeforeMs = performance.now() + RETRY_MS;
-          log.warn('a plug-in is not registered', { socket: basename(path), error: messageOf(error) });
+          log.warn('a plug-in is not registered', { socket: basename(path), error: messageOf(error) }, NOT_REGISTERED);
         } finally {
           known.isBusy = false;
           // The socket vanished while the plug-in was being registered.
@@ -116,6 +133,12 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
       const loop = createLoop({
         ...{ clock: quietClock, look, pauseMs: LOOK_MS },
         failed: (error) => log.warn('plug-ins cannot be looked for', { error: messageOf(error) }),
+        log,
+        problem: {
+          part: 'plugins',
+          effect: 'CSI drivers and device plug-ins cannot register on this node.',
+          remedy: 'Check the free space and the permissions of the data directory.',
+        },
       });
       loop.start(0);
       return () => {
@@ -175,7 +198,7 @@ function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log:
     take.then(
       (accept) => accept(socket),
       (error: unknown) => {
-        log.error('plug-ins are not answered', { error: messageOf(error) });
+        log.error('plug-ins are not answered', { error: messageOf(error) }, NOT_SERVED);
         socket.destroy();
       },
     );
@@ -195,7 +218,7 @@ function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log:
     await chmod(path, 0o600);
   };
   const begun = begin().catch((error: unknown) =>
-    log.warn('no plug-in of devices finds this node', { socket: path, error: messageOf(error) }),
+    log.warn('no plug-in of devices finds this node', { socket: path, error: messageOf(error) }, NOT_SERVED),
   );
   return () => {
     isStopped = true;

@@ -38,6 +38,14 @@ import { quietClock } from '../clock.ts';
 import { diskSpace, createSecretMemory } from '../volumes/tmpfs.ts';
 import { openHostPath } from '../volumes/host-path.ts';
 import { join } from 'node:path';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const STATE_UNREADABLE: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'Containers that exit are noticed late.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  expiresMs: 30_000,
+};
 
 /** The exit code of a removed container, as after SIGKILL. */
 const KILLED = 137;
@@ -317,7 +325,7 @@ function createEvents(files: RuntimeFiles, log: Log): Events {
     try {
       act();
     } catch (error) {
-      log.warn('the state of containers cannot be read; looking again', { error: messageOf(error) });
+      log.warn('the state of containers cannot be read; looking again', { error: messageOf(error) }, STATE_UNREADABLE);
     }
   }
 

@@ -25,6 +25,15 @@ import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { mountsBelow } from './tmpfs.ts';
 import { makeMountPoint } from './host-path.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const MOUNT_STAYS: ExpiringProblemKind = {
+  part: 'volumes',
+  effect: 'Deleting the data directory would also delete the files behind that mount.',
+  remedy: 'Unmount it by hand.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 /** A flag that Node's constants lack. It names a file without opening it, so that no right to read it is needed. */
 const O_PATH = 0o10000000;
@@ -171,7 +180,9 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
   // they lead to.
   if (canBind && existsSync(directory))
     for (const podUid of readdirSync(directory))
-      clear(podUid).catch((error: unknown) => log.warn('a mount stays', { pod: podUid, error: messageOf(error) }));
+      clear(podUid).catch((error: unknown) =>
+        log.warn('a mount stays', { pod: podUid, error: messageOf(error) }, MOUNT_STAYS),
+      );
 
   return {
     async open(mounts, { podUid, key }) {

@@ -7,6 +7,14 @@ import { createHash } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { statfs } from 'node:fs/promises';
 import type { DiskSpace } from '#src/base/ports/volumes.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_TMPFS: ExpiringProblemKind = {
+  part: 'volumes',
+  effect: 'An emptyDir of medium Memory is stored on disk.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 export interface MemoryVolumes {
   /** Mounts a tmpfs. If that fails, the volume stays on disk, and the log says so. Idempotent. */
@@ -32,7 +40,11 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
       try {
         await run(mount ?? 'mount', ['-t', 'tmpfs', '-o', ['mode=1777', ...size].join(','), 'tmpfs', path]);
       } catch (error) {
-        log.warn('an emptyDir of medium Memory lies on disk: it cannot be mounted', { error: messageOf(error) });
+        log.warn(
+          'an emptyDir of medium Memory lies on disk: it cannot be mounted',
+          { error: messageOf(error) },
+          NO_TMPFS,
+        );
       }
     },
     async unmountBelow(directory) {

@@ -46,6 +46,10 @@ export class RelayKeeper {
       },
       message: (message) => this.#take(message as FromRelay, log),
       ended: () => this.#announcing.stop(),
+      problem: {
+        part: 'federation-relay',
+        effect: 'Services of other clusters are not reached through this node.',
+      },
     });
     // Without it no other cluster finds this node, so it is tried until it is done.
     this.#announcing = createLoop({
@@ -55,6 +59,12 @@ export class RelayKeeper {
         this.#announcing.stop();
       },
       failed: (error) => log.warn('the relay is not announced yet', { why: messageOf(error) }),
+      log,
+      problem: {
+        part: 'federation-relay',
+        effect: 'Other clusters do not reach exported Services through this node.',
+        needsLeader: true,
+      },
     });
   }
 

@@ -418,6 +418,14 @@ export class Pace {
     this.#loop = createLoop({
       ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS },
       failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
+      log,
+      problem: {
+        part: 'federation',
+        effect: 'Changes of federated objects do not take effect in this cluster.',
+        remedy: "See 'kontiki federation status'.",
+        needsLeader: true,
+        afterMs: 30_000,
+      },
     });
     this.#loop.start();
   }

@@ -59,6 +59,12 @@ export function createDrivers(options: {
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });
     },
     failed: (error) => log.debug('the drivers of this node are not shown yet', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'csi-drivers',
+      effect: 'The scheduler does not know the CSI drivers of this node.',
+      needsLeader: true,
+    },
   });
   showing.start(Infinity);
 

@@ -10,6 +10,15 @@ import { createSweeper } from '../devices.ts';
 import type { Drivers, Driver } from './drivers.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { createSequences } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const MOUNTS_UNKNOWN: ExpiringProblemKind = {
+  part: 'csi-volumes',
+  effect: 'Volumes of deleted Pods may stay mounted.',
+  remedy: 'Remove the cause and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 export interface CsiVolume {
   podUid: string;
@@ -137,7 +146,7 @@ export function createCsiVolumes(options: {
       try {
         for (const note of (await folder.notes()) as MountNote[]) if ('handle' in note) notes.set(idOf(note), note);
       } catch (error) {
-        log.error('what was mounted before is not known', { error: messageOf(error) });
+        log.error('what was mounted before is not known', { error: messageOf(error) }, MOUNTS_UNKNOWN);
       }
       isRecovered = true;
       recovered.resolve();

@@ -13,6 +13,15 @@ import type { Container } from '#src/api/objects/container.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { createSequences } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const ALLOCATIONS_UNKNOWN: ExpiringProblemKind = {
+  part: 'device-plugins',
+  effect: 'A device that is in use may be given to another Pod.',
+  remedy: 'Remove the cause and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 /** The resources of plug-ins for the status of the node. */
 export interface PluginResources {
@@ -65,7 +74,7 @@ export function createDevicePlugins(options: {
     try {
       notes = (await folder.notes()) as object[];
     } catch (error) {
-      log.error('who has which devices is not known', { error: messageOf(error) });
+      log.error('who has which devices is not known', { error: messageOf(error) }, ALLOCATIONS_UNKNOWN);
     }
     const names = notes.flatMap((note) => ('pluginResource' in note ? String(note.pluginResource) : []));
     for (const name of names) noted.add(name);

@@ -16,6 +16,20 @@ import { isStatic } from '../static-pods.ts';
 import { CRITICAL_PRIORITY } from '../preemption.ts';
 import type { HostRoom } from '../stats/usage.ts';
 import { binaryQuantity } from '#src/api/quantity.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const IMAGE_STAYS: ExpiringProblemKind = {
+  part: 'image-cleanup',
+  effect: 'Unused images fill the disk, and Pods are evicted sooner.',
+  expiresMs: 60_000,
+};
+
+const NO_VICTIM: ExpiringProblemKind = {
+  part: 'eviction',
+  effect: 'Evicting Pods cannot end the shortage.',
+  remedy: 'Free memory or disk space on this machine.',
+  expiresMs: 30_000,
+};
 
 // Detects a shortage of memory, disk or process ids, and ranks the Pods for eviction. Pure.
 
@@ -181,7 +195,7 @@ export function createEvictor(options: {
   async function evictOne(now: HostRoom, shortage: Shortage, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
-      log.warn('this machine runs short, and no Pod may be ended for it', { shortage, words });
+      log.warn('this machine runs short, and no Pod may be ended for it', { shortage, words }, NO_VICTIM);
       return;
     }
     if (!(await mates.isTurnOf(rankOf(victim), shortage))) return;
@@ -210,6 +224,11 @@ export function createEvictor(options: {
   const loop = createLoop({
     ...{ clock, look: () => room && look(room), pauseMs: LOOK_MS },
     failed: (error) => log.debug('this machine cannot be measured', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'eviction',
+      effect: 'A shortage of memory or disk space on this node goes unnoticed.',
+    },
   });
   return {
     start() {
@@ -229,7 +248,7 @@ async function removeImages(measure: () => Promise<HostRoom>, runtime: Runtime, 
   for (let removed = 0; isDiskNarrow(now) && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
       // This also fails on a disk that cannot be written to, and the node then has to evict Pods.
-      log.warn('an image that no container uses cannot be removed', { error: messageOf(error) });
+      log.warn('an image that no container uses cannot be removed', { error: messageOf(error) }, IMAGE_STAYS);
       return undefined;
     });
     if (image === undefined) break;

@@ -192,6 +192,11 @@ export function watchSizeLimits(options: {
       if (excess !== undefined && !stopped) options.evict(excess);
     },
     failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'eviction',
+      effect: 'The ephemeral storage limit of a Pod is not enforced.',
+    },
   });
   return {
     start() {

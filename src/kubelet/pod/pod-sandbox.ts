@@ -12,6 +12,24 @@ import { refusedField } from '../spec/security.ts';
 import { sandboxSpec } from '../spec/sandbox-spec.ts';
 import { createPodTokens, type PodTokens } from '../volumes/claims.ts';
 import { mountVolumes, type MountedVolumes, type VolumeSources } from '../volumes/volumes.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_ADOPTED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'That Pod may lack a volume, a device or its network.',
+  remedy: 'Delete the Pod if it does not work.',
+  afterMs: 0,
+  expiresMs: 120_000,
+  needsLeader: true,
+};
+
+const TOKEN_STALE: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'That Pod loses access to the API when its token expires.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+  needsLeader: true,
+};
 
 const VOLUME_REFRESH_MS = 20_000;
 /** An engine that cannot end a sandbox is asked again, not with every look at it. */
@@ -50,7 +68,8 @@ export class PodSandbox {
     this.#tokens = createPodTokens({
       client: kubelet.client,
       clock: kubelet.clock,
-      onFailure: (error) => kubelet.log.warn('a token is not renewed yet', { pod: pod.pod.metadata.name, error }),
+      onFailure: (error) =>
+        kubelet.log.warn('a token is not renewed yet', { pod: pod.pod.metadata.name, error }, TOKEN_STALE),
     });
   }
 
@@ -101,10 +120,14 @@ export class PodSandbox {
       try {
         await part();
       } catch (error) {
-        log.warn('an adopted pod is not whole; it goes on as it is', {
-          pod: this.#pod.pod.metadata.name,
-          error: messageOf(error),
-        });
+        log.warn(
+          'an adopted pod is not whole; it goes on as it is',
+          {
+            pod: this.#pod.pod.metadata.name,
+            error: messageOf(error),
+          },
+          NOT_ADOPTED,
+        );
       }
     }
   }

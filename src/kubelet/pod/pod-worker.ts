@@ -36,6 +36,14 @@ import { EVICTED, PodEnding, PodReports, PodTasks, type PodSide } from './pod-si
 import { PodSandbox } from './pod-sandbox.ts';
 import { isTaken } from '../admission.ts';
 import { isStatic } from '../static-pods.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_CLEANED: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'That Pod stays Terminating.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+};
 
 export class PodWorker implements PodSide {
   readonly uid: string;
@@ -374,7 +382,11 @@ export class PodWorker implements PodSide {
       this.tell({ type: 'CLEANED' });
     } catch (error) {
       const pod = this.#pod.metadata.name;
-      this.#kubelet.log.warn('a pod could not be cleaned up; trying again', { pod, error: messageOf(error) });
+      this.#kubelet.log.warn(
+        'a pod could not be cleaned up; trying again',
+        { pod, error: messageOf(error) },
+        NOT_CLEANED,
+      );
       this.tell({ type: 'FAILED' });
     }
   }

@@ -9,6 +9,13 @@ import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { isFault, messageOf, Fault } from '#src/base/fault.ts';
 import type { KubeletParts } from '../parts.ts';
 import { pause } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_STOPPED: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'That container keeps running.',
+  expiresMs: 60_000,
+};
 
 /** preStop and waiting count against the grace; at least this long is left after the stop signal (as in Kubernetes). */
 const SIGNAL_MIN_MS = 2000;
@@ -150,11 +157,15 @@ export class Stop {
     } catch (error) {
       if (isFault(error, 'RUNTIME_NOT_FOUND')) gone();
       else
-        this.#kubelet.log.warn('a container could not be told to end', {
-          container: container.id,
-          signal,
-          error: messageOf(error),
-        });
+        this.#kubelet.log.warn(
+          'a container could not be told to end',
+          {
+            container: container.id,
+            signal,
+            error: messageOf(error),
+          },
+          NOT_STOPPED,
+        );
       return !isFault(error, 'RUNTIME_UNAVAILABLE');
     }
     return true;

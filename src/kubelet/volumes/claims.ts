@@ -26,6 +26,14 @@ import { csiVolumeOf, grownVolumeOf, type CsiReferences } from '../csi/csi.ts';
 import type { CsiVolume, CsiVolumes } from '../csi/volumes.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { ServiceAccountTokenProjection } from '#src/api/objects/volume.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_REMOVED: ExpiringProblemKind = {
+  part: 'volumes',
+  effect: 'That PersistentVolume stays, and keeps its disk space.',
+  expiresMs: 120_000,
+  needsLeader: true,
+};
 
 /** A directory that could not be removed, or an API that did not answer. */
 const REMOVE_RETRY_MS = 10_000;
@@ -212,7 +220,7 @@ export function createVolumeRemover(options: {
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [DIRECTORY_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {
-      log.warn('a volume is not removed yet', { volume: name, error: messageOf(error) });
+      log.warn('a volume is not removed yet', { volume: name, error: messageOf(error) }, NOT_REMOVED);
       timer?.cancel();
       timer = clock.after(REMOVE_RETRY_MS, look);
     } finally {

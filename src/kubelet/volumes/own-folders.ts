@@ -13,6 +13,14 @@ import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import type { ClaimReferences } from './claims.ts';
 import { createSweeper } from '../devices.ts';
 import { createSequences } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_SHOWN: ExpiringProblemKind = {
+  part: 'host-paths',
+  effect: 'Collectors and backup agents that read host paths miss Pods of this node.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 const LOGS = '/var/log';
 const OWN = ['/var/lib/kubelet', `${LOGS}/pods`, `${LOGS}/containers`];
@@ -47,7 +55,8 @@ export function createOwnFolders(options: {
       await volumes.openHostPath({ path, type: 'DirectoryOrCreate' });
       return true;
     } catch (error) {
-      if (!told.has(path)) log.warn(`Pods do not find what is this node's at ${path}`, { error: messageOf(error) });
+      if (!told.has(path))
+        log.warn(`Pods do not find what is this node's at ${path}`, { error: messageOf(error) }, NOT_SHOWN);
       told.add(path);
       return false;
     }
@@ -174,7 +183,7 @@ export function createShownVolumes(options: {
         if (here !== undefined) await showEach(here.pod, here.paths);
       });
     } catch (error) {
-      if (!hasTold) log.warn('backup agents do not find the volumes of Pods', { error: messageOf(error) });
+      if (!hasTold) log.warn('backup agents do not find the volumes of Pods', { error: messageOf(error) }, NOT_SHOWN);
       hasTold = true;
     }
   };

@@ -2,6 +2,8 @@
 import type { Random, Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
+import { logOf } from '#src/base/log.ts';
+import { createProblems } from '#src/base/problems.ts';
 
 /** Bytes and uuids that repeat with the seed; uuids keep the form of RFC 9562 version 4. */
 export function createSimRandom(prng: Prng): Random {
@@ -86,18 +88,20 @@ export interface SimLog extends Log {
 const linesMax = 10_000;
 
 /** `onLine` is called for every line at once, for checks. */
-export function createSimLog(clock: Pick<Clock, 'monotonicMs'>, onLine?: (line: LogLine) => void): SimLog {
+export function createSimLog(
+  clock: Pick<Clock, 'monotonicMs'> & Partial<Pick<Clock, 'wallMs'>>,
+  onLine?: (line: LogLine) => void,
+): SimLog {
   const lines: LogLine[] = [];
+  const problems = createProblems({ monotonicMs: () => clock.monotonicMs(), wallMs: () => clock.wallMs?.() ?? 0 });
   const scoped = (subsystem: string): SimLog => {
-    const at =
-      (level: LogLevel) =>
-      (message: string, fields: LogFields = {}): void => {
-        const line = { atMs: clock.monotonicMs(), level, subsystem, message, fields };
-        lines.push(line);
-        onLine?.(line);
-        if (lines.length > linesMax) lines.splice(0, linesMax / 10);
-      };
-    return { lines, debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), scope: scoped };
+    const write = (level: LogLevel, message: string, fields: LogFields = {}): void => {
+      const line = { atMs: clock.monotonicMs(), level, subsystem, message, fields };
+      lines.push(line);
+      onLine?.(line);
+      if (lines.length > linesMax) lines.splice(0, linesMax / 10);
+    };
+    return { lines, ...logOf({ write, scope: scoped, problems }) };
   };
   return scoped('node');
 }

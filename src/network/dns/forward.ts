@@ -8,6 +8,15 @@ import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/transport.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createBoundedCache, CODE, nothing, UDP_BYTES_MAX, type Told } from './message.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const LOOP: ExpiringProblemKind = {
+  part: 'dns',
+  effect: 'Pods cannot resolve names outside of the cluster.',
+  remedy: 'Name another resolver in the setting dns.upstream.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 /** Together within the 5 s after which clients ask again. */
 const ATTEMPTS_MAX = 3;
@@ -127,7 +136,11 @@ export function createForwarder(options: {
       const nowMs = clock.monotonicMs();
       const servers = upstreams().servers.map(nameOf).join(', ');
       if (circle === undefined || nowMs - circle.atMs > TOLD_AGAIN_MS)
-        log.warn('a resolver of this machine asks this node what it is asked by it; set dns.upstream', { servers });
+        log.warn(
+          'a resolver of this machine asks this node what it is asked by it; set dns.upstream',
+          { servers },
+          LOOP,
+        );
       circle = { atMs: nowMs, servers };
       return true;
     },

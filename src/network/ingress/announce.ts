@@ -11,6 +11,14 @@ import { keepCompanion } from '#src/base/loop.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Ledger, Change } from './parts.ts';
 import type { Table } from './route.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const PORT_CLOSED: ProblemKind = {
+  part: 'ingress-proxy',
+  effect: 'That listener of a Gateway does not answer on this node.',
+  remedy: 'Free the port.',
+  afterMs: 0,
+};
 
 export const PORTS_ANNOTATION = 'kontiki/ingress-ports';
 const USUAL = '80,443';
@@ -69,6 +77,11 @@ export function createAnnouncer(options: {
       if (own === undefined || own.metadata.annotations?.[annotation] === said) return;
       const body = { metadata: { annotations: { [annotation]: said ?? null } } };
       await client.patch(NODES, nodeName, { type: 'merge', body });
+    },
+    problem: {
+      part: 'ingress-status',
+      effect: 'Ingresses do not list the address of this node correctly.',
+      needsLeader: true,
     },
   });
   return {
@@ -190,8 +203,11 @@ export function createRunner(options: {
     } else if (message.type === 'certificates') options.onCertificates(message.problems);
     else if (message.type === 'log') log[message.level](message.message);
     else if (message.type === 'listeners') {
-      for (const [port, why] of Object.entries(message.problems))
+      log.problems.ended(PORT_CLOSED);
+      for (const [port, why] of Object.entries(message.problems)) {
         log.warn('a port of a Gateway is not open; it is tried again', { host, port, why });
+        log.problems.failed(PORT_CLOSED, why, `port ${port}`);
+      }
       options.onListeners?.(message.problems);
     } else {
       log.info('traffic from outside is taken', { host, http: message.http, https: message.https });
@@ -215,6 +231,10 @@ export function createRunner(options: {
       ...changes(true),
     ],
     message: (message) => take(message as FromProxy),
+    problem: {
+      part: 'ingress-proxy',
+      effect: 'Ingresses and Gateways do not answer on this node.',
+    },
   });
 
   function send(): void {
@@ -225,6 +245,7 @@ export function createRunner(options: {
     // The ports of a proxy that died are still announced while it waits for its next start.
     if (proxy.state !== 'stopped') options.onPorts(undefined);
     proxy.stop();
+    log.problems.ended(PORT_CLOSED);
     metrics = '';
   }
 

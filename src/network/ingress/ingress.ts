@@ -116,7 +116,18 @@ export function createIngress(options: IngressOptions): Ingress {
     onListeners: (problems) => gateways.noteListeners(problems),
     onCertificates: (problems) => keeper.noteCertificates(problems),
   });
-  const applier = createApplier({ clock, log, what: 'the table of Ingresses', repairMs: REPAIR_MS, apply });
+  const applier = createApplier({
+    clock,
+    log,
+    what: 'the table of Ingresses',
+    repairMs: REPAIR_MS,
+    apply,
+    problem: {
+      part: 'ingress-routes',
+      effect: 'Changes of Ingresses and Gateways have no effect on this node.',
+      needsLeader: true,
+    },
+  });
   const gateways = createGateways({
     ...{ ...options, log, ledger, services, slices, nodes, secrets, pool },
     changed: () => applier.changed(),
@@ -273,7 +284,18 @@ function createCertificates(options: {
     timer = clock.after(Math.min(Math.max(againMs, 0), RENEWAL_MS), () => applier.changed());
   }
 
-  const applier = createApplier({ clock, log, what: 'certificates', repairMs: RENEWAL_MS, apply });
+  const applier = createApplier({
+    clock,
+    log,
+    what: 'certificates',
+    repairMs: RENEWAL_MS,
+    apply,
+    problem: {
+      part: 'ingress-certificates',
+      effect: 'Certificates of Ingresses are not issued or renewed.',
+      needsLeader: true,
+    },
+  });
 
   // A deleted order or certificate is made anew at once, since that is what a person who deletes it wants.
   const removal = secrets.onChange((type, { metadata }) => {

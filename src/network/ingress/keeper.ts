@@ -124,6 +124,11 @@ export function createKeeper(options: {
         }
       }
     },
+    problem: {
+      part: 'ingress-status',
+      effect: 'The status of Ingresses is stale.',
+      needsLeader: true,
+    },
   });
 
   return {

@@ -20,6 +20,15 @@ import { createObjectReader, type Kept } from './gateway/stock.ts';
 import { sorted } from './parts.ts';
 import type { Certificate } from './route.ts';
 import { Sites, type Put, type Told } from './sites.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+
+const NO_DEFAULT: ProblemKind = {
+  part: 'ingress-certificates',
+  effect: 'Hosts without a certificate of their own get a self-signed one.',
+  remedy: 'Correct the Secret or the setting ingress.defaultCertificate.',
+  afterMs: 0,
+};
 
 const NETWORKING = { group: 'networking.k8s.io', version: 'v1' };
 const SECRETS: ResourceRef = { group: '', version: 'v1', resource: 'secrets' };
@@ -145,6 +154,11 @@ export function createIngressStock(options: {
     await readSecrets.load([defaultCertificate]);
     const [namespace = '', name = ''] = defaultCertificate.split('/');
     const found = certificateFrom(readSecrets.get(namespace, name)?.data ?? {});
+    observe(
+      options.log.problems,
+      NO_DEFAULT,
+      'problem' in found ? `Secret ${defaultCertificate} ${found.problem}` : undefined,
+    );
     if ('problem' in found)
       options.log.warn(`the default certificate is not shown: Secret ${defaultCertificate} ${found.problem}`);
     const certificate: Certificate = {

@@ -41,6 +41,23 @@ import type { Informer } from '#src/client/informer.ts';
 import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import { addressOf } from '#src/network/node-facts.ts';
 import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const REMOVED: ExpiringProblemKind = {
+  part: 'membership',
+  effect: 'This agent gets no Pods and no updates.',
+  remedy: "Run 'kontiki down' or 'kontiki join --anew' on its machine.",
+  afterMs: 0,
+  expiresMs: Infinity,
+};
+
+const NOT_SAVED: ExpiringProblemKind = {
+  part: 'agent-identity',
+  effect: 'After a restart this agent may lack current certificates and server addresses.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 export interface AgentNode {
   /** Faults: those of the parts, each with what to do. */
@@ -108,7 +125,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     wire.onDisconnect((name, reason) => {
       if (isRemoved || !reason.includes('was removed from this cluster')) return;
       isRemoved = true;
-      log.error(`${name} refuses this agent: ${reason}; its Pods run on until 'kontiki down'`);
+      log.error(`${name} refuses this agent: ${reason}; its Pods run on until 'kontiki down'`, {}, REMOVED);
       parts?.servers.leave();
     });
     await firstStartSucceeded(ports.disk);
@@ -145,7 +162,9 @@ export function createAgent(options: NodeOptions): AgentNode {
           const { peers, apis } = places;
           await writeIdentity(disk, { ...identity, peers, apis }, keys);
         })
-        .catch((error: unknown) => log.warn('what the servers have told is not on disk', { error: messageOf(error) }));
+        .catch((error: unknown) =>
+          log.warn('what the servers have told is not on disk', { error: messageOf(error) }, NOT_SAVED),
+        );
     };
     return createServerChoice({
       wire,

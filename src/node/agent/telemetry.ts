@@ -86,6 +86,13 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
     failed: (error) => log.debug('the process does not know the present targets', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'scrape-targets',
+      effect: 'Metrics of new Pods on this node are not collected.',
+      needsLeader: true,
+      afterMs: 30_000,
+    },
   });
   return {
     start: () => loop.start(),

@@ -22,6 +22,8 @@ import { isSpent } from '#src/server/registry/tokens/person.ts';
 import type { NodeConfig } from '../config.ts';
 import { createAccessGuard, registryOf } from '../ground.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
+import { logOf } from '#src/base/log.ts';
+import { createProblemSender, type ProblemMessage } from '#src/base/problem-relay.ts';
 
 /** The keys that serve the API and read the state. */
 export type WorkerKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
@@ -49,6 +51,7 @@ export type FromWorker =
   /** It takes connections from now on. */
   | { type: 'ready' }
   | { type: 'log'; level: LogLevel; subsystem: string; message: string; fields: LogFields | undefined }
+  | ProblemMessage
   | { type: 'audit'; line: Uint8Array }
   /** Comes every second, also with nothing, as a sign of life. */
   | { type: 'counted'; counted: Counted[] }
@@ -198,14 +201,14 @@ const NO_WRITES: Proposer = {
 const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** The lines stand in the server's log. */
-function tellingLog(tell: (message: FromWorker) => void, least: LogLevel, subsystem = 'apiserver'): Log {
-  const at =
-    (level: LogLevel) =>
-    (message: string, fields?: LogFields): void => {
-      if (RANKS[level] >= RANKS[least]) tell({ type: 'log', level, subsystem, message, fields });
-    };
-  return {
-    ...{ debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') },
-    scope: (name) => tellingLog(tell, least, name),
-  };
+function tellingLog(tell: (message: FromWorker) => void, least: LogLevel): Log {
+  const problems = createProblemSender(tell);
+  const scope = (subsystem: string): Log =>
+    logOf({
+      ...{ scope, problems },
+      write(level, message, fields) {
+        if (RANKS[level] >= RANKS[least]) tell({ type: 'log', level, subsystem, message, fields });
+      },
+    });
+  return scope('apiserver');
 }

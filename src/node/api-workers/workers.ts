@@ -14,6 +14,7 @@ import { versionInfo, type HostFacts } from '../options.ts';
 import { leaderlessAt } from '../status.ts';
 import { createFeed, type Feed } from './feed.ts';
 import type { FromWorker, ToWorker, WorkerKeys } from './worker.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
 
 /** Of this program, and the folder in which the workers run. */
 const COMMAND = 'api-worker';
@@ -91,7 +92,11 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
       needs: { folder: COMMAND, hasBytes: true, isBusy: true, endMsMax: END_MS },
       ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX, ended: () => forget(worker) },
       first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToWorker],
-      message: (message) => take(worker, message as FromWorker, send),
+      message: (message) => take(worker, message as Exclude<FromWorker, ProblemMessage>, send),
+      problem: {
+        part: 'api-worker',
+        effect: 'This server answers fewer API requests per second.',
+      },
     });
     return worker;
   }
@@ -115,7 +120,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     worker.kept.start(RETRY_MS);
   }
 
-  function take(worker: Worker, message: FromWorker, send: (message: ToWorker) => void): void {
+  function take(worker: Worker, message: Exclude<FromWorker, ProblemMessage>, send: (message: ToWorker) => void): void {
     worker.quietLooks = 0;
     switch (message.type) {
       case 'begun':

@@ -19,6 +19,15 @@ import { readRecord, writeRecord, type BackupRecord } from './record.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
 import { nextNamespace, REHEARSAL_METHOD, type Rehearsal } from './rehearsals.ts';
 import { WRITE_METHOD, type WriteRequest } from './writer.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_SCHEDULED: ExpiringProblemKind = {
+  part: 'backups',
+  effect: 'Scheduled backups are not written.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+  needsLeader: true,
+};
 
 const LOOK_MS = 15_000;
 const RETRY_MS = 10 * 60_000;
@@ -189,7 +198,7 @@ export function createBackupSchedule(options: {
         tellNext(0);
       }
     } catch (error) {
-      if (term === now) log.debug('the schedule of backups was not read', { error: messageOf(error) });
+      if (term === now) log.debug('the schedule of backups was not read', { error: messageOf(error) }, NOT_SCHEDULED);
     }
   }
 

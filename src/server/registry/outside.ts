@@ -8,6 +8,13 @@ import { createAccessWebhook, AnswerCache, askReview } from './webhook-authorize
 import { INVALID_TOKEN, refusedToken } from './tokens/token-judge.ts';
 import type { TokenWebhookSettings, OutsideSettings } from './core.ts';
 import type { AccessWebhook } from './authorize.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const WEBHOOK_DOWN: ExpiringProblemKind = {
+  part: 'authentication',
+  effect: 'Users of the token webhook cannot sign in.',
+  expiresMs: 120_000,
+};
 
 export function createOutside(
   { oidc, tokenWebhook, accessWebhook }: OutsideSettings,
@@ -50,10 +57,14 @@ function createTokenWebhook(
       return judgement;
     } catch (error) {
       // The error of the request does not contain the token.
-      log.warn('the webhook for tokens does not answer; a token that only it knows is refused', {
-        url: server.url,
-        error: messageOf(error),
-      });
+      log.warn(
+        'the webhook for tokens does not answer; a token that only it knows is refused',
+        {
+          url: server.url,
+          error: messageOf(error),
+        },
+        WEBHOOK_DOWN,
+      );
       return refusedToken('the webhook for tokens does not answer');
     }
   };

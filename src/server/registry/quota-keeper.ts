@@ -65,6 +65,12 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   const loop = createLoop({
     ...{ clock: core.clock, look: () => round(office), pauseMs: MIRROR_MS },
     failed: (error) => core.log.warn('quotas are not counted; trying again', { error: messageOf(error) }),
+    log: core.log,
+    problem: {
+      part: 'quotas',
+      effect: 'The usage shown in ResourceQuotas is stale.',
+      needsLeader: true,
+    },
   });
   return {
     round,

@@ -12,6 +12,13 @@ import type { Attributes, AccessQuestion, Verdict, AccessWebhook } from './autho
 import { utf8 } from './bytes.ts';
 import { withCleanPath } from './webhook-client.ts';
 import type { ReviewServer, AccessWebhookSettings } from './core.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const WEBHOOK_DOWN: ExpiringProblemKind = {
+  part: 'authorization',
+  effect: 'Requests that only the webhook allows are refused.',
+  expiresMs: 120_000,
+};
 
 const ANSWERS_MAX = 8192;
 /** Longer questions are not remembered in Kubernetes. Here they are not asked. */
@@ -36,10 +43,14 @@ export function createAccessWebhook(
       known.set(key, verdict, clock.monotonicMs() + seconds * 1000);
       return verdict;
     } catch (error) {
-      log.warn('the authorization webhook does not answer; what it would have to allow is refused', {
-        url: server.url,
-        error: messageOf(error),
-      });
+      log.warn(
+        'the authorization webhook does not answer; what it would have to allow is refused',
+        {
+          url: server.url,
+          error: messageOf(error),
+        },
+        WEBHOOK_DOWN,
+      );
       return { allowed: false, reason: 'the authorization webhook does not answer' };
     }
   }

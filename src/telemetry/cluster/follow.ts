@@ -22,6 +22,15 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { objectKey, type Informer } from '#src/client/informer.ts';
 import type { ObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
 import { INGRESS_CLASS } from '#src/telemetry/kube-state/services.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const WRONG_SETTINGS: ExpiringProblemKind = {
+  part: 'telemetry-settings',
+  effect: 'The telemetry settings have no effect.',
+  remedy: "Correct them with 'kubectl edit settings cluster'.",
+  afterMs: 0,
+  expiresMs: 30_000,
+};
 
 const ASK_MS_MAX = 5000;
 
@@ -55,6 +64,7 @@ export function followCluster(options: {
       const message = messageOf(error);
       if (leads) mistaken(object, 'InvalidSettings', message);
       if (message !== warned) log.warn('the settings of telemetry do not count', { error: message });
+      log.problems.failed(WRONG_SETTINGS, message);
       warned = message;
     },
     wrongMonitor(monitor, { pool, why, mistake }) {
@@ -206,6 +216,12 @@ function createMirror(options: {
     },
     failed: (error) =>
       log.debug('the state of the cluster was not taken; it is told again', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'telemetry',
+      effect: 'The kube_* metrics, and alerts on them, are stale.',
+      afterMs: 30_000,
+    },
   });
   sending.start(Infinity);
 

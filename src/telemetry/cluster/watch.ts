@@ -13,6 +13,15 @@ import type { RuleSource } from '#src/telemetry/rules/alerts.ts';
 import type { TellMistake } from './found.ts';
 import { listCustom, OPERATOR, type ClusterReader, type NodeView } from './reader.ts';
 import type { GivenGroup } from '../settings-object.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const STALE_TARGETS: ExpiringProblemKind = {
+  part: 'scrape-targets',
+  effect: 'Changes of scrape targets and alert rules have no effect on this node.',
+  afterMs: 30_000,
+  expiresMs: 30_000,
+  needsLeader: true,
+};
 
 const LOOK_MS = 10_000;
 const TELL_MS_MAX = 30_000;
@@ -71,7 +80,7 @@ export function createClusterWatch(options: {
         if (problem !== undefined) mistaken(subject, 'InvalidRules', problem);
       }
     } catch (error) {
-      log.debug('the process does not know the present targets', { error: messageOf(error) });
+      log.debug('the process does not know the present targets', { error: messageOf(error) }, STALE_TARGETS);
     }
   }
 

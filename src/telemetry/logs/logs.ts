@@ -34,6 +34,14 @@ import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { troubleOf } from './store/segment.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import { sieveOf } from './files/leave-out.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_SHARED_KEY: ProblemKind = {
+  part: 'log-receiver',
+  effect: 'Logs sent by the forward protocol are not received.',
+  remedy: "Correct them with 'kubectl edit settings cluster'.",
+  afterMs: 0,
+};
 
 const ASK_MS_MAX = 5000;
 
@@ -103,8 +111,10 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
     try {
       const key = sharedKey === undefined ? {} : { sharedKey: revealed(sharedKey, secrets) };
       receiver.use(wanted?.forward && { port, ...key });
+      log.problems.ended(NO_SHARED_KEY);
     } catch (error) {
       receiver.use(undefined);
+      log.problems.failed(NO_SHARED_KEY, messageOf(error));
       log.warn('the forward protocol is not received', { port, why: messageOf(error) });
     }
   }
@@ -252,6 +262,12 @@ class Keeper {
       ...{ clock: options.clock, pauseMs: LOOK_MS, retryMs: PAUSE_MS },
       look: () => this.#look(),
       failed: (error) => this.#failed(error),
+      log: options.log,
+      problem: {
+        part: 'log-history',
+        effect: 'The output of containers is not stored.',
+        remedy: 'Check the free space and the permissions of the data directory.',
+      },
     });
   }
 

@@ -25,6 +25,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { PodFacts } from '#src/telemetry/pods.ts';
 import type { PartOptions } from '#src/telemetry/telemetry.ts';
 import type { SettingsAnswer } from '#src/telemetry/settings.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 interface Common {
   name?: string;
@@ -181,6 +182,13 @@ export function watchSettings(options: {
       else log.info('the settings of logs cannot be read yet', { why });
       told = what;
     },
+    log,
+    problem: {
+      part: 'log-settings',
+      effect: 'The log settings have no effect.',
+      remedy: "Correct them with 'kubectl edit settings cluster'.",
+      needsLeader: true,
+    },
   });
   loop.start(0);
   return {
@@ -216,6 +224,12 @@ export function createListener<T extends { port: number }>(options: {
   let retry: Timer | undefined;
   let isOpening = false;
   let hasWarned = false;
+  const problem: ProblemKind = {
+    part: 'telemetry-receiver',
+    effect: `This node does not receive ${what}.`,
+    remedy: 'Free the port, or name another one in the settings.',
+    afterMs: 0,
+  };
 
   async function open(): Promise<void> {
     retry = undefined;
@@ -228,11 +242,13 @@ export function createListener<T extends { port: number }>(options: {
       // The settings may have changed in the meantime, and then nobody else would close this server.
       if (asked === wanted) server = opened;
       else opened.close();
+      log.problems.ended(problem);
       if (server !== undefined) log.info(`${what} are received`, { port });
     } catch (error) {
       if (asked === wanted) {
         if (!hasWarned) log.warn(`${what} are not received; the port is tried again`, { port, why: messageOf(error) });
         hasWarned = true;
+        log.problems.failed(problem, messageOf(error));
         retry = clock.after(RETRY_MS, () => void open());
       }
     }
@@ -245,6 +261,7 @@ export function createListener<T extends { port: number }>(options: {
       if (JSON.stringify(next) === JSON.stringify(wanted)) return;
       wanted = next;
       hasWarned = false;
+      log.problems.ended(problem);
       retry?.cancel();
       server?.close();
       server = undefined;

@@ -20,11 +20,18 @@ import type { Labels } from '../series/series.ts';
 import { type Message, mailOf, managerAlert, webhookBody } from './forms.ts';
 import { request as requestPlainly } from 'node:http';
 import { request as requestSecurely } from 'node:https';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 /** The time in which alerts are gathered, so that those that begin together are told together. */
 const GATHER_MS = 10_000;
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 10 * 60_000;
+
+const NOT_DELIVERED: ExpiringProblemKind = {
+  part: 'alert-delivery',
+  effect: 'Alerts do not reach that receiver.',
+  expiresMs: 2 * RETRY_MS_MAX,
+};
 const TIMEOUT_MS = 15_000;
 /**
  * The interval at which an Alertmanager is told again, whether rules are evaluated or not. After four intervals without news, it takes an alert as
@@ -81,6 +88,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       Object.assign(post, {
         ...{ retryMs: RETRY_MS, isFailing: false, sent: post.sent + firing.length + resolved.length },
       });
+      log.problems.ended(NOT_DELIVERED, nameOf(receiver));
       log.info('alerts were told', {
         to: nameOf(receiver),
         firing: message.firing.length,
@@ -88,6 +96,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       });
     } catch (error) {
       post.isFailing = true;
+      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
       log.warn('alerts could not be told; trying again', {
         to: nameOf(receiver),
         why: messageOf(error),
@@ -134,10 +143,12 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       for (let at = 0; at < all.length; at += ALERTS_A_REQUEST)
         await postJson(url, receiver, JSON.stringify(all.slice(at, at + ALERTS_A_REQUEST)));
       Object.assign(post, { sentMs: nowMs, news, sent: post.sent + all.length, isFailing: false });
+      log.problems.ended(NOT_DELIVERED, nameOf(receiver));
       // There may be news by now.
       again(0);
     } catch (error) {
       Object.assign(post, { sentMs: 0, isFailing: true });
+      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
       log.warn('an Alertmanager was not told', { to: receiver.alertmanager, why: messageOf(error) });
       again(RETRY_MS);
     } finally {

@@ -10,9 +10,24 @@ import type { Labels } from '../series/series.ts';
 import type { Deliver, Destination } from './destinations.ts';
 import { messageFor, noteEarlier, noteTold, type TellTale } from './notify.ts';
 import { groupLabels, routesOf, withoutInhibited, isWithin, type Route, type Routing } from './routing.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const TOO_MANY_GROUPS: ExpiringProblemKind = {
+  part: 'alert-delivery',
+  effect: 'Some alerts are not sent.',
+  remedy: 'Group alerts by fewer labels.',
+  afterMs: 0,
+  expiresMs: 120_000,
+};
 
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 10 * 60_000;
+
+const NOT_DELIVERED: ExpiringProblemKind = {
+  part: 'alert-delivery',
+  effect: 'Alerts do not reach that receiver.',
+  expiresMs: 2 * RETRY_MS_MAX,
+};
 /** The most groups of all routes; further ones are not told. */
 const GROUPS_MAX = 5000;
 
@@ -118,10 +133,12 @@ export function createRouter(options: {
       noteTold(told, message, clock.wallMs());
       Object.assign(group, { retryMs: RETRY_MS, sentMs: clock.wallMs(), isFailing: false });
       const name = nameOf(group);
+      log.problems.ended(NOT_DELIVERED, name);
       sent.set(name, (sent.get(name) ?? 0) + shown.firing.length + shown.resolved.length);
       log.info('alerts were told', { to: `${routing.name}: ${route.receiver}`, firing: shown.firing.length });
     } catch (error) {
       group.isFailing = true;
+      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(group));
       const place = { to: `${routing.name}: ${route.receiver}, ${to.type}` };
       log.warn('alerts could not be told; trying again', { ...place, why: messageOf(error), inMs: group.retryMs });
       if (groups.get(group.key) === group) group.timer = clock.after(group.retryMs, () => void send(group));
@@ -143,6 +160,7 @@ export function createRouter(options: {
           if (next.size >= GROUPS_MAX) {
             if (!hasWarned) log.warn('some alerts are not told: there are too many groups', { most: GROUPS_MAX });
             hasWarned = true;
+            log.problems.failed(TOO_MANY_GROUPS, `there are more than ${GROUPS_MAX} groups of alerts`);
             break;
           }
           const fresh = {

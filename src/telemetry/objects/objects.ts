@@ -63,6 +63,12 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
     look: () => history.tidy(),
     pauseMs: TIDY_MS,
     failed: (error) => log.warn('old changes of objects are not removed', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'object-history',
+      effect: 'The history of objects grows past its limit.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
   });
 
   /** The node tells what has just changed, so that an answer has it. Without it the answer is some seconds older. */

@@ -15,6 +15,14 @@ import type { Labels, Sample, SeriesStore } from '../series/series.ts';
 import { aboutMachine, tellMachine, tellSpaces, OF_POD, SeriesSet, type Space, type Texts } from './machine.ts';
 import { existsSync, readdirSync, readFileSync, statfsSync, type StatsFs } from 'node:fs';
 import { arch, hostname, release, type, version } from 'node:os';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_FIGURES: ExpiringProblemKind = {
+  part: 'telemetry',
+  effect: 'The metrics of this node and its Pods have gaps.',
+  afterMs: 30_000,
+  expiresMs: 40_000,
+};
 
 export const OWN_INTERVAL_MS = 30_000;
 const ANSWER_MS_MAX = 20_000;
@@ -99,7 +107,7 @@ export function collectOwn(options: {
       state.error = '';
     } catch (error) {
       state.error = messageOf(error);
-      if (!isOver) log.debug('the node did not tell its figures', { error: state.error });
+      if (!isOver) log.debug('the node did not tell its figures', { error: state.error }, NO_FIGURES);
     }
     Object.assign(state, { lastMs: atMs, seconds: (clock.monotonicMs() - beganMs) / 1000 });
     if (!isOver) options.after(atMs);

@@ -20,6 +20,8 @@ import {
   type PartOptions,
 } from '#src/telemetry/telemetry.ts';
 import type { PARTS } from './parts.ts';
+import { logOf } from '#src/base/log.ts';
+import { createProblemSender } from '#src/base/problem-relay.ts';
 
 /** The most memory of the process. The heap's own limit does not count the samples of running queries, nor the memory of SQLite. */
 const MEMORY_BYTES_MAX = 700 * 1024 * 1024;
@@ -127,18 +129,16 @@ async function partsFor(role: 'agent' | undefined): Promise<typeof PARTS> {
 }
 
 /** Creates a log whose lines go to the node's log. */
-function logTo(tell: (message: FromTelemetry) => void, prefix = ''): Log {
-  const at =
-    (level: 'debug' | 'info' | 'warn' | 'error'): Log['info'] =>
-    (message, fields) =>
-      tell({ type: 'log', level, message: `${prefix}${message}`, ...(fields && { fields }) });
-  return {
-    debug: at('debug'),
-    info: at('info'),
-    warn: at('warn'),
-    error: at('error'),
-    scope: (name) => logTo(tell, `${name}: `),
-  };
+function logTo(tell: (message: FromTelemetry) => void): Log {
+  const problems = createProblemSender(tell);
+  const prefixed = (prefix: string): Log =>
+    logOf({
+      problems,
+      write: (level, message, fields) =>
+        tell({ type: 'log', level, message: `${prefix}${message}`, ...(fields && { fields }) }),
+      scope: (name) => prefixed(`${name}: `),
+    });
+  return prefixed('');
 }
 
 /**

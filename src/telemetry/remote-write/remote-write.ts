@@ -15,6 +15,21 @@ import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.
 import { headersOf, type RemoteWrite } from '#src/telemetry/settings-object.ts';
 import { post } from '../notify/notify.ts';
 import { STALE, STALE_NAN_BITS, type Labels, type Sample } from '../series/series.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const STORE_DOWN: ExpiringProblemKind = {
+  part: 'remote-write',
+  effect: 'Samples wait on this node, and are dropped when its queue is full.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
+
+const SAMPLES_DROPPED: ExpiringProblemKind = {
+  part: 'remote-write',
+  effect: 'Some samples never reach that store.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 const SAMPLES_A_REQUEST = 5000;
 const GATHER_MS = 5000;
@@ -138,10 +153,18 @@ class Sink {
       const dropped = this.#queue.add(request, count);
       this.#dropped += before + count - this.#queue.samples;
       if (dropped > 0)
-        this.#log.warn('samples were dropped: a store was away too long', { store: this.#store.url, dropped });
+        this.#log.warn(
+          'samples were dropped: a store was away too long',
+          { store: this.#store.url, dropped },
+          SAMPLES_DROPPED,
+        );
     } catch (error) {
       this.#dropped += before + count - this.#queue.samples;
-      this.#log.warn('samples for another store are lost', { store: this.#store.url, error: messageOf(error) });
+      this.#log.warn(
+        'samples for another store are lost',
+        { store: this.#store.url, error: messageOf(error) },
+        SAMPLES_DROPPED,
+      );
     }
     void this.#send();
   }
@@ -158,7 +181,7 @@ class Sink {
         this.#retryMs = RETRY_MS;
       }
     } catch (error) {
-      this.#log.warn('waiting samples cannot be read', { store: this.#store.url, error: messageOf(error) });
+      this.#log.warn('waiting samples cannot be read', { store: this.#store.url, error: messageOf(error) }, STORE_DOWN);
       waitMs = this.#retryMs;
     }
     // No other work runs between the last look at the queue and this line, so a request that is added later is sent at once.
@@ -196,14 +219,14 @@ class Sink {
       }
       if (status !== 429 && status < 500) {
         this.#dropped += samples;
-        this.#log.warn('a store refused samples', { store: url, status, said });
+        this.#log.warn('a store refused samples', { store: url, status, said }, SAMPLES_DROPPED);
         return undefined;
       }
-      this.#log.debug('a store takes no samples at present', { store: url, status, said });
+      this.#log.debug('a store takes no samples at present', { store: url, status, said }, STORE_DOWN);
       return Math.min(retryAfterMs ?? this.#retryMs, RETRY_MS_MAX);
     } catch (error) {
       this.#isFailing = true;
-      this.#log.debug('a store does not answer', { store: url, error: messageOf(error) });
+      this.#log.debug('a store does not answer', { store: url, error: messageOf(error) }, STORE_DOWN);
       return this.#retryMs;
     }
   }

@@ -13,6 +13,30 @@ import type { LateSamples } from './stored-series.ts';
 import { Scrape } from './open-samples.ts';
 import { SENT_AHEAD_MS_MAX, indexAfter, SPAN_WINDOWS, spanOf, windowOf, WINDOW_MS } from './series.ts';
 import { Upkeep, type UpkeepLimits } from './upkeep.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_WRITTEN: ProblemKind = {
+  part: 'metric-history',
+  effect: 'New samples stay in memory, and are lost at a restart.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  afterMs: 0,
+};
+
+const CLOCK_SET_BACK: ExpiringProblemKind = {
+  part: 'metric-history',
+  effect: 'Metrics from the time when the clock was ahead are lost.',
+  remedy: 'Run a time service on this machine.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
+
+const DAMAGED: ExpiringProblemKind = {
+  part: 'metric-history',
+  effect: 'Older metrics of this node are lost.',
+  remedy: 'Check the disk.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 /** The interval at which new samples are written to the journal. A crash loses the samples since the last write. */
 const JOURNAL_MS = 60_000;
@@ -96,7 +120,7 @@ export class History {
     const { path, log } = this.#options;
     try {
       const file = putAside(path);
-      log.error('the history of metrics is damaged: it was put aside, and a new one begins', { file, reason });
+      log.error('the history of metrics is damaged: it was put aside, and a new one begins', { file, reason }, DAMAGED);
     } catch (error) {
       this.#complain(`${reason}; it cannot be put aside: ${messageOf(error)}`);
     }
@@ -142,6 +166,7 @@ export class History {
         problem,
       });
     this.#problem = problem;
+    this.#options.log.problems.failed(NOT_WRITTEN, problem);
   }
 
   /** Returns false when nothing was written. */
@@ -165,6 +190,7 @@ export class History {
     this.#catalog.unsaved = [];
     if (this.#problem !== undefined) this.#options.log.info('the history of metrics is written again');
     this.#problem = undefined;
+    this.#options.log.problems.ended(NOT_WRITTEN);
     return true;
   }
 
@@ -277,9 +303,13 @@ export class History {
     }
     this.#behindSinceMs ??= nowMs;
     if (nowMs - this.#behindSinceMs < BEHIND_MS) return;
-    this.#options.log.warn('the clock was set back: samples from after the present time are deleted', {
-      newest: new Date(this.#newestMs).toISOString(),
-    });
+    this.#options.log.warn(
+      'the clock was set back: samples from after the present time are deleted',
+      {
+        newest: new Date(this.#newestMs).toISOString(),
+      },
+      CLOCK_SET_BACK,
+    );
     const window = windowOf(nowMs);
     const isWritten = this.#write((database) => {
       database.run('removeFrom', spanOf(window));

@@ -27,6 +27,16 @@ import {
 import { Batch } from './batch.ts';
 import { COLUMN, ENTRY, VALUES_AT, type Column, type Places } from './block.ts';
 import { BlockReader } from './block-reader.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const REPORT_MS = 10_000;
+const TOO_MANY_SERIES: ExpiringProblemKind = {
+  part: 'metric-history',
+  effect: 'Samples of new series are dropped.',
+  remedy: 'Drop metrics by relabeling, or scrape fewer targets.',
+  afterMs: 0,
+  expiresMs: 120_000,
+};
 
 export interface StoreOptions {
   /** The path of the database file. Its folder must exist. */
@@ -57,6 +67,7 @@ class Store implements SeriesStore {
   #outOfOrder = 0;
   #refused = 0;
   #saidRefused = false;
+  #refusedMs = -Infinity;
 
   constructor(options: Required<StoreOptions>) {
     this.#options = options;
@@ -113,6 +124,11 @@ class Store implements SeriesStore {
         metric: labels['__name__'],
       });
     this.#saidRefused = true;
+    // Thousands of samples are refused at one time, and each report is a message to the node.
+    if (Math.abs(timeMs - this.#refusedMs) > REPORT_MS) {
+      this.#refusedMs = timeMs;
+      log.problems.failed(TOO_MANY_SERIES, `the limit of ${seriesMax} series is reached`);
+    }
     return undefined;
   }
 

@@ -72,6 +72,12 @@ export function createTraces(options: PartOptions): Part {
   const tidying = createLoop({
     ...{ clock, look: () => spans.tidy(), pauseMs: TIDY_MS },
     failed: (error) => log.warn('old spans are not removed', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'traces',
+      effect: 'Stored traces grow past their limit.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
   });
   tidying.start();
   const watch = watchSettings({

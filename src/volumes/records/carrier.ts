@@ -190,6 +190,12 @@ export function createCarrier(options: {
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
     failed: (error) => log.debug('the volumes cannot be looked up', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'replicated-volumes',
+      effect: 'This node does not learn of changes to replicated volumes.',
+      needsLeader: true,
+    },
   });
   return {
     start: () => loop.start(0),

@@ -12,6 +12,7 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { objectsFixture, type ObjectsFixture } from '#test/support/objects-fixture.ts';
 import { drained, runFor } from '#test/support/virtual.ts';
+import { memoryLog } from '#test/support/memory-log.ts';
 
 const map = (name: string, labels: Record<string, string> = {}): ConfigMap => ({
   apiVersion: 'v1',
@@ -259,6 +260,25 @@ test('a key is handled by one worker at a time, once per wave, and again with ba
   await runFor(world, 60_000);
   t.is(handled.length, before);
   t.is(queue.length, 0);
+});
+
+test('a key that keeps failing is a problem of the node, until it succeeds', async (t) => {
+  const { world, clock } = objectsFixture();
+  const log = memoryLog(clock);
+  let isBroken = true;
+  const handle = (key: string): Promise<void> =>
+    isBroken && key === 'shop/web' ? Promise.reject(new Error('refused')) : Promise.resolve();
+  const queue = createWorkQueue({ name: 'test', clock, log, handle });
+  queue.start();
+  for (const key of ['shop/db', 'shop/web']) queue.add(key);
+  await runFor(world, 10_000);
+  t.deepEqual(log.problems.list(), []);
+  await runFor(world, 20_000);
+  t.like(log.problems.list(), [{ part: 'controller test', cause: 'shop/web: refused' }]);
+  isBroken = false;
+  await runFor(world, 60_000);
+  t.deepEqual(log.problems.list(), []);
+  queue.stop();
 });
 
 test('a queue that finds thousands of keys settled gives the event loop back after some milliseconds', async (t) => {

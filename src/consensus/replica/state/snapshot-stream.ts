@@ -23,6 +23,15 @@ import type { Consensus } from '../consensus/consensus.ts';
 import type { Snapshots } from './snapshots.ts';
 import { checkedSnapshot, type SnapshotHeader } from '../received.ts';
 import { SnapshotReader } from '#src/consensus/store/store.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_INSTALLED: ExpiringProblemKind = {
+  part: 'consensus',
+  effect: 'This member does not catch up with the leader.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+};
 
 const TRAILER_BYTES = 4;
 const RECEIVED = 1;
@@ -336,7 +345,7 @@ export class SnapshotReceiver {
       await acknowledgeSnapshot(stream);
     } catch (error) {
       stream.cancel(messageOf(error));
-      log.warn('snapshot not installed', { from, index: meta.index, why: messageOf(error) });
+      log.warn('snapshot not installed', { from, index: meta.index, why: messageOf(error) }, NOT_INSTALLED);
       // A link that broke is no lasting reason.
       const why = isFault(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
       if (why !== undefined) this.#untaken = { index: meta.index, why };

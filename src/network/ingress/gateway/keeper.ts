@@ -78,6 +78,11 @@ export function createGatewayKeeper(
       for (const state of pool.length === 0 ? [] : (made?.gateways ?? [])) await keepService(withSets(state), ground);
       if (made !== undefined) await tellObjects(made, due, ground);
     },
+    problem: {
+      part: 'gateway-status',
+      effect: 'The status of Gateways and routes is stale.',
+      needsLeader: true,
+    },
   });
 
   return {

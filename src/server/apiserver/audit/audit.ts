@@ -15,6 +15,15 @@ import { statusOf } from '../status.ts';
 import { decide, type AuditDecision, type AuditPolicy, type AuditStage } from './policy.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const RECORDS_LOST: ExpiringProblemKind = {
+  part: 'audit-log',
+  effect: 'Requests are missing from the audit log.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  afterMs: 0,
+  expiresMs: 60_000,
+};
 
 /** A larger body is left out, and the Event says so. */
 export const AUDIT_BODY_BYTES_MAX = 256 * 1024;
@@ -329,7 +338,7 @@ export function createAuditLog(setup: {
       while (waiting.length > 0) await append();
     } catch (error) {
       // A failed write makes the handle useless; the next write opens the file again.
-      log.warn('audit records were lost', { error: messageOf(error) });
+      log.warn('audit records were lost', { error: messageOf(error) }, RECORDS_LOST);
       const broken = current;
       current = undefined;
       await broken?.file.close().catch((why: unknown) => log.debug('closing failed too', { error: messageOf(why) }));

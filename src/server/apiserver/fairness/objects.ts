@@ -55,6 +55,12 @@ export function followFlowObjects(from: {
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
     failed: (error) => log.debug('the flow objects could not be read', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'api-fairness',
+      effect: 'Changes of FlowSchemas and PriorityLevelConfigurations have no effect.',
+      needsLeader: true,
+    },
   });
   if (findKind(SCHEMAS) !== undefined && findKind(LEVELS) !== undefined) loop.start();
   return loop;

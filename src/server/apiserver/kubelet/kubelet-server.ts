@@ -24,6 +24,15 @@ import { servePodStream } from '../pod-streams.ts';
 import { LengthFrameReader } from '#src/base/length-frames.ts';
 import { openKubeletStream } from '../kubelet-stream.ts';
 import { EXEC_MESSAGE_BYTES_MAX, execRequestOf, statusFor } from '../pod-exec.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_SERVER: ExpiringProblemKind = {
+  part: 'kubelet-server',
+  effect: "Programs that call the kubelet's port directly get no answer; nodes/NAME/proxy works.",
+  remedy: 'Free the port and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 export const KUBELET_PORT = 10_250;
 const ALL_ADDRESSES = '0.0.0.0';
@@ -61,10 +70,14 @@ export function createKubeletServer(options: {
       try {
         server = await serveNear({ host, port }, (place) => http.serve({ ...identity, ...handlers, listen: [place] }));
       } catch (error) {
-        log.warn('the kubelet has no HTTP server of its own; nodes/NAME/proxy answers', {
-          host,
-          error: messageOf(error),
-        });
+        log.warn(
+          'the kubelet has no HTTP server of its own; nodes/NAME/proxy answers',
+          {
+            host,
+            error: messageOf(error),
+          },
+          NO_SERVER,
+        );
         return undefined;
       }
       const [got] = server.ports;

@@ -24,6 +24,13 @@ import { converted, shownAs } from './match.ts';
 import { boundPolicies, NO_PARAMS, variablesOf, type BoundPolicy } from './policies.ts';
 import { replaceBody, replaceContent } from './webhook-call.ts';
 import type { ResultType } from '../core.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const IGNORED: ExpiringProblemKind = {
+  part: 'admission',
+  effect: 'Objects are stored without the changes of that policy.',
+  expiresMs: 120_000,
+};
 
 type Policy = NamedObject & MutatingAdmissionPolicy;
 type Binding = NamedObject & MutatingAdmissionPolicyBinding;
@@ -210,7 +217,7 @@ function refuse(attributes: Attributes, { policy, binding }: Bound, why: string)
   const [name, by] = [policy.metadata.name ?? '', binding.metadata.name ?? ''];
   const message = `policy '${name}' with binding '${by}' denied request: ${why}`;
   if (policy.spec?.failurePolicy === 'Ignore') {
-    attributes.core.log.warn('a policy failed and is ignored, as its failurePolicy says', { error: message });
+    attributes.core.log.warn('a policy failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);
     return;
   }
   const { details } = forbidden(attributes.kind, attributes.name, message);

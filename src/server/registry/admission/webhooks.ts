@@ -24,6 +24,13 @@ import { judgeKind, type Attributes } from './attributes.ts';
 import { converted, isExempt, matchedKind, shownAs } from './match.ts';
 import { bindingsOf, Budget, matchesConditions } from './expressions.ts';
 import { replaceBody, replaceContent, askWebhook, type ReviewResponse } from './webhook-call.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const IGNORED: ExpiringProblemKind = {
+  part: 'admission',
+  effect: 'Objects are stored without the check of that webhook.',
+  expiresMs: 120_000,
+};
 
 /** Configurations of each sort that are applied. */
 export const CONFIGURATIONS_MAX = 1000;
@@ -208,7 +215,7 @@ function denied(attributes: Attributes, name: string, { status }: ReviewResponse
 function failed({ core }: Attributes, webhook: Webhook, why: string): void {
   const message = `failed calling webhook ${JSON.stringify(webhook.name)}: ${why}`;
   if (webhook.failurePolicy !== 'Ignore') throw internal(message);
-  core.log.warn('a webhook failed and is ignored, as its failurePolicy says', { error: message });
+  core.log.warn('a webhook failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);
 }
 
 function internal(message: string): ApiError {

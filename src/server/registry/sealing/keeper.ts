@@ -91,6 +91,12 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
   const loop = createLoop({
     ...{ clock, look: () => office?.round(), pauseMs: LOOK_MS },
     failed: (error) => log.warn('the encryption of stored objects has to wait', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'encryption',
+      effect: 'Stored objects are not encrypted with the current key.',
+      needsLeader: true,
+    },
   });
   return {
     start(term) {

@@ -8,6 +8,15 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Key, StoreEvent, Value, RangeResult, StoreView, StoreWatch } from '#src/base/store/command.ts';
 import { prefixesIn, isSealed, keyIdOf, openValue, type Keyring } from './keyring.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const UNREADABLE: ExpiringProblemKind = {
+  part: 'encryption',
+  effect: 'That object cannot be read.',
+  remedy: 'Restore it from a backup, or delete it.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 /** Opened values are remembered up to this many bytes, since many readers look at the same one. */
 export const OPENED_BYTES_MAX = 16 * 1024 * 1024;
@@ -70,7 +79,7 @@ export class Opener {
     if (!this.#reported.has(which)) {
       if (this.#reported.size >= REPORTED_MAX) this.#reported.clear();
       this.#reported.add(which);
-      this.#log.error('an encrypted object cannot be read', { object: nameOfKey(key), why });
+      this.#log.error('an encrypted object cannot be read', { object: nameOfKey(key), why }, UNREADABLE);
     }
     return why;
   }

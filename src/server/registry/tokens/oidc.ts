@@ -9,6 +9,14 @@ import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
 import { decodeJwt, API_AUDIENCES, type TokenJudge } from './tokens.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { OidcSettings } from '../core.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_KEYS: ExpiringProblemKind = {
+  part: 'authentication',
+  effect: 'Tokens that are signed with a new key of the issuer are refused.',
+  afterMs: 0,
+  expiresMs: 120_000,
+};
 
 type Claims = Record<string, unknown>;
 
@@ -138,7 +146,11 @@ export function createIssuerKeys(options: {
     triedMs = clock.monotonicMs();
     fetching = fetchKeys()
       .catch((error: unknown) => {
-        log.warn('the keys of the OpenID issuer cannot be fetched', { issuer: issuerUrl, error: messageOf(error) });
+        log.warn(
+          'the keys of the OpenID issuer cannot be fetched',
+          { issuer: issuerUrl, error: messageOf(error) },
+          NO_KEYS,
+        );
       })
       .finally(() => {
         fetching = undefined;

@@ -13,6 +13,20 @@ import type { History } from '../store/history.ts';
 import { createFolderWatch, createFollower, newBuffer, type Followed, type Taken, type Follower } from './follower.ts';
 import { sieveOf, type Sieve } from './leave-out.ts';
 import { createTimes } from './raw-lines.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const UNREADABLE: ExpiringProblemKind = {
+  part: 'log-history',
+  effect: 'The output of a container is not stored.',
+  expiresMs: 60_000,
+};
+
+const ROTATED_AWAY: ExpiringProblemKind = {
+  part: 'log-history',
+  effect: 'Some output of containers is missing from the history.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 /** The time after which the engine is asked for a log that has no file. */
 const ABSENT_MS = 3000;
@@ -150,7 +164,7 @@ class Reader {
     const known = this.gaps.find((one) => one.run.podUid === run.podUid && one.run.container === container);
     if (known !== undefined) known.count += 1;
     else {
-      this.#options.log.warn('output was rotated away before it was read', { pod, container });
+      this.#options.log.warn('output was rotated away before it was read', { pod, container }, ROTATED_AWAY);
       this.gaps = [...this.gaps, { run, count: 1 }].slice(-GAPS_MAX);
     }
   }
@@ -209,6 +223,7 @@ class Reader {
         ...{ pod: run.pod, container: run.container, why: messageOf(error) },
       });
     followed.hasFailed = true;
+    this.#options.log.problems.failed(UNREADABLE, messageOf(error), `${run.pod}/${run.container}`);
     return undefined;
   }
 }

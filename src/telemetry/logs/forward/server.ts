@@ -9,6 +9,13 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ReceivedEvent } from '../line.ts';
 import { EventTime, pack, plainOf, unpack, type Unpacked } from './msgpack.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const SENDER_REFUSED: ExpiringProblemKind = {
+  part: 'log-receiver',
+  effect: 'Lines of that sender are not stored.',
+  expiresMs: 120_000,
+};
 
 const CONNECTIONS_MAX = 1000;
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
@@ -46,7 +53,8 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
     socket.on('error', () => socket.destroy());
     socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
     serve(socket, address, options, chunks).catch((error: unknown) => {
-      if (server.listening) log.warn('a sender of logs is not heard', { address, why: messageOf(error) });
+      if (server.listening)
+        log.warn('a sender of logs is not heard', { address, why: messageOf(error) }, SENDER_REFUSED);
       socket.destroy();
     });
   });

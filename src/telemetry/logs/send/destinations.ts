@@ -22,6 +22,14 @@ import {
   type SentLine,
 } from './outcome.ts';
 import { createSender, type Sender } from './sender.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const WRONG_DESTINATION: ProblemKind = {
+  part: 'log-forwarding',
+  effect: 'No log lines are forwarded to that destination.',
+  remedy: "Correct them with 'kubectl edit settings cluster'.",
+  afterMs: 0,
+};
 
 /**
  * A Service, such as `loki.monitoring.svc` or `loki.monitoring.svc.cluster.local`. The DNS of the machine, which this process asks, does
@@ -46,6 +54,7 @@ export function createSenders(
 ): Map<string, Sender> {
   const { history, log } = options;
   const lookup = lookupWith(options.addressOf);
+  log.problems.ended(WRONG_DESTINATION);
   const senders = new Map<string, Sender>();
   for (const one of wanted) {
     const name = nameOf(one);
@@ -59,6 +68,7 @@ export function createSenders(
       });
       senders.set(name, sender);
     } catch (error) {
+      log.problems.failed(WRONG_DESTINATION, messageOf(error), name);
       log.error('lines are not sent there', { to: name, why: messageOf(error) });
     }
   }

@@ -9,6 +9,19 @@ import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.
 import type { History, Source } from '../store/history.ts';
 import { linesFrom } from '../store/ranges.ts';
 import type { SentLine, Destination } from './outcome.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+
+const DESTINATION_DOWN: ProblemKind = {
+  part: 'log-forwarding',
+  effect: 'Log lines wait on this node, and are dropped when they get too old.',
+};
+
+const LINES_DROPPED: ExpiringProblemKind = {
+  part: 'log-forwarding',
+  effect: 'Some log lines never reach that destination.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 const LOOK_MS = 1000;
 const LINES_MAX = 2000;
@@ -65,7 +78,11 @@ export function createSender(options: SenderOptions): Sender {
         dropped += lost;
         // They are not counted again when this batch is made anew.
         cursor.set(source.id, from + lost);
-        log.warn('lines were too old before they could be sent', { to: name, pod: source.pod, lines: lost });
+        log.warn(
+          'lines were too old before they could be sent',
+          { to: name, pod: source.pod, lines: lost },
+          LINES_DROPPED,
+        );
       }
       if (found.length === 0) next.set(source.id, source.next);
       for (const line of found) {
@@ -87,14 +104,17 @@ export function createSender(options: SenderOptions): Sender {
       const refused = outcome.refused?.count ?? 0;
       dropped += refused;
       sent += left.length - refused - (outcome.state === 'again' ? outcome.lines.length : 0);
-      if (outcome.refused) log.warn('lines were refused and are not sent again', { to: name, ...outcome.refused });
+      if (outcome.refused)
+        log.warn('lines were refused and are not sent again', { to: name, ...outcome.refused }, LINES_DROPPED);
       if (outcome.state === 'done') {
         if (failures > 0) log.info('lines are sent again', { to: name });
         failures = 0;
+        log.problems.ended(DESTINATION_DOWN, name);
         return 'done';
       }
       if (failures === 0) log.warn('lines cannot be sent at the moment; they wait', { to: name, why: outcome.why });
       failures += 1;
+      if (!isStopped) log.problems.failed(DESTINATION_DOWN, outcome.why, name);
       left = outcome.lines;
       const pauseMs = Math.min(RETRY_MS * 2 ** Math.min(failures - 1, 10), RETRY_MS_MAX) * (0.5 + random() / 2);
       await pause(clock, Math.max(pauseMs, outcome.afterMs ?? 0));
@@ -121,6 +141,11 @@ export function createSender(options: SenderOptions): Sender {
     ...{ clock, look: work, pauseMs: LOOK_MS, retryMs: RETRY_MS_MAX },
     // The history reports by itself when its disk is full or damaged.
     failed: (error) => log.debug('sending waits', { to: name, why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'log-forwarding',
+      effect: 'Log lines are not forwarded.',
+    },
   });
   const waiting = (): number =>
     [...history.sources.values()]
@@ -131,6 +156,7 @@ export function createSender(options: SenderOptions): Sender {
   return {
     stop() {
       isStopped = true;
+      log.problems.ended(DESTINATION_DOWN, name);
       loop.stop();
       destination.close();
     },

@@ -22,6 +22,15 @@ import {
 import { isEnough, writeLines } from './writing.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { join } from 'node:path';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const SET_ASIDE: ExpiringProblemKind = {
+  part: 'log-history',
+  effect: 'Older log lines of this node cannot be searched.',
+  remedy: 'Check the disk.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
 
 export type { Run, Source };
 
@@ -112,7 +121,11 @@ class StoredHistory implements History {
         return path === files.at(-1)?.path ? found : this.#successorOf(found);
       } catch (error) {
         if (troubleOf(error) !== 'damaged') throw error;
-        log.warn('a part of the log history is damaged and set aside; its lines cannot be searched', { path });
+        log.warn(
+          'a part of the log history is damaged and set aside; its lines cannot be searched',
+          { path },
+          SET_ASIDE,
+        );
         setAside(path, nowMs());
       }
     }

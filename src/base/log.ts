@@ -1,0 +1,25 @@
+/** What all implementations of the port `Log` share. */
+import type { Log, LogFields, LogLevel } from './ports/clock.ts';
+import type { Problems } from './ports/problems.ts';
+
+export function logOf(parts: {
+  write: (level: LogLevel, message: string, fields: LogFields | undefined) => void;
+  scope: Log['scope'];
+  problems: Problems;
+}): Log {
+  const { write, scope, problems } = parts;
+  const at =
+    (level: LogLevel): Log['warn'] =>
+    (message, fields, problem) => {
+      write(level, message, fields);
+      if (problem !== undefined) problems.failed(problem, causeOf(message, fields));
+    };
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), scope, problems };
+}
+
+/** `message (pod web): error`. The delay of the next attempt is left out, since it would change the text each time. */
+function causeOf(message: string, { error, why, inMs: _inMs, ...others }: LogFields = {}): string {
+  const about = Object.entries(others).flatMap(([name, value]) => (value === undefined ? [] : `${name} ${value}`));
+  const reason = error ?? why;
+  return `${message}${about.length === 0 ? '' : ` (${about.join(', ')})`}${reason === undefined ? '' : `: ${reason}`}`;
+}

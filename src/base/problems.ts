@@ -1,0 +1,101 @@
+/**
+ * A node's one list of lasting failures. Loops, work queues, companion processes and self-tests write it; every view of health
+ * shows it and adds no judgement of its own.
+ * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list goes).
+ */
+import type { Clock } from './ports/clock.ts';
+import type { Problem, ProblemKind, Problems } from './ports/problems.ts';
+
+const AFTER_MS = 5000;
+/** Failing keys that one kind tracks. Beyond it the count reads "at least". */
+const KEYS_MAX = 1000;
+/** The list is stored in the Node object. */
+const CAUSE_LENGTH_MAX = 600;
+
+interface Streak {
+  sinceWallMs: number;
+  firstMs: number;
+  lastMs: number;
+  cause: string;
+}
+
+export function createProblems(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): Problems {
+  const failing = new Map<ProblemKind, Map<string, Streak>>();
+  let isLeaderless = false;
+
+  const hasExpired = ({ expiresMs = Infinity }: ProblemKind, { lastMs }: Streak): boolean =>
+    clock.monotonicMs() - lastMs > expiresMs;
+
+  function lasting(kind: ProblemKind, streaks: Map<string, Streak>): Problem[] {
+    for (const [key, streak] of streaks) if (hasExpired(kind, streak)) streaks.delete(key);
+    if (streaks.size === 0) failing.delete(kind);
+    const found = [...streaks].filter(([, { firstMs, lastMs }]) => lastMs - firstMs >= (kind.afterMs ?? AFTER_MS));
+    if (found[0] === undefined) return [];
+    const [key, { sinceWallMs, cause }] = found[0];
+    const more =
+      found.length === 1 ? '' : ` (and ${streaks.size < KEYS_MAX ? '' : 'at least '}${found.length - 1} more)`;
+    const { part, effect, remedy, blocks } = kind;
+    return [
+      {
+        ...{
+          part,
+          sinceMs: Math.round(sinceWallMs),
+          cause: shown(key === '' ? cause : `${key}: ${cause}`) + more,
+          effect,
+        },
+        ...(remedy === undefined ? {} : { remedy }),
+        ...(blocks === undefined ? {} : { blocks }),
+      },
+    ];
+  }
+
+  return {
+    failed(kind, cause, key = '') {
+      if (isLeaderless && kind.needsLeader) return;
+      const streaks = failing.get(kind) ?? new Map<string, Streak>();
+      failing.set(kind, streaks);
+      const nowMs = clock.monotonicMs();
+      const streak = streaks.get(key);
+      if (streak !== undefined && !hasExpired(kind, streak)) Object.assign(streak, { lastMs: nowMs, cause });
+      else if (streak !== undefined || streaks.size < KEYS_MAX)
+        streaks.set(key, { sinceWallMs: clock.wallMs(), firstMs: nowMs, lastMs: nowMs, cause });
+    },
+    ended(kind, key) {
+      const streaks = failing.get(kind);
+      if (streaks === undefined) return;
+      if (key !== undefined) streaks.delete(key);
+      if (key === undefined || streaks.size === 0) failing.delete(kind);
+    },
+    list: () =>
+      [...failing]
+        .flatMap(([kind, streaks]) => lasting(kind, streaks))
+        .toSorted((a, b) => severityOf(b) - severityOf(a) || a.sinceMs - b.sinceMs),
+    setLeaderless(now) {
+      isLeaderless = now;
+    },
+  };
+}
+
+const severityOf = ({ blocks }: Problem): number => (blocks === 'new-pods' ? 2 : blocks === 'traffic' ? 1 : 0);
+
+/** Everybody who may read Nodes reads the cause, so URLs lose their login and query. */
+function shown(cause: string): string {
+  const line = cause
+    .slice(0, 2 * CAUSE_LENGTH_MAX)
+    .replaceAll(/\s+/g, ' ')
+    .replaceAll(/(:\/\/)[^/@ ]+@/g, '$1')
+    .replaceAll(/(:\/\/[^? ]+)\?[^ ]+/g, '$1')
+    .trim();
+  return line.length > CAUSE_LENGTH_MAX ? `${line.slice(0, CAUSE_LENGTH_MAX)}…` : line;
+}
+
+/** For a state that is looked at again and again: reports `cause`, or ends the problem when there is none. */
+export function observe(problems: Problems, kind: ProblemKind, cause: string | undefined, key?: string): void {
+  if (cause === undefined) problems.ended(kind, key);
+  else problems.failed(kind, cause, key);
+}
+
+/** One problem as every text view prints it. */
+export function problemText({ part, cause, effect, remedy }: Problem): string {
+  return `${part}: ${cause.replace(/\.$/, '')}. ${effect}${remedy === undefined ? '' : ` ${remedy}`}`;
+}

@@ -1,0 +1,61 @@
+import test from 'ava';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { byHand } from '../support/hand-clock.ts';
+import { memoryLog } from '../support/memory-log.ts';
+
+function lab() {
+  const { clock, move } = byHand();
+  const log = memoryLog(clock);
+  return { log, problems: log.problems, move, causes: () => log.problems.list().map(({ cause }) => cause) };
+}
+
+const kindOf = (more: Partial<ProblemKind> = {}): ProblemKind => ({ part: 'dns', effect: 'No names.', ...more });
+
+test('one failure is no problem, however long ago it was', (t) => {
+  const { problems, move, causes } = lab();
+  problems.failed(kindOf(), 'refused');
+  move(3_600_000);
+  t.deepEqual(causes(), []);
+});
+
+test('a log line that names a problem reports it, and the problem expires when the lines stop', (t) => {
+  const { log, move, causes } = lab();
+  const kind = { ...kindOf(), expiresMs: 30_000 };
+  const fail = (): void => log.scope('dns').warn('no answer', { server: 'a', error: 'timeout', inMs: 5 }, kind);
+  fail();
+  move(10_000);
+  fail();
+  t.deepEqual(causes(), ['no answer (server a): timeout']);
+  move(30_001);
+  t.deepEqual(causes(), []);
+  fail();
+  t.deepEqual(causes(), [], 'a later failure begins a new streak');
+});
+
+test('work that needs a leader is not blamed while there is none', (t) => {
+  const { problems, causes } = lab();
+  problems.setLeaderless(true);
+  problems.failed(kindOf({ afterMs: 0, needsLeader: true }), 'no leader');
+  problems.failed(kindOf({ afterMs: 0 }), 'disk full');
+  t.deepEqual(causes(), ['disk full']);
+});
+
+test('problems that block come first', (t) => {
+  const { problems, move, causes } = lab();
+  for (const blocks of [undefined, 'traffic', 'new-pods'] as const) {
+    problems.failed(kindOf({ afterMs: 0, ...(blocks && { blocks }) }), blocks ?? 'nothing');
+    move(1);
+  }
+  t.deepEqual(causes(), ['new-pods', 'traffic', 'nothing']);
+});
+
+test('a cause is one short line without the credentials of URLs, and many keys are counted', (t) => {
+  const { problems, causes } = lab();
+  const [first, second] = [kindOf({ afterMs: 0 }), kindOf({ afterMs: 0 })];
+  problems.failed(first, 'POST https://me:hunter2@store.example/write?token=abc\nfailed');
+  for (let key = 0; key < 5000; key += 1) problems.failed(second, 'x'.repeat(10_000), String(key));
+  const [url, long = ''] = causes();
+  t.is(url, 'POST https://store.example/write failed');
+  t.true(long.length < 700);
+  t.true(long.endsWith('(and at least 999 more)'));
+});
