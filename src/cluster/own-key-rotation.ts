@@ -26,7 +26,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { hex, unhex } from './join.ts';
 import { nodeOf, ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TRUST_KEY, unchanged } from './record-data.ts';
 import { allKeys, keyIdOf, keysAt, openWithAny, ownKeyRecord, type OwnKeyRecord } from './own-key.ts';
-import { FIRST_NAMES, ROOTS, sealTrust, type Trust, type TrustName } from './pki.ts';
+import { FIRST_NAMES, madeMsOf, ROOTS, sealTrust, type Trust, type TrustName } from './pki.ts';
 import type { Records } from './records.ts';
 import { beginRotation, troubleOf } from './rotation.ts';
 import type { OwnKeys } from './identity.ts';
@@ -193,7 +193,7 @@ function bornMs(crypto: Crypto, trust: Trust): number | undefined {
   const first = ROOTS.map((root) => ({ root, ...crypto.describeCertificate(trust[root].certificatePem) })).find(
     ({ root, commonName }) => commonName === FIRST_NAMES[root],
   );
-  return first?.notBeforeMs;
+  return first && madeMsOf(first);
 }
 
 /** The records of this place, sealed with the next key. Faults: SEAL_BROKEN. */

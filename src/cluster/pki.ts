@@ -10,7 +10,8 @@ const AUTHORITY_DAYS = 3650;
 /** The life of a node's certificates, unless the setting certificates.lifeMinutes says otherwise. */
 export const NODE_DAYS = 30;
 /**
- * Nodes whose clock is behind accept a fresh certificate, too. Together with its life, a serving certificate stays below the 398
+ * Every certificate is valid from this long before it is made: nodes whose clock is behind accept a fresh one, and those that were made
+ * while the clock was ahead still work when it is corrected. Together with its life, a serving certificate stays below the 398
  * days that browsers accept.
  */
 const BACKDATED_DAYS = 365;
@@ -111,11 +112,21 @@ export const FIRST_NAMES: Record<Root, string> = {
 
 export async function createTrust(crypto: Crypto): Promise<Trust> {
   const [peer, client, serving, frontProxy, serviceAccount] = await Promise.all([
-    ...ROOTS.map((root) => crypto.createAuthority({ commonName: FIRST_NAMES[root], validityDays: AUTHORITY_DAYS })),
+    ...ROOTS.map((root) =>
+      crypto.createAuthority({
+        commonName: FIRST_NAMES[root],
+        validityDays: AUTHORITY_DAYS,
+        backdatedDays: BACKDATED_DAYS,
+      }),
+    ),
     crypto.generateKeyPair(),
   ] as [Promise<Authority>, Promise<Authority>, Promise<Authority>, Promise<Authority>, Promise<KeyPair>]);
   return { peer, client, serving, frontProxy, serviceAccount };
 }
+
+/** When a root was made, by the clock of that time. Its validity begins earlier. */
+export const madeMsOf = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
+  Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
 /** Makes the successor of a root. Each has a name of its own, so that a certificate tells which one has signed it. */
 export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<Authority> {
@@ -138,17 +149,17 @@ async function issue(
     ipAddresses?: string[];
     usages: ('server' | 'client')[];
   },
-  { pair, ...dates }: { validityDays: number; backdatedDays?: number; pair?: KeyPair },
+  { pair, validityDays }: { validityDays: number; pair?: KeyPair },
 ): Promise<Leaf> {
   const { publicKeyPem, privateKeyPem } = pair ?? (await crypto.generateKeyPair());
-  const certificatePem = await crypto.issueCertificate(authority, { ...subject, publicKeyPem, ...dates });
+  const certificatePem = await crypto.issueCertificate(authority, {
+    ...subject,
+    publicKeyPem,
+    validityDays,
+    backdatedDays: BACKDATED_DAYS,
+  });
   return { certificatePem, privateKeyPem };
 }
-
-const ofNode = (validityDays: number): { validityDays: number; backdatedDays: number } => ({
-  validityDays,
-  backdatedDays: BACKDATED_DAYS,
-});
 
 /** Issues a certificate for links between nodes. The common name is the node's name. */
 export function issuePeer(crypto: Crypto, trust: Trust, node: string, lifeDays = NODE_DAYS): Promise<Leaf> {
@@ -157,7 +168,7 @@ export function issuePeer(crypto: Crypto, trust: Trust, node: string, lifeDays =
     organizations: ['kontiki:nodes'],
     usages: ['server' as const, 'client' as const],
   };
-  return issue(crypto, trust.peer, subject, ofNode(lifeDays));
+  return issue(crypto, trust.peer, subject, { validityDays: lifeDays });
 }
 
 /**
@@ -203,7 +214,7 @@ export async function issueServing(
     ipAddresses: ['127.0.0.1', '::1', ...addresses.ipAddresses],
     usages: ['server' as const],
   };
-  return chained(trust, await issue(crypto, trust.serving, subject, ofNode(lifeDays)));
+  return chained(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
 }
 
 /** A serving certificate with the one behind it by which clients that know only the former authority trust it. */
@@ -218,7 +229,12 @@ export const FRONT_PROXY_NAME = 'front-proxy-client';
 
 /** Issues the certificate for which aggregated API servers trust the names in our X-Remote headers. */
 export function issueFrontProxy(crypto: Crypto, trust: Trust, lifeDays = NODE_DAYS): Promise<Leaf> {
-  return issue(crypto, trust.frontProxy, { commonName: FRONT_PROXY_NAME, usages: ['client'] }, ofNode(lifeDays));
+  return issue(
+    crypto,
+    trust.frontProxy,
+    { commonName: FRONT_PROXY_NAME, usages: ['client'] },
+    { validityDays: lifeDays },
+  );
 }
 
 export const ADMIN_NAME = 'kubernetes-admin';

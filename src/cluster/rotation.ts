@@ -7,7 +7,7 @@
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
 import { hashOf } from './join.ts';
-import { createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
+import { madeMsOf, createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
 
 /** Earlier keys of ServiceAccount tokens that are still accepted. */
 const FORMER_ACCOUNTS_MAX = 8;
@@ -137,8 +137,8 @@ export const troubleOf = (node: string, report: CertificateReport | undefined): 
   report === undefined ? `node ${node}, which is off or has an earlier release` : `node ${node}`;
 
 /** When a root is replaced without being asked. */
-export const renewalOfRoot = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
-  notAfterMs - LIFE_LEFT * (notAfterMs - notBeforeMs);
+export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
+  root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
 
 const isOld = (crypto: Crypto, trust: Trust, root: Root, nowMs: number): boolean =>
   nowMs >= renewalOfRoot(crypto.describeCertificate(trust[root].certificatePem));

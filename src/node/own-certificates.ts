@@ -6,7 +6,7 @@
 import { servingNames } from '#src/cluster/cluster.ts';
 import { memberNameOf, writeKeys, type Keys, type OwnKeys } from '#src/cluster/identity.ts';
 import { openOwnTrust, allKeys, keyIdOf, keysAt, ownKeyRecord } from '#src/cluster/own-key.ts';
-import { issuePeer, issueServing, NODE_DAYS, publicTrust, ROOTS, type Trust } from '#src/cluster/pki.ts';
+import { issuePeer, issueServing, madeMsOf, NODE_DAYS, publicTrust, ROOTS, type Trust } from '#src/cluster/pki.ts';
 import type { CertificateView } from '#src/cluster/rotation.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { addressesOf, type NodeIdentity } from './bootstrap.ts';
@@ -23,6 +23,8 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 
 export const DAY_MS = 86_400_000;
+/** Clocks that differ by less count as the same. */
+const CLOCKS_APART_MS = 5 * 60_000;
 const EXTENDED_DAYS = 365;
 /** A certificate is renewed when this part of its life is left, and a little earlier, so that nodes do not all do it at once. */
 const LEFT = 1 / 3;
@@ -119,6 +121,8 @@ export async function issueDue(
     // A clock that is before the root's beginning is wrong.
     if (nowMs < root.notBeforeMs) return false;
     if (view.authority !== root.commonName) return true;
+    // This clock, or that which made the root, is wrong. A certificate that ends earlier may have expired for the others.
+    if (nowMs < madeMsOf(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
     // One that ends with its root would end at the same time again.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
     return isDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;

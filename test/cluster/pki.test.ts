@@ -1,6 +1,16 @@
 import test from 'ava';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { createTrust, issueAdmin, issueClient, issueFrontProxy, issuePeer, issueServing } from '#src/cluster/pki.ts';
+import {
+  createTrust,
+  issueAgent,
+  madeMsOf,
+  ROOTS,
+  issueAdmin,
+  issueClient,
+  issueFrontProxy,
+  issuePeer,
+  issueServing,
+} from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 
 const DAY_MS = 86_400_000;
@@ -36,4 +46,19 @@ test("the administrator's key has the form that every client reads", async (t) =
   // fabric8 reads EC keys only with BouncyCastle beside it, and none in PKCS #8.
   t.regex(privateKeyPem, /^-----BEGIN RSA PRIVATE KEY-----\n/);
   t.true(new X509Certificate(certificatePem).checkPrivateKey(createPrivateKey(privateKeyPem)));
+});
+
+test('every certificate of a new cluster stays valid when the clock is set back by months', async (t) => {
+  const crypto = createCrypto();
+  const trust = await createTrust(crypto);
+  const all = [
+    ...ROOTS.map((root) => trust[root]),
+    await issueAdmin(crypto, trust),
+    await issuePeer(crypto, trust, 'n1'),
+    await issueAgent(crypto, trust, 'n2'),
+    await issueClient(crypto, trust, 'bench'),
+    await issueServing(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
+  ].map(({ certificatePem }) => crypto.describeCertificate(certificatePem));
+  for (const { commonName, notBeforeMs } of all) t.true(notBeforeMs < Date.now() - 360 * DAY_MS, commonName);
+  t.true(Math.abs(madeMsOf(all[0]!) - Date.now()) < 60_000, 'the age of a root does not count that time');
 });

@@ -145,3 +145,13 @@ test('a projected volume has all of its sources, and is written when one of them
   t.is(writes, 3);
   t.deepEqual(files()['token'], ['token 2', 0o640]);
 });
+
+test('a token is asked for again when the clock is set, since its dates are wrong then', async (t) => {
+  const { clock, tokens } = bench();
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
+  clock.jumpWall(-5000);
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
+  clock.jumpWall(-2 * 3_600_000);
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
+  t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
+});

@@ -187,9 +187,9 @@ async function askOnce(
 function causeOf(why: string, { kubeconfig }: Layout): string {
   // The certificate belongs to this cluster and lacks this address.
   if (why.includes('altnames')) return '';
-  return /expired|not yet valid/.test(why)
-    ? '; is the clock of this machine right?'
-    : `; ${kubeconfig} is of another cluster`;
+  if (why.includes('not yet valid'))
+    return `; it is ${new Date().toISOString().slice(0, 16)}Z here: if that is wrong, set this clock; if it is right, the cluster was made while its clock was ahead: see 'Clocks' in docs/operations.md`;
+  return why.includes('expired') ? '; is the clock of this machine right?' : `; ${kubeconfig} is of another cluster`;
 }
 
 /** The fault when no node answers, with advice. `why` lists what was seen at each node, if that is known. */

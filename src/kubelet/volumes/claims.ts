@@ -246,12 +246,16 @@ export function createVolumeRemover(options: {
 const RENEW_AFTER = 0.8;
 const RENEW_AFTER_MS_MAX = 24 * 3_600_000;
 const EXPIRATION_SECONDS_DEFAULT = 3600;
+/** After a larger step of the clock the dates in a token may be wrong, and the API may refuse it. */
+const CLOCK_STEP_MS_MAX = 30_000;
 
 interface Kept {
   token: string;
   /** Monotonic ms, counted from when it came: the clocks of two nodes may differ. */
   renewAtMs: number;
   endsAtMs: number;
+  /** The time of day minus the monotonic time when it came. It changes when the clock is set. */
+  offsetMs: number;
 }
 
 /** The ServiceAccount tokens of one Pod: asked for with this node's identity, bound to the Pod, renewed before they end. */
@@ -263,7 +267,7 @@ export interface PodTokens {
 /** Keeps the tokens of one Pod, as many as its volumes have token sources. */
 export function createPodTokens(host: {
   client: Pick<Client, 'requestToken'>;
-  clock: Pick<Clock, 'monotonicMs'>;
+  clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   /** Called with the reason when a new token cannot be had and the old one is used on. */
   onFailure: (why: string) => void;
 }): PodTokens {
@@ -274,6 +278,7 @@ export function createPodTokens(host: {
     const { name = '', namespace = '', uid = '' } = pod.metadata;
     const seconds = expirationSeconds ?? EXPIRATION_SECONDS_DEFAULT;
     const askedAtMs = clock.monotonicMs();
+    const offsetMs = clock.wallMs() - askedAtMs;
     const { status } = await client.requestToken(
       { namespace, name: pod.spec?.serviceAccountName ?? 'default' },
       {
@@ -290,6 +295,7 @@ export function createPodTokens(host: {
       token: status?.token ?? '',
       renewAtMs: askedAtMs + Math.min(seconds * 1000 * RENEW_AFTER, RENEW_AFTER_MS_MAX),
       endsAtMs: askedAtMs + seconds * 1000,
+      offsetMs,
     };
   }
 
@@ -298,7 +304,8 @@ export function createPodTokens(host: {
       const key = `${source.expirationSeconds ?? ''} ${source.audience ?? ''}`;
       const known = kept.get(key);
       const nowMs = clock.monotonicMs();
-      if (known !== undefined && nowMs < known.renewAtMs) return known.token;
+      const isClockSteady = Math.abs(clock.wallMs() - nowMs - (known?.offsetMs ?? 0)) <= CLOCK_STEP_MS_MAX;
+      if (known !== undefined && nowMs < known.renewAtMs && isClockSteady) return known.token;
       try {
         const fresh = await ask(pod, source);
         kept.set(key, fresh);
