@@ -48,7 +48,11 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
   const credentials: RegistryCredentials[] = [];
   try {
     if (mayUseLogin) {
-      credentials.push(...(await pullLogins(wish.pod, image, wish.references)));
+      const { logins, missing } = await pullLogins(wish.pod, image, wish.references);
+      // Reason and words are those of Kubernetes.
+      const warning = `Unable to retrieve some image pull secrets (${missing.join(', ')}); attempting to pull the image may not succeed.`;
+      if (missing.length > 0) event('Warning', 'FailedToRetrieveImagePullSecret', warning);
+      credentials.push(...logins);
       credentials.push(...(await loginsOf(kubelet, wish)));
     }
     const done = await runtime.ensureImage(image, policy, credentials);
@@ -86,8 +90,8 @@ async function ifHere(
   const there = await ask([]);
   if (there !== 'private' || !hasSecrets) return there;
   const local = kubelet.references(pod.metadata.namespace ?? '', { isLocal: true });
-  const known = await pullLogins(pod, image, local).catch(() => []); // With a quorum the Secrets are read again.
-  return known.length === 0 ? there : await ask(known);
+  const known = await pullLogins(pod, image, local).catch(() => undefined); // With a quorum the Secrets are read again.
+  return known === undefined || known.logins.length === 0 ? there : await ask(known.logins);
 }
 
 /** The logins from the node's own programs. If a program fails, the pull is tried without its login. */
@@ -197,14 +201,17 @@ export function credentialsFor(image: string, secrets: readonly Secret[]): Regis
     });
 }
 
-/** The logins from the Secrets as they are now. */
-async function pullLogins(pod: Pod, image: string, references: References): Promise<RegistryCredentials[]> {
-  const names = pod.spec?.imagePullSecrets ?? [];
-  const secrets = await Promise.all(names.map(({ name = '' }) => references.secret(name)));
-  return credentialsFor(
-    image,
-    secrets.flatMap((secret) => secret ?? []),
-  );
+/** The logins from the Secrets as they are now, and the names of the Secrets that do not exist. */
+async function pullLogins(
+  pod: Pod,
+  image: string,
+  references: References,
+): Promise<{ logins: RegistryCredentials[]; missing: string[] }> {
+  // Charts often render an entry without a name.
+  const names = (pod.spec?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
+  const secrets = await Promise.all(names.map((name) => references.secret(name)));
+  const found = secrets.flatMap((secret) => secret ?? []);
+  return { logins: credentialsFor(image, found), missing: names.filter((_, i) => secrets[i] === undefined) };
 }
 
 // Checks that an image's name is valid by the distribution's reference grammar. Pure.

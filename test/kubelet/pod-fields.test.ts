@@ -258,6 +258,10 @@ test("an image is pulled with the logins of the Pod's secrets that are for its r
   t.like(sent, { registry: 'registry.example.com', username: 'me', password: 'se:cret' });
   t.like(sent?.holder, { kind: 'Secret', namespace: 'default', name: 'pull' });
   t.is(asked.length, 1);
+  t.regex(
+    (await b.told()).join('\n'),
+    /^FailedToRetrieveImagePullSecret: Unable to retrieve some image pull secrets \(gone\);/m,
+  );
 });
 
 test('a container starts again without a quorum with an image that its Secret has got', async (t) => {

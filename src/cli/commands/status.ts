@@ -21,6 +21,7 @@ import { agentStatusIn, tellAgentStatus, runningPid } from '../local/processes.t
 import { addressOf, layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { asTyped } from '../self.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { evictionLines } from './status-evictions.ts';
 import { poorVolumes } from './volume.ts';
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -242,7 +243,7 @@ export async function statusCommand(args: string[]): Promise<number> {
   const shape = readCluster(layout);
   const status = await clusterStatus(layout, shape);
   const asked = informantOf(status);
-  const [alerts, backups, volumes = [], settings = []] =
+  const [alerts, backups, volumes = [], settings = [], evictions = []] =
     asked === undefined
       ? []
       : await Promise.all([
@@ -250,10 +251,15 @@ export async function statusCommand(args: string[]): Promise<number> {
           scheduledBackups(layout, shape, asked),
           poorVolumes(layout, shape, asked),
           settingsTwice(layout, shape, asked),
+          evictionLines(layout, shape, asked),
         ]);
   if (flags.values['json']) {
     console.log(
-      JSON.stringify({ ...status, alerts: alerts ?? null, backups: backups ?? null, volumes, settings }, null, 2),
+      JSON.stringify(
+        { ...status, alerts: alerts ?? null, backups: backups ?? null, volumes, settings, evictions },
+        null,
+        2,
+      ),
     );
   } else {
     const say = (sentence: string): void => console.log(asTyped(sentence));
@@ -287,6 +293,7 @@ export async function statusCommand(args: string[]): Promise<number> {
       if (ready === null) say(`${name} has an older program: ask for it on its own machine`);
       else if (unready !== null && !isTold(unready)) say(`${name} is not ready: ${unready}`);
     }
+    for (const line of evictions) say(line);
     for (const line of volumes) console.log(line);
     for (const line of describeBackups(backups, Date.now())) console.log(line);
     for (const line of settings) console.log(`settings: ${line}`);

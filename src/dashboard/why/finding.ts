@@ -138,8 +138,8 @@ export interface Look {
   named(type: string, object: KubeObject): Named;
   /** Returns true if the user may read this object, and so know its name. */
   mayGet(object: { group: string; resource: string; namespace?: string; name: string }): Promise<boolean>;
-  /** The newest warning about the object; undefined: there is none, or the user may not read Events. */
-  warning(object: KubeObject): Promise<string | undefined>;
+  /** The newest warning about the object, of this reason if one is given; undefined: there is none, or the user may not read Events. */
+  warning(object: KubeObject, reason?: string): Promise<string | undefined>;
 }
 
 export function createLook(client: Client): Look {
@@ -185,10 +185,10 @@ export function createLook(client: Client): Look {
       return await answer;
     },
     named: (type, object) => ({ kind: look.kind(type), object }),
-    async warning({ metadata }) {
+    async warning({ metadata }, reason) {
       const { namespace = 'default', uid = '' } = metadata ?? {};
       try {
-        const fieldSelector = `involvedObject.uid=${uid},type=Warning`;
+        const fieldSelector = `involvedObject.uid=${uid},type=Warning${reason === undefined ? '' : `,reason=${reason}`}`;
         const { items } = await client.list<Event>(EVENTS, { namespace, fieldSelector, limit: EVENTS_MAX });
         const newest = items.toSorted((a, b) => (timeOf(a) < timeOf(b) ? 1 : -1))[0];
         return newest?.message;

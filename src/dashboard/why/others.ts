@@ -1,5 +1,6 @@
 /** Claims, volumes, nodes and namespaces; and what can be said of any kind from its conditions and finalizers. */
 import { deviceClaimsOf } from '#src/api/csi.ts';
+import { shortagesOf } from '#src/api/evictions.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -154,6 +155,13 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
       state: 'silent',
       waitsFor: `a sign of life, for ${Math.round(said.silentMs / 1000)} s now`,
       remedy: start,
+    };
+  const [short] = shortagesOf(node);
+  if (ready?.status === 'True' && short !== undefined)
+    return {
+      state: `short of ${short.resource}: it evicts Pods and refuses new ones`,
+      waitsFor: 'five minutes without the shortage',
+      remedy: short.remedy,
     };
   const isCordoned = node.spec?.unschedulable === true;
   if (ready?.status === 'True' && isCordoned)

@@ -1,7 +1,9 @@
 /** Explains what a Pod waits for: a node, its volumes, or one of its containers. */
 import { deviceClaimsOf } from '#src/api/csi.ts';
+import { evictionOf, isEvicted } from '#src/api/evictions.ts';
 import { isConditionTrue, findCondition } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
+import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
@@ -38,13 +40,14 @@ export async function explainPod(
   const { phase = 'Pending' } = status ?? {};
   if (metadata.deletionTimestamp !== undefined) return await explainEnd(pod, look, said);
   if (phase === 'Succeeded') return { state: phase };
+  if (isEvicted(pod)) return explainEviction(pod);
   if (phase === 'Failed') return explainFailure(pod);
   if (!spec?.nodeName) return await explainPlace(pod, look, sources);
   if (isConditionTrue(status?.conditions, 'Ready')) return { state: 'ready' };
   const silent = await silentNode(spec.nodeName, look);
   if (silent !== undefined) return { state: phase, waitsFor: `node ${spec.nodeName}`, next: silent };
   const trouble = troubleOf(pod);
-  if (trouble !== undefined) return { state: phase, ...trouble };
+  if (trouble !== undefined) return { state: phase, ...trouble, ...(await pullSecretTrouble(pod, trouble, look)) };
   const containers = said?.waitsFor ? `its containers on ${spec.nodeName} (${said.waitsFor})` : undefined;
   return { state: phase, waitsFor: containers ?? gateOf(pod) ?? `the kubelet of ${spec.nodeName}` };
 }
@@ -62,6 +65,16 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
     return { state, waitsFor: `whoever set the finalizers ${finalizers.join(', ')}` };
   const grace = metadata.deletionGracePeriodSeconds ?? 0;
   return { state, waitsFor: `its containers to end, for ${grace} s at most${said ? ` (${said.state})` : ''}` };
+}
+
+/** Its containers are gone with their logs, and their exit code tells nothing. */
+function explainEviction(pod: Pod): Finding {
+  const { remedy } = evictionOf(pod);
+  const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
+  return {
+    state: `${from}: ${pod.status?.message?.trim() ?? 'no reason was given'}`,
+    remedy: `${remedy}. This Pod does not run again${pod.metadata.ownerReferences?.length ? '; its controller makes another' : ': delete it, and create it anew'}`,
+  };
 }
 
 function explainFailure({ metadata, status }: Pod): Finding {
@@ -187,6 +200,41 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
   if (running !== undefined) return { waitsFor: `init container ${running.name} to end` };
   const unready = (status?.containerStatuses ?? []).find(({ state, ready }) => state?.running && !ready);
   return unready === undefined ? undefined : explainUnready(unready);
+}
+
+/** A pull that fails while a pull Secret of the Pod is missing, or holds no login. */
+async function pullSecretTrouble(
+  pod: Pod,
+  { waitsFor }: Omit<Finding, 'state'>,
+  look: Look,
+): Promise<Partial<Finding>> {
+  const { metadata, spec, status } = pod;
+  const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  if (!containers.some(({ state }) => WITHOUT_IMAGE.has(state?.waiting?.reason ?? ''))) return {};
+  const namespace = metadata.namespace ?? '';
+  for (const name of (spec?.imagePullSecrets ?? []).flatMap((one) => one.name || [])) {
+    if (!(await look.mayGet({ group: '', resource: 'secrets', namespace, name }))) {
+      const warning = await look.warning(pod, 'FailedToRetrieveImagePullSecret');
+      return warning === undefined ? {} : { waitsFor: `${waitsFor}; ${warning}` };
+    }
+    const secret = (await look.find('secrets', name, namespace))?.object as Secret | undefined;
+    if ((secret?.data?.['.dockerconfigjson'] ?? secret?.data?.['.dockercfg']) !== undefined) continue;
+    const create = `\`kubectl create secret docker-registry ${name} -n ${namespace} --docker-server=… --docker-username=… --docker-password=…\``;
+    const [flaw, fix] =
+      secret === undefined
+        ? [
+            `does not exist in the namespace ${namespace}`,
+            `correct the name in \`imagePullSecrets\`, or create it: ${create}`,
+          ]
+        : ['has no key .dockerconfigjson', `delete it, and create it with ${create}`];
+    const failure = registryFailureOf(waitsFor ?? '');
+    return {
+      waitsFor: `${waitsFor}; its pull Secret ${name} ${flaw}`,
+      // No login helps while the registry is not reached.
+      ...(failure === undefined || failure === 'login' || failure === 'often' ? { remedy: fix } : {}),
+    };
+  }
+  return {};
 }
 
 function explainUnready({ name, started }: ContainerStatus): Omit<Finding, 'state'> {

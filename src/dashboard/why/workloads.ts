@@ -1,9 +1,12 @@
 /** Explains workloads: which of their Pods is behind, or why there are fewer than there should be. */
+import { isApiError } from '#src/api/api-error.ts';
+import { evictedText, evictionsOf } from '#src/api/evictions.ts';
 import { findCondition, isConditionTrue, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import type { ActorSaid, Explainer, Finding, Named, Look } from './finding.ts';
 
@@ -32,7 +35,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   const isWhole = isSeen && updatedReplicas === replicas && availableReplicas >= replicas && all === replicas;
   if (spec?.paused && !isWhole)
     return { state: 'paused', waitsFor: 'somebody to resume it', remedy: `\`kubectl rollout resume ${place}\`` };
-  if (isWhole) return { state: said?.state ?? 'complete' };
+  if (isWhole) return withEvictions({ state: said?.state ?? 'complete' }, await podsOf(deployment, look));
   const sets = await look.owned<ReplicaSet>('replicasets.apps', deployment);
   const revision = ({ metadata: { annotations } }: ReplicaSet) => Number(annotations?.[REVISION_ANNOTATION] ?? 0);
   const newest = sets.toSorted((a, b) => revision(b) - revision(a))[0];
@@ -53,7 +56,17 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
 async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const failure = findCondition(set.status?.conditions, 'ReplicaFailure');
   if (failure?.status === 'True') return refused(said, failure.message);
-  const pods = await look.owned<Pod>('pods', set);
+  const all = await look.owned<Pod>('pods', set);
+  // A Pod that has ended is replaced, and never becomes ready.
+  const pods = all.filter((pod) => !hasEnded(pod));
+  return withEvictions(await explainCount(set, pods, { look, said }), all);
+}
+
+async function explainCount(
+  set: Workload,
+  pods: Pod[],
+  { look, said }: { look: Look; said: ActorSaid | undefined },
+): Promise<Finding> {
   const wanted = wantedOf(set);
   const finding = behindOf(pods, look);
   const { ready } = countOf(pods);
@@ -72,6 +85,26 @@ async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined
   return { state: restless(said) ?? 'scaling', waitsFor: `${wanted - pods.length} more Pods to be made` };
 }
 
+/** Adds the most frequent cause of evictions. Where the finding leads on to a Pod, the remedy of that one counts. */
+function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
+  const [first] = evictionsOf(pods);
+  if (first === undefined) return finding;
+  const state = `${finding.state}; ${evictedText(first.pods.length)}: ${first.cause}`;
+  return { ...finding, state, remedy: finding.remedy ?? first.remedy };
+}
+
+/** The Pods of all ReplicaSets of a Deployment; none for a user who may not list them. */
+async function podsOf(deployment: Deployment, look: Look): Promise<Pod[]> {
+  try {
+    const sets = new Set((await look.owned('replicasets.apps', deployment)).map(({ metadata }) => metadata?.uid));
+    const pods = await look.list<Pod>('pods', deployment.metadata.namespace ?? '');
+    return pods.filter(({ metadata }) => metadata.ownerReferences?.some(({ uid }) => sets.has(uid)));
+  } catch (error) {
+    if (isApiError(error) && error.status === 403) return [];
+    throw error;
+  }
+}
+
 function refused(said: ActorSaid | undefined, why: string | undefined): Finding {
   const remedy = why?.includes('exceeded quota')
     ? 'ask for less in the template, or raise the ResourceQuota'
@@ -88,11 +121,11 @@ async function explainJob(job: Job, look: Look, said: ActorSaid | undefined): Pr
   const failed = findCondition(conditions, 'Failed');
   const place = `job/${job.metadata.name ?? ''} -n ${job.metadata.namespace ?? ''}`;
   if (isConditionTrue(conditions, 'Complete')) return { state: 'complete' };
-  if (failed?.status === 'True')
-    return {
-      state: `failed: ${failed.message ?? failed.reason ?? ''}`,
-      remedy: `\`kubectl logs ${place}\` shows what it said`,
-    };
+  if (failed?.status === 'True') {
+    const pods = await look.owned<Pod>('pods', job).catch(() => []); // The user may see the Job alone.
+    const finding = withEvictions({ state: `failed: ${failed.message ?? failed.reason ?? ''}` }, pods);
+    return { ...finding, remedy: finding.remedy ?? `\`kubectl logs ${place}\` shows what it said` };
+  }
   if (job.spec?.suspend)
     return {
       state: 'suspended',
@@ -122,9 +155,11 @@ async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | un
 async function explainService({ metadata, spec }: Service, look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return { state: said?.state ?? 'settled' };
-  const pods = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
+  const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
     selector.every(([key, value]) => labels?.[key] === value),
   );
+  // Pods that have ended count only when there are no others: then they are the cause.
+  const pods = selected.every(hasEnded) ? selected : selected.filter((pod) => !hasEnded(pod));
   const text = selector.map(([key, value]) => `${key}=${value}`).join(',');
   if (pods.length === 0) {
     const remedy = 'compare its `spec.selector` with the labels of the Pods: `kubectl get pods --show-labels`';

@@ -499,3 +499,57 @@ test('an object of a federation: the chain goes on in the cluster that holds it 
     /in cluster here\n {2}Deployment .*\n.*0 of 1/,
   );
 });
+
+test('an evicted Pod is no Pod to wait for: the workload names the eviction, and leads to its replacement', async (t) => {
+  const c = await lab();
+  await c.run(c.admin.create(DEPLOYMENTS, { ...web, spec: { ...web.spec, replicas: 1 } }));
+  await c.pass(1_000);
+  const pods = async () => (await c.run(c.admin.list<Pod>(PODS, { namespace }))).items;
+  const [first] = await pods();
+  const name = first?.metadata.name ?? '';
+  await c.bind(first!, 'n1');
+  const message = 'The node was low on resource: memory. Threshold quantity: 100Mi, available: 12Mi. ';
+  const state = { terminated: { exitCode: 137, reason: 'Error' } };
+  const containerStatuses = [{ name: 'c', image: 'i', imageID: '', ready: false, restartCount: 0, state }];
+  await c.status(name, { phase: 'Failed', reason: 'Evicted', message, containerStatuses });
+  await c.pass(5_000);
+
+  const evicted = await c.why(`pod/${name}`);
+  t.regex(evicted.chain[0]?.state ?? '', /^Evicted from node n1: The node was low on resource: memory/);
+  t.regex(evicted.remedy ?? '', /^on node n1: free or add memory.*its controller makes another$/);
+  const next = (await pods()).find(({ metadata }) => metadata.name !== name);
+  const { chain } = await c.why('deploy/web');
+  t.regex(chain[1]?.state ?? '', /1 Pod was evicted: node n1 was short of memory$/);
+  t.is(chain[2]?.name, next?.metadata.name);
+
+  await c.bind(next!, 'n1');
+  await c.status(next?.metadata.name ?? '', { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] });
+  await c.pass(2_000);
+  t.regex(
+    (await c.why('deploy/web')).chain[0]?.state ?? '',
+    /^complete; 1 Pod was evicted: node n1 was short of memory$/,
+  );
+  const service = { metadata: { name: 'web', namespace }, spec: { selector: { app: 'web' }, ports: [{ port: 80 }] } };
+  await c.run(c.admin.create({ ...PODS, resource: 'services' }, { apiVersion: 'v1', kind: 'Service', ...service }));
+  t.regex((await c.why('svc/web')).chain[0]?.state ?? '', /1 of 1 Pods/);
+});
+
+test('a failed pull names the pull Secret that is missing, or that holds no login', async (t) => {
+  const c = await lab();
+  const pod = {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'p', namespace },
+    spec: { ...spec, imagePullSecrets: [{ name: 'lgoin' }] },
+  };
+  await c.bind(await c.run(c.admin.create<Pod>(PODS, pod)), 'n1');
+  const state = { waiting: { reason: 'ErrImagePull', message: 'no basic auth credentials' } };
+  await c.status('p', {
+    containerStatuses: [{ name: 'c', image: 'i', imageID: '', ready: false, restartCount: 0, state }],
+  });
+  const missing = await c.why('pod/p');
+  t.regex(missing.chain[0]?.waitsFor ?? '', /its pull Secret lgoin does not exist in the namespace default$/);
+  t.regex(missing.remedy ?? '', /kubectl create secret docker-registry lgoin -n default/);
+  await c.run(c.admin.create(SECRETS, { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'lgoin', namespace } }));
+  t.regex((await c.why('pod/p')).chain[0]?.waitsFor ?? '', /its pull Secret lgoin has no key \.dockerconfigjson$/);
+});

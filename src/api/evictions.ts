@@ -1,0 +1,59 @@
+/** Pods that their kubelet has evicted, and nodes that are short of a resource: the cause and the remedy, in words. Pure. */
+import type { Node } from './objects/node.ts';
+import type { Pod } from './objects/pod.ts';
+
+/** By the type of a Node's condition. */
+const SHORTAGES: Readonly<Record<string, { resource: string; remedy: string }>> = {
+  MemoryPressure: {
+    resource: 'memory',
+    remedy: 'free or add memory there, and give containers memory requests and limits that match their use',
+  },
+  DiskPressure: {
+    resource: 'disk space',
+    remedy: 'free space on the disks of its data directory and of its container engine',
+  },
+  PIDPressure: { resource: 'process ids', remedy: 'end the program that starts so many processes there' },
+};
+
+/** The message of an evicted Pod names a resource, or the condition for which the Pod was not admitted. */
+const CONDITIONS: readonly [RegExp, string][] = [
+  [/resource: memory|MemoryPressure/, 'MemoryPressure'],
+  [/resource: (ephemeral-storage|inodes)|DiskPressure/, 'DiskPressure'],
+  [/resource: pids|PIDPressure/, 'PIDPressure'],
+];
+
+export const isEvicted = ({ status }: Pod): boolean => status?.phase === 'Failed' && status.reason === 'Evicted';
+
+export interface Cause {
+  cause: string;
+  remedy: string;
+}
+
+/** Why an evicted Pod was evicted. */
+export function evictionOf({ spec, status }: Pod): Cause {
+  const message = (status?.message ?? '').trim().replace(/\.$/, '');
+  const node = `node ${spec?.nodeName ?? '?'}`;
+  const shortage = SHORTAGES[CONDITIONS.find(([pattern]) => pattern.test(message))?.[1] ?? ''];
+  if (shortage !== undefined)
+    return { cause: `${node} was short of ${shortage.resource}`, remedy: `on ${node}: ${shortage.remedy}` };
+  return {
+    cause: message || `${node} gave no reason`,
+    remedy: 'let it write less, or raise its `ephemeral-storage` limit or the `sizeLimit` of its emptyDir',
+  };
+}
+
+/** The evicted Pods among these, by their cause; the most frequent cause first. */
+export function evictionsOf(pods: readonly Pod[]): (Cause & { pods: Pod[] })[] {
+  const groups = Map.groupBy(pods.filter(isEvicted), (pod) => evictionOf(pod).cause);
+  return [...groups.values()]
+    .map((group) => ({ ...evictionOf(group[0] as Pod), pods: group }))
+    .toSorted((a, b) => b.pods.length - a.pods.length);
+}
+
+export const evictedText = (count: number): string =>
+  count === 1 ? '1 Pod was evicted' : `${count} Pods were evicted`;
+
+/** What the node's kubelet reports a shortage of. The condition lasts five minutes longer than the shortage. */
+export function shortagesOf({ status }: Node): { resource: string; remedy: string }[] {
+  return (status?.conditions ?? []).flatMap(({ type, status: holds }) => (holds === 'True' && SHORTAGES[type]) || []);
+}

@@ -1,0 +1,49 @@
+/** The lines of `kontiki status` about nodes that are short of a resource, and about evicted Pods. */
+import { evictedText, evictionsOf, shortagesOf } from '#src/api/evictions.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { askNode, readCredentials } from '../local/admin.ts';
+import type { Layout, Shape } from '../local/layout.ts';
+
+const ANSWER_MS_MAX = 3000;
+const PODS_MAX = 1000;
+const CAUSES_SHOWN = 5;
+const FAILED = 'status.phase=Failed';
+
+/** `node`: the leader, or another one that answers. */
+export async function evictionLines(layout: Layout, shape: Shape, node: string): Promise<string[]> {
+  const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
+  if (asked === undefined) return [];
+  const list = async <T>(path: string) =>
+    (await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX })) as
+      | { items: T[]; metadata?: { continue?: string } }
+      | undefined;
+  const [nodes, pods] = await Promise.all([
+    list<Node>('/api/v1/nodes'),
+    list<Pod>(`/api/v1/pods?fieldSelector=${encodeURIComponent(FAILED)}&limit=${PODS_MAX}`),
+  ]);
+  const lines = describeEvictions(nodes?.items ?? [], pods?.items ?? []);
+  if (pods?.metadata?.continue) lines.push(`more than ${PODS_MAX} Pods have failed; only these were looked at`);
+  return lines;
+}
+
+export function describeEvictions(nodes: readonly Node[], pods: readonly Pod[]): string[] {
+  const short = nodes.flatMap((node) =>
+    shortagesOf(node).map(
+      ({ resource, remedy }) =>
+        `${node.metadata.name} is short of ${resource}, so it evicts Pods and refuses new ones: ${remedy}`,
+    ),
+  );
+  const evictions = evictionsOf(pods);
+  const evicted = evictions.slice(0, CAUSES_SHOWN).map(({ cause, pods: group }) => {
+    const { name, namespace } = (group[0] as Pod).metadata;
+    return `${evictedText(group.length)}: ${cause} ('kontiki why pod/${name} -n ${namespace}')`;
+  });
+  const others = evictions.slice(CAUSES_SHOWN).flatMap((one) => one.pods).length;
+  return [
+    ...short,
+    ...evicted,
+    ...(others > 0 ? [`${evictedText(others)} for other causes`] : []),
+    ...(evicted.length > 0 ? [`'kubectl delete pods -A --field-selector ${FAILED}' removes all failed Pods`] : []),
+  ];
+}
