@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { refusalOfPod, type Refusal } from './admission-rules.ts';
-import type { KubeletConfig, KubeletParts, Applicant, Admit } from './parts.ts';
+import { allocatableOf, type KubeletConfig, type KubeletParts, type Applicant, type Admit } from './parts.ts';
 import type { PodSide } from './pod/pod-side.ts';
 import { isCritical } from './preemption.ts';
 
@@ -75,15 +75,9 @@ export function createAdmission(options: {
   };
 }
 
-function presumedNode({
-  nodeName,
-  labels,
-  system,
-  cpuMillis,
-  memoryBytes,
-  diskBytes = 0,
-  podsMax,
-}: KubeletConfig): Node {
+function presumedNode(config: KubeletConfig): Node {
+  const { nodeName, labels, system, diskBytes = 0, podsMax } = config;
+  const { cpuMillis, memoryBytes } = allocatableOf(config);
   const own = {
     'kubernetes.io/hostname': nodeName,
     'kubernetes.io/os': system.os,

@@ -4,7 +4,7 @@ import { secondRange } from '#src/api/cidr.ts';
 import { HOSTNAME_LABEL, SERVER_LABEL } from '#src/api/well-known.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import { diskBytesMin } from './eviction/evictor.ts';
-import type { KubeletConfig } from './parts.ts';
+import { allocatableOf, type KubeletConfig } from './parts.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -98,9 +98,11 @@ function resourcesOf(
   };
   // The evictor keeps the rest of the disk free.
   const usable = String(Math.floor(diskBytes - diskBytesMin(diskBytes)));
+  const { cpuMillis, memoryBytes } = allocatableOf(config);
+  const offered = { cpu: quantityOfCpu(cpuMillis), memory: `${Math.floor(memoryBytes / 1024)}Ki` };
   return {
     capacity: { ...capacity, ...plugged?.capacity },
-    allocatable: { ...capacity, 'ephemeral-storage': usable, ...plugged?.allocatable },
+    allocatable: { ...capacity, ...offered, 'ephemeral-storage': usable, ...plugged?.allocatable },
   };
 }
 

@@ -290,6 +290,8 @@ export interface KubeletConfig {
   labels: Record<string, string>;
   cpuMillis: number;
   memoryBytes: number;
+  /** The part of `cpuMillis` and `memoryBytes` that is not offered to Pods; absent: none. */
+  reserved?: { cpuMillis: number; memoryBytes: number } | undefined;
   /** The size of the disk with the Pods' data; 0: unknown. */
   diskBytes?: number;
   podsMax: number;
@@ -410,3 +412,11 @@ export type RegistryLogins = (
   image: string,
   account?: () => Promise<PullingAccount | undefined>,
 ) => Promise<RegistryCredentials[]>;
+
+/** The processor time and memory that the node offers to Pods. */
+export function allocatableOf({ cpuMillis, memoryBytes, reserved }: KubeletConfig): {
+  cpuMillis: number;
+  memoryBytes: number;
+} {
+  return { cpuMillis: cpuMillis - (reserved?.cpuMillis ?? 0), memoryBytes: memoryBytes - (reserved?.memoryBytes ?? 0) };
+}

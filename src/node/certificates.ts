@@ -3,6 +3,7 @@
  * certificates, and needs nobody for it: not even after a year in which all nodes were off. New ones count for new connections;
  * open ones go on. When a root is replaced, this node follows, and reports what it trusts and uses (cluster/rotation.ts).
  */
+import { parseCidr } from '#src/api/cidr.ts';
 import { signingServing } from '#src/cluster/cluster.ts';
 import { JOIN_TOKEN, readText, writeKeys, type Keys } from '#src/cluster/identity.ts';
 import { withAuthority } from '#src/cluster/join.ts';
@@ -36,6 +37,10 @@ const STORE_PATIENCE_MS = 15_000;
 const STORE_LOOK_MS = 50;
 /** After a try that gained nothing. */
 const QUIET_MS = 60_000;
+
+/** An IPv6 address has many spellings, and a certificate shows its own. */
+const comparable = (name: string): string =>
+  name.includes(':') ? `${parseCidr(`${name}/128`)?.address ?? name}` : name;
 
 /** The token in the directory of the first node names the authority that signs now. */
 async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): Promise<void> {
@@ -94,7 +99,8 @@ export function createNodeCertificates(
   /** Every address at which this node is reached, by the API's clients and by those of its kubelet. */
   function isNamed(): boolean {
     const names = [apiHostOf(config), addresses.api.ip, addresses.node, ...options.otherNames()];
-    return names.every((name) => facts.names.includes(name));
+    const certified = new Set(facts.names.map(comparable));
+    return names.every((name) => certified.has(comparable(name)));
   }
 
   function isAnyDue(): boolean {

@@ -5,12 +5,13 @@
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/audit.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isInPool, parseAddressRange, ipv6RangeFault, overlap, type Ipv6Ranges } from '#src/api/cidr.ts';
-import { isDns1123Subdomain, isIpv4, isLabelValue, isQualifiedName } from '#src/api/names.ts';
+import { isDns1123Subdomain, isIpv4, isIpv6, isLabelValue, isQualifiedName } from '#src/api/names.ts';
 import type { IngressSettings } from '#src/network/ingress/announce.ts';
 import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { accessOf } from './access-settings.ts';
+import { maxPodsOf, reservedOf, type Resources } from './capacity-settings.ts';
 import { ALL_ADDRESSES, isHost } from './addresses.ts';
 import {
   imageVerificationOf,
@@ -46,6 +47,8 @@ export interface NodeConfig {
     sharedPort: number;
     /** Processes beside the server that serve its API; absent: as many as fit the machine (api-workers/workers.ts). */
     workers?: number;
+    /** Further DNS names and IP addresses in the certificate of the API. */
+    names?: string[];
   };
   peer: { host: string; port: number; /** host:port others dial. */ advertise: string };
   /** The cluster to join. Absent on the node that makes the cluster, and ignored once the data directory has an identity. */
@@ -55,6 +58,10 @@ export interface NodeConfig {
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
   /** This node's part of the host: capacity is divided by `count`. */
   hostShare: { index: number; count: number };
+  /** Not offered to Pods; absent: nothing. */
+  reserved?: Resources;
+  /** Absent: 110. */
+  maxPods?: number;
   containers: ContainerDefaults;
   times: NodeTimes;
   /** Chosen at bootstrap when absent. */
@@ -148,6 +155,8 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'peers',
     'runtime',
     'hostShare',
+    'reserved',
+    'maxPods',
     'containers',
     'times',
     'ranges',
@@ -168,7 +177,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   const name = text(given['name'], 'name');
   if (!isNodeName(name)) fail('name', name, NODE_NAME);
   const api = record(given['api'], 'api');
-  known(api, 'api', ['host', 'port', 'sharedPort', 'workers']);
+  known(api, 'api', ['host', 'port', 'sharedPort', 'workers', 'names']);
   const peer = record(given['peer'], 'peer');
   known(peer, 'peer', ['host', 'port', 'advertise']);
   const peerHost = host(peer['host'] ?? '127.0.0.1', 'peer.host');
@@ -182,6 +191,7 @@ export function parseNodeConfig(input: unknown): NodeConfig {
       port: integer(api['port'], 'api.port', 1, 65_535),
       sharedPort: integer(api['sharedPort'] ?? 0, 'api.sharedPort', 0, 65_535),
       ...(api['workers'] === undefined ? {} : { workers: integer(api['workers'], 'api.workers', 0, API_WORKERS_MAX) }),
+      ...(api['names'] === undefined ? {} : { names: apiNamesOf(api['names']) }),
     },
     peer: {
       host: peerHost,
@@ -219,6 +229,8 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   }
   const role = oneOf(given['role'] ?? 'server', 'role', ['server', 'agent']);
   if (role === 'agent') config.role = role;
+  if (given['reserved'] !== undefined) config.reserved = reservedOf(given['reserved']);
+  if (given['maxPods'] !== undefined) config.maxPods = maxPodsOf(given['maxPods']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);
   if (given['images'] !== undefined) config.images = imageVerificationOf(given['images'], fail);
   if (given['ingress'] !== undefined) config.ingress = ingressOf(given['ingress'], fail);
@@ -231,6 +243,20 @@ export function parseNodeConfig(input: unknown): NodeConfig {
   if (given['ranges'] !== undefined) config.ranges = rangesOf(given['ranges']);
   if (given['certificates'] !== undefined) config.certificates = certificatesOf(given['certificates']);
   return config;
+}
+
+const API_NAMES_MAX = 100;
+
+function apiNamesOf(input: unknown): string[] {
+  if (!Array.isArray(input) || input.length > API_NAMES_MAX)
+    fail('api.names', input, `a list of at most ${API_NAMES_MAX} names and addresses: [api.example.com, 192.0.2.10]`);
+  return input.map((value: unknown, i) => {
+    const name = typeof value === 'string' ? value.toLowerCase().replace(/\.$/, '') : '';
+    const isDnsName = /[^\d.]/.test(name) && isDns1123Subdomain(name.replace(/^\*\./, '')).length === 0;
+    if (!isDnsName && !isIpv4(name) && !isIpv6(name))
+      fail(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
+    return name;
+  });
 }
 
 const YEAR_MINUTES = 365 * 24 * 60;

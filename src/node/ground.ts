@@ -188,7 +188,7 @@ function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
 }
 
 /**
- * Names and addresses in the certificates of servers beside their own: where clients find whichever server lives, and agents, which
+ * Names and addresses in the certificates of servers beside their own: where clients find whichever server lives, the setting `api.names`, and agents, which
  * pass connections on unread.
  */
 function otherNames(config: NodeConfig, identity: Identity, store: StoreView): string[] {
@@ -196,7 +196,7 @@ function otherNames(config: NodeConfig, identity: Identity, store: StoreView): s
   const agents = [...listNodes(store).values()].flatMap(({ role, left, apiAddress = '' }) =>
     role === 'agent' && left !== true && apiAddress !== '' ? [apiAddress.slice(0, apiAddress.lastIndexOf(':'))] : [],
   );
-  return [...(address === undefined ? [] : [address.ip]), ...agents];
+  return [...(address === undefined ? [] : [address.ip]), ...(config.api.names ?? []), ...agents];
 }
 
 /** An answer, or the lack of one, is given again for this time. */

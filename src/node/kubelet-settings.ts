@@ -10,6 +10,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
+<<<<<<< HEAD
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NO_SERVER: ExpiringProblemKind = {
@@ -21,6 +22,9 @@ const NO_SERVER: ExpiringProblemKind = {
 };
 
 const PODS_MAX = 110;
+=======
+import { capacityOf, MAX_PODS_DEFAULT } from './capacity-settings.ts';
+>>>>>>> 77ae28bc (wip)
 
 export function kubeletSettings(
   { config, host }: NodeOptions,
@@ -38,10 +42,10 @@ export function kubeletSettings(
     }) as Service[],
     hostIp: addresses.node,
     labels: config.labels,
-    cpuMillis: Math.floor(host.cpuMillis / config.hostShare.count),
-    memoryBytes: Math.floor(host.memoryBytes / config.hostShare.count),
+    ...capacityOf(config, host),
+    reserved: config.reserved,
     diskBytes: Math.floor((host.diskBytes ?? 0) / config.hostShare.count),
-    podsMax: PODS_MAX,
+    podsMax: config.maxPods ?? MAX_PODS_DEFAULT,
     containers: config.containers,
     leaseRenewMs: config.times.leaseRenewMs,
     isOneOfMany: config.hostShare.count > 1,

@@ -151,6 +151,25 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     { ...base, hostShare: { index: 0, count: 1, cuont: 2 } },
     /'hostShare\.cuont' is 2/,
   ],
+  ['more Pods than a node has addresses', { ...base, maxPods: 500 }, /'maxPods' is 500; it must be .* from 1 to 250/],
+  ['memory without its unit', { ...base, reserved: { memory: 512 } }, /'reserved\.memory' is 512; .*such as 512Mi/],
+  ['memory in no unit of Kubernetes', { ...base, reserved: { memory: '1 GB' } }, /'reserved\.memory' is "1 GB"/],
+  ['less than no processor', { ...base, reserved: { cpu: -1 } }, /'reserved\.cpu' is -1; it must be a number of cores/],
+  [
+    'a name of the API with its port',
+    { ...base, api: { port: 1, names: ['a.example:6443'] } },
+    /'api\.names\[0\]' .*without a port/,
+  ],
+  [
+    'an address of the API that is none',
+    { ...base, api: { port: 1, names: ['192.0.2.300'] } },
+    /'api\.names\[0\]' is "192/,
+  ],
+  [
+    'one name of the API that is no list',
+    { ...base, api: { port: 1, names: 'a' } },
+    /'api\.names' is "a"; it must be a list/,
+  ],
 ];
 for (const [title, settings, message] of refusals)
   test(`refused: ${title}`, (t) => {

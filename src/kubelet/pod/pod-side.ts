@@ -2,7 +2,7 @@
 import type { ContainerEvent } from '#actors/container/container.ts';
 import type { PodEvent } from '#actors/pod/pod.ts';
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
-import type { KubeletParts } from '../parts.ts';
+import { allocatableOf, type KubeletParts } from '../parts.ts';
 import { isInitialized, viewOf, type Tracked } from './tracked.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -169,7 +169,8 @@ export class PodReports {
   }
 
   facts(): PodFacts {
-    const { hostIp, nodeName, cpuMillis, memoryBytes, diskBytes = 0, secondPods } = this.#kubelet.config;
+    const { hostIp, nodeName, diskBytes = 0, secondPods } = this.#kubelet.config;
+    const { cpuMillis, memoryBytes } = allocatableOf(this.#kubelet.config);
     const isOnHost = this.#subject.pod().spec?.hostNetwork === true;
     const own = isOnHost ? hostIp : this.#subject.sandbox()?.ip;
     const hasSecond = own !== undefined && !isOnHost && secondPods !== undefined;

@@ -1,0 +1,57 @@
+/** The settings `reserved` and `maxPods`: how much of its machine a node offers to Pods. Pure. */
+import { binaryQuantity, isQuantity, parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { fail, integer, known, record } from './setting-values.ts';
+
+/** Kubernetes' default. */
+export const MAX_PODS_DEFAULT = 110;
+/** A node's range of Pod addresses is a /24, of which the node and the network take a few. */
+const MAX_PODS_MOST = 250;
+const MIB = 1024 * 1024;
+
+export interface Resources {
+  cpuMillis: number;
+  memoryBytes: number;
+}
+
+/** Faults: CONFIG_INVALID. */
+export const maxPodsOf = (input: unknown): number => integer(input, 'maxPods', 1, MAX_PODS_MOST);
+
+/** Faults: CONFIG_INVALID. */
+export function reservedOf(input: unknown): Resources {
+  const given = record(input, 'reserved');
+  known(given, 'reserved', ['cpu', 'memory']);
+  const quantityOf = (name: string, want: string) => {
+    const value = given[name] ?? 0;
+    const text = typeof value === 'number' ? String(value) : value;
+    if (typeof text !== 'string' || !isQuantity(text) || text.startsWith('-')) fail(`reserved.${name}`, value, want);
+    return parseQuantity(text);
+  };
+  const memory = 'an amount of memory with its unit, such as 512Mi or 2Gi';
+  const memoryBytes = quantityValue(quantityOf('memory', memory));
+  // `512` would be bytes, and `512m` half a byte.
+  if (memoryBytes > 0 && memoryBytes < MIB) fail('reserved.memory', given['memory'], memory);
+  return { cpuMillis: quantityMilliValue(quantityOf('cpu', 'a number of cores, such as 1 or 500m')), memoryBytes };
+}
+
+interface Share {
+  hostShare: { count: number };
+  reserved?: Resources;
+}
+
+/** The node's part of the machine. */
+export const capacityOf = ({ hostShare: { count } }: Share, machine: Resources): Resources => ({
+  cpuMillis: Math.floor(machine.cpuMillis / count),
+  memoryBytes: Math.floor(machine.memoryBytes / count),
+});
+
+/** Faults: CONFIG_INVALID when nothing would be left for Pods. */
+export function requireRoomForPods(settings: Share, machine: Resources): void {
+  const capacity = capacityOf(settings, machine);
+  const { cpuMillis = 0, memoryBytes = 0 } = settings.reserved ?? {};
+  if (cpuMillis > 0 && cpuMillis >= capacity.cpuMillis)
+    fail('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
+  if (memoryBytes > 0 && memoryBytes >= capacity.memoryBytes) {
+    const has = `${Math.floor(capacity.memoryBytes / MIB)}Mi`;
+    fail('reserved.memory', binaryQuantity(memoryBytes), `less than the ${has} that this node has`);
+  }
+}
