@@ -8,7 +8,7 @@
  * directly in that folder. A folder with an entry of its own is a program, or keeps to more than its room does.
  */
 const MAY_IMPORT = {
-  base: ['pkg:re2js'],
+  base: ['pkg:re2js', 'pkg:yaml'],
   'base/spdy': ['base/*', 'pkg:pako'],
   api: ['base/*'],
   // Values in, values out: no ports.

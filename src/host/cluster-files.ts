@@ -11,6 +11,7 @@ import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { createServer } from 'node:net';
+import { ignoreDirectory } from './git-ignore.ts';
 
 /** Returns true if the file exists and has content. */
 export function isWritten(path: string): boolean {
@@ -52,7 +53,11 @@ export async function writeNewClusterFile(path: string, text: string): Promise<b
   }
 }
 
-export const makeClusterDirectory = makeDurably;
+/** Makes a data directory that git ignores. */
+export async function makeClusterDirectory(path: string): Promise<void> {
+  await makeDurably(path);
+  ignoreDirectory(path);
+}
 
 // Files in a node's data directory that say where it was at its last start: the commands find it there, and so does its next start.
 

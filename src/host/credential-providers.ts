@@ -4,15 +4,14 @@
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { parse } from 'yaml';
 import { isForImage } from '#src/kubelet/pull.ts';
 import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
 import type { PullingAccount, RegistryLogins } from '#src/kubelet/parts.ts';
+import { readYamlFile } from './user-files.ts';
 
 /** The time that Kubernetes' kubelet gives such a program, too. */
 const ANSWER_MS = 60_000;
@@ -101,7 +100,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
 
   return async (image, account) => {
     if (!existsSync(file)) return [];
-    const { providers } = (parse(await readFile(file, 'utf8')) ?? {}) as { providers?: Provider[] | null };
+    const { providers } = (readYamlFile(file).document.toJS() ?? {}) as { providers?: Provider[] | null };
     const wanted = (providers ?? []).filter(({ matchImages }) => matchImages.some((one) => isForImage(one, image)));
     const { registry, path, version } = readImageReference(image);
     const named = `${registry}/${path}${version}`;

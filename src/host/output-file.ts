@@ -8,6 +8,7 @@ import { access, chmod, chown, copyFile, lstat, open, readlink, realpath, rename
 import { basename, dirname, join, resolve } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { isMap, isSeq, parse, parseDocument, type Document, type YAMLMap } from 'yaml';
+import { excludeFile } from './git-ignore.ts';
 
 /** Linux follows as many. */
 const LINKS_MAX = 40;
@@ -18,7 +19,7 @@ const SIGNALLED = 128;
 export type Write = (chunk: Uint8Array) => void;
 
 export interface OutputOptions {
-  /** A new file is readable for its owner only. */
+  /** A new file is readable for its owner only, and git ignores the file. */
   isSecret?: boolean;
   /** Checks a plain file before it replaces the old one. When it throws, the old file stays. */
   check?: (path: string) => Promise<void>;
@@ -61,6 +62,7 @@ export class OutputFile {
       typeof content === 'function'
         ? content
         : (write: Write): void => write(typeof content === 'string' ? new TextEncoder().encode(content) : content);
+    if (this.#options.isSecret === true && this.#place.isReplaced) excludeFile(this.#place.path);
     if (this.#place.isReplaced) await this.#replace(fill, typeof content === 'function');
     else {
       const { path, facts } = this.#place;

@@ -17,6 +17,11 @@ const STOP_DEADLINE_MS = 15_000;
 const HAND_OVER_MS = 4000;
 /** Some MB, written once for each release. */
 const KEEP_CODE_MS = 5000;
+/**
+ * Containers of any user read files that the node writes, so the umask of whoever started it must not count. The processes beside
+ * the node inherit this one. Private files name their own mode.
+ */
+const UMASK = 0o022;
 const CONFIG_EXIT_CODE = 2;
 const MISTAKE_EXIT_CODE = 70;
 
@@ -41,6 +46,7 @@ export async function runToEnd(
   log: Log,
   make: (onFatal: (fault: Fault) => void) => Promise<Omit<Running, 'log'>>,
 ): Promise<never> {
+  process.umask(UMASK);
   const finished = Promise.withResolvers<number>();
   const running: Running = {
     log,

@@ -30,12 +30,14 @@ import { experimentFor } from './rules-module.ts';
 import { lockedKeys } from './locked-keys.ts';
 import { isToJournal, journalLine } from './supervisor.ts';
 import type { HostUsage } from '#src/node/node.ts';
-import { readdir, readFile, stat, statfs } from 'node:fs/promises';
-import { parse } from 'yaml';
+import { readdir, stat, statfs } from 'node:fs/promises';
 import type { PodFile } from '#src/kubelet/static-pods.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { readFileSync, statfsSync } from 'node:fs';
 import type { DiskRoom, HostRoom } from '#src/kubelet/stats/usage.ts';
+import { ignoreDirectory } from './git-ignore.ts';
+import { readYamlFile } from './user-files.ts';
+import { requireRoomForPods, type Resources } from '#src/node/capacity-settings.ts';
 
 /** Quick enough for a whole disk, in threads of its own. */
 const COMPRESSION: NonNullable<HostFacts['compression']> = {
@@ -61,6 +63,8 @@ export async function worldOf(
   log: Log,
 ): Promise<Pick<NodeOptions, 'ports' | 'host' | 'replica' | 'rules'>> {
   const { data, config } = options;
+  // Before the node asks to join: one that cannot start would be a member that never answers.
+  requireRoomForPods(config, machineResources());
   const clock = createClock();
   const choice = await createDataplane({ log });
   const runtime = await chooseRuntime({
@@ -74,6 +78,7 @@ export async function worldOf(
     log,
   });
   const experiment = await experimentFor(data, log);
+  ignoreDirectory(data);
   const disk = lockedKeys(createDisk(data), createCrypto());
   const transport = createTransport();
   const kubeletFolder = join(resolve(data), 'kubelet');
@@ -111,10 +116,11 @@ export async function worldOf(
   };
 }
 
+const machineResources = (): Resources => ({ cpuMillis: cpus().length * 1000, memoryBytes: totalmem() });
+
 function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
   return {
-    cpuMillis: cpus().length * 1000,
-    memoryBytes: totalmem(),
+    ...machineResources(),
     diskBytes: hostDiskBytes(data),
     pid: process.pid,
     commit: commitOf(),
@@ -162,7 +168,7 @@ async function staticPodFiles(data: string): Promise<PodFile[]> {
   return await Promise.all(
     wanted.map(async (name): Promise<PodFile> => {
       try {
-        return { name, object: parse(await readFile(join(directory, name), 'utf8')) as unknown };
+        return { name, object: readYamlFile(join(directory, name)).document.toJS() as unknown };
       } catch (error) {
         return { name, error: messageOf(error) };
       }

@@ -2,8 +2,10 @@
  * Reads YAML and reports all mistakes at once, each with line, column and field. A wrong value is replaced by its fallback, so
  * that reading can go on.
  */
-import { isMap, isScalar, isSeq, LineCounter, parseDocument, type Node, type Pair, type YAMLMap } from 'yaml';
+import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
+import { ambiguityOf, readingsOf } from '#src/base/text.ts';
+import { parseOneDocument } from '#src/base/yaml-document.ts';
 
 /** A larger file is refused. */
 const BYTES_MAX = 1024 * 1024;
@@ -12,7 +14,7 @@ const MISTAKES_TOLD = 20;
 export class Source {
   readonly path: string;
   readonly root: Field;
-  readonly #lines = new LineCounter();
+  readonly #lines: LineCounter;
   readonly #mistakes: string[] = [];
 
   /** Faults: LAB_FILE when the text is no YAML or too long. */
@@ -24,8 +26,9 @@ export class Source {
         `${path} has ${text.length} characters; an experiment has at most ${BYTES_MAX}`,
         'never',
       );
-    const document = parseDocument(text, { lineCounter: this.#lines, prettyErrors: false });
-    for (const { pos, message } of document.errors) this.fail(pos[0], '', message.split('\n')[0] ?? message);
+    const { document, lines, errors } = parseOneDocument(text);
+    this.#lines = lines;
+    for (const { offset, message } of errors) this.fail(offset, '', message);
     this.end();
     this.root = new Field(this, '', document.contents as Node | null, 0);
   }
@@ -175,6 +178,11 @@ export class Field {
   number(fallback: number, { min, max, whole = false }: { min: number; max: number; whole?: boolean }): number {
     if (!this.isGiven) return fallback;
     const value: unknown = isScalar(this.node) ? this.node.value : undefined;
+    const written = isScalar(this.node) && typeof value === 'number' ? (this.node.source ?? '') : '';
+    if ((readingsOf(written)?.grouped ?? Infinity) <= max) {
+      this.fail(`is ${ambiguityOf(written)}`);
+      return fallback;
+    }
     if (typeof value === 'number' && value >= min && value <= max && (!whole || Number.isInteger(value))) return value;
     this.fail(`is ${this.told}; it must be a ${whole ? 'whole ' : ''}number from ${min} to ${max}`);
     return fallback;
@@ -185,6 +193,12 @@ export class Field {
     if (!this.isGiven) return fallbackMs;
     const value: unknown = isScalar(this.node) ? this.node.value : undefined;
     const found = /^(\d+(?:\.\d+)?) ?(us|ms|s|m|h)$/.exec(String(value));
+    const [, written = '', unit = ''] = found ?? [];
+    // Seconds are often written to the millisecond: 1.500s.
+    if (['us', 'ms'].includes(unit) && readingsOf(written) !== undefined) {
+      this.fail(`is ${ambiguityOf(written, unit)}`);
+      return fallbackMs;
+    }
     const ms = value === 0 ? 0 : found === null ? NaN : Number(found[1]) * (MS[found[2] ?? ''] ?? NaN);
     if (ms >= minMs && ms <= maxMs) return ms;
     const bounds = `from ${minMs}ms to ${maxMs}ms`;

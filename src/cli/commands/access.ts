@@ -6,6 +6,7 @@ import { layoutOf, readCluster } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError, type Flags } from '../usage.ts';
 import { secondsOf } from './token.ts';
+import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
@@ -40,6 +41,7 @@ export async function accessCommand(args: string[]): Promise<number> {
     const scope = scopeIn(flags);
     const made = (await ask('POST', PATH, { name, lifeSeconds, ...scope })) as Credentials & { id: string };
     const servers = serversIn(readFileSync(layout.kubeconfig, 'utf8'));
+    excludeStandardOutput();
     // Only the kubeconfig goes to standard output, for `> FILE`.
     process.stdout.write(
       kubeconfigText({

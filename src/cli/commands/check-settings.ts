@@ -1,9 +1,9 @@
 /** `kontiki config check FILE`: what is wrong in a node's settings, each with its line, before a node refuses them. */
-import { readFileSync } from 'node:fs';
-import { isMap, isScalar, LineCounter, parseDocument, type Document } from 'yaml';
+import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { isFault } from '#src/base/fault.ts';
-import { withFiles, readSettings } from './node-settings.ts';
+import { readSettingsDocument } from '#src/host/user-files.ts';
+import { withFiles } from './node-settings.ts';
 import { JSON_FLAG, readFlags, taskOf } from '../usage.ts';
 
 export const FLAGS = { json: JSON_FLAG };
@@ -16,10 +16,8 @@ export function checkSettingsCommand([given, ...rest]: string[]): Promise<number
   const flags = readFlags(rest, FLAGS, 1);
   const [file = ''] = flags.positionals;
   // Refuses what is no YAML, with the line.
-  const settings = readSettings(file, 'the file');
-  const lines = new LineCounter();
-  const document = parseDocument(readFileSync(file, 'utf8'), { lineCounter: lines });
-  const findings = findingsIn(settings)
+  const { document, lines } = readSettingsDocument(file, 'the file');
+  const findings = findingsIn(document.toJS())
     .map((one) => ({ line: lineOf(document, lines, one.field), ...one }))
     .toSorted((a, b) => a.line - b.line);
   if (flags.values['json'] === true) console.log(JSON.stringify(findings, null, 2));

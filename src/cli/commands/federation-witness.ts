@@ -1,5 +1,4 @@
 /** `kontiki federation witness`: a process whose vote decides between two clusters. It runs in the foreground until it is stopped. */
-import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { createClock, createRandom } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -10,10 +9,11 @@ import { createTransport } from '#src/drivers/transport.ts';
 import { startWitness } from '#src/federation/witness.ts';
 import { versionOf } from '#src/node/options.ts';
 import { type Flags } from '../usage.ts';
+import { makeClusterDirectory } from '#src/host/cluster-files.ts';
 
 export async function runWitness(flags: Flags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  await makeClusterDirectory(directory);
   const { region, zone } = flags.values;
   const over = Promise.withResolvers<number>();
   const witness = await startWitness({

@@ -9,6 +9,7 @@ import { readCredentials, reasonOf } from '../local/admin.ts';
 import { contextsIn, withCurrent, type Context } from '#src/host/output-file.ts';
 import { layoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
+import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 /** A healthy node answers within some ms, and somebody waits for this command. */
 const ANSWER_MS = 2000;
@@ -32,6 +33,7 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
   if (found === undefined)
     throw new Fault('CLI_NO_ANSWER', `no server that ${file} names is ready (${silent.join('; ')})`, 'later');
   for (const line of silent) console.error(line);
+  excludeStandardOutput();
   process.stdout.write(withCurrent(text, found.name));
   return 0;
 }

@@ -9,6 +9,7 @@ import { clusterStatus, removedText } from './status.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { askAny } from '../local/admin.ts';
+import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const START_DEADLINE_MS = 60_000;
 
@@ -138,6 +139,7 @@ export async function joinTokenCommand(args: string[]): Promise<number> {
   const request = { method: 'POST', path: '/cluster/v1/join-token', body: {}, timeoutMs: TIMEOUT_MS };
   const { token } = (await askAny(layout, readCluster(layout), request)) as { token: string };
   // The token is the only output, for `> FILE`.
+  excludeStandardOutput();
   console.log(token);
   return 0;
 }

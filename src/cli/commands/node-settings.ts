@@ -23,7 +23,7 @@ import { credentialsIn } from '../local/user-kubeconfig.ts';
 import { isLoopbackAddress } from '#src/cluster/findings.ts';
 import { isHost } from '#src/node/addresses.ts';
 import { API_ADDRESS, PEER_ADDRESS } from '#src/host/cluster-files.ts';
-import { parse } from 'yaml';
+import { readSettings, readTextFile } from '#src/host/user-files.ts';
 
 const DATA = { type: 'string', value: 'DIR', meaning: 'needed: where this node keeps its state' } as const;
 const LOG_FILE = {
@@ -106,7 +106,7 @@ export function withFiles(settings: unknown, flags: Flags, data?: string): unkno
 function settingsOfFile(flags: Flags, file: string): unknown {
   const others = Object.keys(flags.values).filter((name) => !Object.hasOwn(FILE_FLAGS, name));
   if (others.length > 0) throw new UsageError(`--config FILE holds all settings; leave out --${others.join(', --')}`);
-  return readSettings(file);
+  return readSettings(file, '--config');
 }
 
 function settingsOfFlags(flags: Flags, data: string): unknown {
@@ -163,7 +163,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
   if (typeof tokenFile !== 'string' || tokenFile === '') throw wrong('it must be a file with the join token');
   if (joining.token !== undefined) throw wrong("it must be left out beside 'join.token'");
   try {
-    const token = readFileSync(tokenFile, 'utf8').trim();
+    const token = readTextFile(tokenFile).trim();
     if (token === '') throw new Error('it is empty');
     return { ...given, join: { ...joining, token } };
   } catch (error) {
@@ -206,13 +206,13 @@ type Fields = Record<string, unknown>;
 /** What is wrong with the other settings is told later, by those who know them. Faults: CONFIG_INVALID. */
 function withAccessFiles(settings: unknown): unknown {
   const caFile = inlined(settings, ['authentication', 'oidc', 'caFile'], 'a PEM file with the authority', (file) => ({
-    authorityPem: readFileSync(file, 'utf8'),
+    authorityPem: readTextFile(file),
   }));
   const secret = inlined(
     caFile,
     ['authentication', 'oidc', 'clientSecretFile'],
     "a file with the client's secret",
-    (file) => ({ clientSecret: readFileSync(file, 'utf8').trim() }),
+    (file) => ({ clientSecret: readTextFile(file).trim() }),
   );
   return ['authentication', 'authorization'].reduce<unknown>(
     (all, section) =>
@@ -317,27 +317,4 @@ export function addressFlags(flags: Flags, data: string): { host: string; port: 
     port: ports.port,
     peerPort: given('peer-port') || !isSamePort ? ports.peerPort : (peer?.port ?? ports.peerPort),
   };
-}
-
-// Reads a file of settings in the encodings in which editors save it.
-
-/** `what` is the name of the file in messages. Faults: CONFIG_INVALID. */
-export function readSettings(file: string, what = '--config'): unknown {
-  try {
-    return parse(decodedText(readFileSync(file))) as unknown;
-  } catch (error) {
-    throw new Fault('CONFIG_INVALID', `${what} ${file} cannot be read: ${messageOf(error)}`, 'never', error);
-  }
-}
-
-/** Editors on Windows may write UTF-16, which the first two bytes show. */
-function decodedText(bytes: Uint8Array): string {
-  const [first, second] = bytes;
-  const encoding = first === 0xff && second === 0xfe ? 'utf-16le' : first === 0xfe && second === 0xff ? 'utf-16be' : '';
-  if (encoding !== '') return new TextDecoder(encoding).decode(bytes);
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-  } catch {
-    throw new Error('it is not text in UTF-8; save it as that');
-  }
 }

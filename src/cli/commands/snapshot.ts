@@ -36,6 +36,7 @@ import {
   textFlag,
   UsageError,
 } from '../usage.ts';
+import { GIT_IGNORE, ignoreDirectory } from '#src/host/git-ignore.ts';
 
 const SAVE_TIMEOUT_MS = 10_000;
 const REFUSAL_LENGTH_MAX = 500;
@@ -279,7 +280,7 @@ async function restore(args: string[]): Promise<number> {
   const directory = resolve(to);
   if (isThere(directory) && !statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
-  if (isThere(directory) && readdirSync(directory).length > 0) {
+  if (isThere(directory) && readdirSync(directory).some((entry) => entry !== GIT_IGNORE)) {
     throw new Fault(
       'CLI_NOT_EMPTY',
       `${directory} is not empty; a restore never overwrites a node. Name a new directory, or remove this one first`,
@@ -291,6 +292,7 @@ async function restore(args: string[]): Promise<number> {
     const store = await storeFrom(body());
     const disk = lockedKeys(createDisk(directory), createCrypto());
     await disk.lock();
+    ignoreDirectory(directory);
     try {
       const identity = await rebuild({
         ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },

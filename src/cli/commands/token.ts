@@ -3,6 +3,7 @@ import type { TokenView } from '#src/cluster/record-data.ts';
 import { askAny, bestFirst } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/join-tokens';
@@ -46,6 +47,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
     const [node] = await bestFirst(layout, shape);
     const server = node === undefined ? 'HOST:PORT' : addressOf(node).replace('https://', '');
     // Only the token goes to standard output, for `> FILE`.
+    excludeStandardOutput();
     console.log(isJson ? JSON.stringify({ ...made, server }, null, 2) : made.token);
     if (!isJson) console.error(`on the other machine: kontiki join TOKEN@${server}`);
   }

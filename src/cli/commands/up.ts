@@ -21,6 +21,7 @@ import {
   READY_DEADLINE_MS,
   requireAlive,
   startFirst,
+  timesOf,
   writeMissingSettings,
   hasData,
   prepareToJoin,
@@ -45,8 +46,10 @@ import { diskSyncP99, findEngine, freePortFrom, requireFreePorts } from '../loca
 import { isMachine } from '../machine/machine.ts';
 import { upMachine } from '../machine/up-machine.ts';
 import { asTyped, KONTIKI, ownFile } from '../self.ts';
-import { PLAIN_FLAGS, readSettings } from './node-settings.ts';
+import { PLAIN_FLAGS } from './node-settings.ts';
 import { clusterStatus, removedText, type ClusterStatus } from './status.ts';
+import { GIT_IGNORE } from '#src/host/git-ignore.ts';
+import { readSettings } from '#src/host/user-files.ts';
 
 interface LocalDefaults {
   nodes: number;
@@ -387,7 +390,7 @@ export async function upCommand(args: string[]): Promise<number> {
       for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
     throw error;
   }
-  tell(layout, shape, defaults.common.times, outcome, performance.now() - started);
+  tell(layout, shape, timesOf(layout, shape, outcome.status.leader), outcome, performance.now() - started);
   if (flags.values['detach']) return 0;
   return await stayUntilInterrupted(layout, signal, flags.values['keep'] === true);
 }
@@ -405,7 +408,7 @@ async function writeShape(layout: Layout, shape: Shape): Promise<void> {
 
 async function removeData(layout: Layout): Promise<void> {
   if (!existsSync(layout.directory)) return;
-  if (!existsSync(layout.shapeFile) && readdirSync(layout.directory).length > 0) {
+  if (!existsSync(layout.shapeFile) && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
     throw new UsageError(
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if that is meant`,
     );

@@ -21,6 +21,7 @@ import { KONTIKI } from '../self.ts';
 import { integerFlag, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
 import { experimentFrom } from './file.ts';
 import { playAll } from './workers.ts';
+import { readTextFile } from '#src/host/user-files.ts';
 
 const ARCHIVE_BYTES_MAX = 1024 ** 3;
 const DIFFERENCES_TOLD = 10;
@@ -53,7 +54,7 @@ export async function originOf(path: string, target: Origin['target']): Promise<
     commit: commitOf(),
     target,
     file: resolve(path),
-    source: readFileSync(path, 'utf8'),
+    source: readTextFile(path),
     hashes: Object.fromEntries(files.map((file) => [relative(home, file), hashOf(readFileSync(file))])),
     machine: {
       system: `${type()} ${release()} ${arch()}`,
@@ -105,7 +106,7 @@ export async function packCommand(args: string[]): Promise<number> {
   // Paths that only this machine has become relative.
   const source = files.reduce(
     (text, file) => text.replaceAll(file, `./${relative(home, file)}`),
-    readFileSync(origin.file, 'utf8'),
+    readTextFile(origin.file),
   );
   const readme = `${experiment.name}\n${experiment.question}\n\nPlay it again and compare:\n  kontiki lab verify ${name}.tar.gz\n`;
   const text = (path: string, content: string): TarEntry => ({

@@ -2,9 +2,8 @@
  * The exercises of `kontiki lab course`, in order. Each has a task, a file to begin with, and a judge who plays the hand-in in a world
  * that a seed draws, so that nobody can write for known faults.
  */
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { parse } from 'yaml';
+import { readYamlFile } from '#src/host/user-files.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import { intervalOf, outcomesOf, pairedDifference, tell, verdictOf, verdictOn } from '#src/lab/results.ts';
@@ -127,7 +126,7 @@ safety: { profile: hostile, seeds: 20 }
   async judge(path, seed) {
     let given: Record<string, unknown>;
     try {
-      given = (parse(await readFile(path, 'utf8')) ?? {}) as Record<string, unknown>;
+      given = (readYamlFile(path).document.toJS() ?? {}) as Record<string, unknown>;
     } catch (error) {
       return LETTERS.map(() => ({
         passed: false,

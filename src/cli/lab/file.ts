@@ -1,5 +1,5 @@
 /** Reads an experiment's file. Settings, planted mistakes and faults are checked against what the simulator supports. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Experiment } from '#src/lab/experiment.ts';
@@ -11,6 +11,8 @@ import { SITE_FAULTS } from '#src/lab/sim/sites/sites.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 import { isProgram } from './programs.ts';
+import { decodeText } from '#src/base/text.ts';
+import { readTextFile } from '#src/host/user-files.ts';
 
 /** The settings of the scheduler that an experiment can change. */
 const WORKLOAD_SETTINGS = {
@@ -25,7 +27,7 @@ const WORKLOAD_SETTINGS = {
 export async function experimentFrom(path: string, onFile?: (path: string) => void): Promise<Experiment> {
   let text: string;
   try {
-    text = await readFile(path, 'utf8');
+    text = decodeText(await readFile(path));
   } catch (error) {
     throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
   }
@@ -49,6 +51,15 @@ export function experimentIn(path: string, text: string, onFile?: (path: string)
     nodeFaults: [...NODE_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
-    read: (file) => readFileSync(file, 'utf8'),
+    read: namedText,
   });
+}
+
+/** The text of a file that an experiment names. Faults: UsageError. */
+function namedText(path: string): string {
+  try {
+    return readTextFile(path);
+  } catch (error) {
+    throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+  }
 }

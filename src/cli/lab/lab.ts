@@ -48,6 +48,7 @@ import { KONTIKI } from '../self.ts';
 import { existsSync } from 'node:fs';
 import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
 import { outputTo } from '#src/host/output-file.ts';
+import { readTextFile } from '#src/host/user-files.ts';
 
 const STANDARD = 'experiment.yaml';
 
@@ -182,7 +183,7 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   const flags = readFlags(args, RUN_FLAGS, 1);
   const [path = ''] = flags.positionals;
   const experiment = withSeeds(await experimentFrom(path), flags);
-  const source = await readFile(path, 'utf8');
+  const source = readTextFile(path);
   const outputs = await outputFlags(flags, OUTPUTS);
   const figures = await figureFolder(flags);
   const target = choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);

@@ -14,6 +14,7 @@ import { readFederationKinds } from '#src/host/dashboard-files.ts';
 import { exportOf, rulesFrom } from '#src/host/rules-module.ts';
 import { coreFrom } from '../sim/cores.ts';
 import { createSimHost, withTurns } from '../sim/event-loop.ts';
+import { decodeText } from '#src/base/text.ts';
 
 export class Player {
   /** The smallest case that fails in the same way as the run. */
@@ -88,7 +89,7 @@ async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
   const { pods, nodes } = run.world.workload ?? {};
   const file = async (path: string): Promise<{ path: string; text: string }> => ({
     path,
-    text: await readFile(path, 'utf8'),
+    text: decodeText(await readFile(path)),
   });
   const workload =
     pods === undefined || nodes === undefined

@@ -4,15 +4,16 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { stringify, parse } from 'yaml';
+import { stringify } from 'yaml';
 import { kubeconfigText } from '#src/cluster/access.ts';
-import type { NodeTimes } from '#src/node/config.ts';
+import { parseTimes, type NodeTimes } from '#src/node/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isWritten } from '#src/host/cluster-files.ts';
 import type { Layout, Shape, ShapeNode } from './layout.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
+import { readSettings } from '#src/host/user-files.ts';
 
 /** Long enough for a small, busy machine. A node that fails is noticed at once. */
 export const READY_DEADLINE_MS = 180_000;
@@ -110,10 +111,16 @@ export async function writeMissingSettings(layout: Layout, shape: Shape, common:
 
 interface Settings {
   join?: { server: string; token: string };
+  times?: unknown;
 }
 
-const settingsOf = (layout: Layout, name: string): Settings =>
-  parse(readFileSync(layout.settings(name), 'utf8')) as Settings;
+const settingsOf = (layout: Layout, name: string): Settings => readSettings(layout.settings(name)) as Settings;
+
+/** The times in the settings of the leader, which judges the other nodes by them; of the first node if another machine leads. */
+export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null): NodeTimes {
+  const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as ShapeNode);
+  return parseTimes(settingsOf(layout, name).times);
+}
 
 /**
  * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:

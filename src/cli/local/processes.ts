@@ -105,7 +105,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   const running = runningPid(layout, node);
   if (running !== undefined) return running;
   makeSpaceToStart(layout.data(node));
-  const log = openSync(layout.log(node), 'a');
+  const log = openSync(layout.log(node), 'a', 0o600);
   const main = fileURLToPath(new URL('../../main.ts', import.meta.url));
   const isAgent = isAgentSettings(layout.settings(node));
   const child = spawn(

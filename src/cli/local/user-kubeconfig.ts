@@ -1,8 +1,8 @@
 /** Access to the API as the user of a kubeconfig, for commands that need no administrator. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
-import { parse } from 'yaml';
+import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
 import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
 import type { HttpAnswer, HttpOpenOptions } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -138,7 +138,7 @@ function readContext(paths: readonly string[]): { cluster: Found; user: Found; n
   const there = paths.length > 1 ? paths.filter((path) => existsSync(path)) : paths;
   const files = there.map((path) => {
     try {
-      return { folder: dirname(path), file: (parse(textOf(path)) ?? {}) as Record<string, unknown> };
+      return { folder: dirname(path), file: (readYamlFile(path).document.toJS() ?? {}) as Record<string, unknown> };
     } catch (error) {
       throw broken(path, messageOf(error));
     }
@@ -161,7 +161,7 @@ function readContext(paths: readonly string[]): { cluster: Found; user: Found; n
 
 function textOf(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readTextFile(path);
   } catch (error) {
     throw broken(path, messageOf(error));
   }

@@ -5,7 +5,7 @@
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseDocument } from 'yaml';
+import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
 import type { Identity } from '#src/cluster/identity.ts';
 import { AGENT_STATUS, isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
@@ -38,7 +38,7 @@ export function identityIn({ directory, shapeFile }: Layout): Identity {
 
 /** Comments in the file stay. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE. */
 export async function writeJoining(file: string, role: 'server' | 'agent', joining: Joining): Promise<void> {
-  const settings = parseDocument(readFileSync(file, 'utf8'));
+  const settings = readSettingsDocument(file).document;
   try {
     if (role === 'agent') settings.set('role', role);
     else settings.delete('role');
@@ -74,7 +74,7 @@ export async function joinAnew(layout: Layout, joining: Joining, asAgent: boolea
   const { directory } = layout;
   const { nodeName, role } = identityIn(layout);
   const node = await nodeHere(directory);
-  const settings = readFileSync(node.settings, 'utf8');
+  const settings = readTextFile(node.settings);
   await node.stop();
   const aside = putAside(directory);
   try {

@@ -1,7 +1,6 @@
 /** Examines this machine before its node starts. Only what cannot work is refused; all else is told. */
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { parse } from 'yaml';
+import { readSettings } from '#src/host/user-files.ts';
 import type { Finding } from '#src/cluster/findings.ts';
 import { troubleFrom } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -52,7 +51,7 @@ export async function preflightMachine(data: string, file: string, settings?: Se
 
 /** A machine that has another address than at the last start of its node. */
 async function movedFindings(data: string, file: string): Promise<Finding[]> {
-  const { api } = parse(readFileSync(file, 'utf8')) as Settings;
+  const { api } = readSettings(file) as Settings;
   if ((await troubleAt(api.host, 0)) !== 'EADDRNOTAVAIL') return [];
   return [
     {

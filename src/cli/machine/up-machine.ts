@@ -1,6 +1,6 @@
 /** `kontiki up --host` and `kontiki up` where a node of several machines is: the first start, a later one, and one at another address. */
-import { readFileSync } from 'node:fs';
-import { parse, parseDocument, type Document } from 'yaml';
+import type { Document } from 'yaml';
+import { readSettings, readSettingsDocument } from '#src/host/user-files.ts';
 import { nameFlag } from '../commands/join.ts';
 import { peersOf } from '../commands/node-settings.ts';
 import type { Layout } from '../local/layout.ts';
@@ -36,7 +36,7 @@ export async function upMachine({ directory }: Layout, flags: Flags): Promise<nu
 
 /** What a node has had since its first start. Faults: UsageError for a flag that names something else. */
 function requireSame(file: string, { values }: Flags): void {
-  const { name, api, runtime, network } = parse(readFileSync(file, 'utf8')) as Settings;
+  const { name, api, runtime, network } = readSettings(file) as Settings;
   const kept = { name, port: String(api.port), runtime, 'address-for-clients': network?.clientAddress };
   for (const [flag, value] of Object.entries(kept))
     if (values[flag] !== undefined && values[flag] !== value)
@@ -53,7 +53,7 @@ async function startMoved(
   { host, peers }: { host: string; peers: Record<string, string> },
 ): Promise<number> {
   const file = layoutOfMachine(directory).settings('');
-  const settings = parseDocument(readFileSync(file, 'utf8'));
+  const settings = readSettingsDocument(file).document;
   if (settings.getIn(['api', 'host']) !== host) {
     await requireStopped(directory);
     moveTo(settings, host);

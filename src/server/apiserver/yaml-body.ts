@@ -4,6 +4,7 @@
  */
 import { isAlias, isMap, isScalar, isSeq, parseAllDocuments, type Document, type Node } from 'yaml';
 import { exactInteger, JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from '#src/base/strict-json.ts';
+import { decodeText, EncodingError } from '#src/base/text.ts';
 
 /** The text cannot be read; the caller selects the answer. */
 export class YamlProblem extends Error {
@@ -17,7 +18,7 @@ const ALIASED_PART_MAX = 0.99;
 
 /** The only document that has content. @throws YamlProblem. */
 export function readYaml(bytes: Uint8Array): ParsedJson {
-  const text = decodeYamlText(bytes).replaceAll(/\r\n?/g, '\n');
+  const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
   try {
     documents = parseAllDocuments(text, {
@@ -59,43 +60,13 @@ function isPlain(node: { type?: string | null; tag?: string | undefined }): bool
   return node.type === 'PLAIN' && node.tag === undefined;
 }
 
-/** Decodes by the byte order mark, or as UTF-8. @throws YamlProblem for other encodings. */
+/** @throws YamlProblem for encodings other than UTF-8 and UTF-16. */
 export function decodeYamlText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    return decodeText(bytes);
   } catch (error) {
-    const line = lineOfDamage(bytes);
-    const text =
-      encoding === 'utf-8'
-        ? `yaml: line ${line}: the text is not UTF-8 and has no byte order mark; it may be Windows-1252 or Latin-1: save it as UTF-8`
-        : `yaml: the text is not valid ${encoding.toUpperCase()}`;
-    throw new YamlProblem(text, { cause: error });
-  }
-}
-
-/** The first character of a manifest is ASCII, so that without a mark the zeros show the encoding (YAML 1.2 §5.2). */
-function encodingOf([a, b, c, d]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  const isWide = (a === 0 && b === 0) || (c === 0 && d === 0 && (b === 0 || (a === 0xff && b === 0xfe)));
-  if (isWide) throw new YamlProblem('yaml: the text is UTF-32; save it as UTF-8');
-  if ((a === 0xff && b === 0xfe) || (a !== undefined && a !== 0 && b === 0)) return 'utf-16le';
-  return (a === 0xfe && b === 0xff) || (a === 0 && b !== undefined) ? 'utf-16be' : 'utf-8';
-}
-
-function lineOfDamage(bytes: Uint8Array): number {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
-  let line = 1;
-  let from = 0;
-  for (;;) {
-    const end = bytes.indexOf(0x0a, from);
-    try {
-      decoder.decode(bytes.subarray(from, end < 0 ? bytes.length : end));
-    } catch {
-      return line; // The problem is on this line.
-    }
-    if (end < 0) return line;
-    from = end + 1;
-    line += 1;
+    if (error instanceof EncodingError) throw new YamlProblem(`yaml: ${error.message}`, { cause: error });
+    throw error;
   }
 }
 

@@ -1,0 +1,47 @@
+/** Parses a YAML file that people write and that holds one document: settings, an experiment, a static Pod. */
+import { isScalar, LineCounter, parseAllDocuments, parseDocument, type Document } from 'yaml';
+
+export interface YamlDocument {
+  document: Document.Parsed;
+  lines: LineCounter;
+  /** Syntax errors, each with its offset in the text. */
+  errors: { offset: number; message: string }[];
+}
+
+/** Empty documents do not count, so a `---` at the end is allowed. */
+export function parseOneDocument(text: string): YamlDocument {
+  const lines = new LineCounter();
+  const plain = text.replaceAll(/\r\n?/g, '\n');
+  const all = parseAllDocuments(plain, { lineCounter: lines, prettyErrors: false });
+  const [document = parseDocument(''), second] = [...all].filter((one) => !isEmpty(one));
+  const found = [...all].flatMap((one) => one.errors);
+  const errors =
+    (found.length > 0 ? strayCharactersIn(plain) : undefined) ??
+    found.map(({ pos, code, message }) => ({
+      offset: pos[0],
+      message: code === 'DUPLICATE_KEY' ? 'this field is given twice; keep one' : firstLine(message),
+    }));
+  if (second !== undefined)
+    errors.push({ offset: second.range[0], message: "a second document begins here; keep one, or remove the '---'" });
+  return { document, lines, errors };
+}
+
+/** What editors and copying from web pages bring in. The parser's messages about these name something else, in another line. */
+const STRAY: readonly [RegExp, string][] = [
+  [/^```/m, 'the line is the fence of a Markdown code block; remove it'],
+  [/^ *\t\s*[^\s#]/m, 'the line is indented with a tab; YAML takes only spaces'],
+  [/^( *|[^#\n]*?[:-])\u00A0/m, 'the line has a no-break space (U+00A0); replace it with an ordinary space'],
+];
+
+function strayCharactersIn(text: string): YamlDocument['errors'] | undefined {
+  for (const [pattern, message] of STRAY) {
+    const offset = text.search(pattern);
+    if (offset >= 0) return [{ offset, message }];
+  }
+  return undefined;
+}
+
+const firstLine = (message: string): string => message.split('\n')[0] ?? message;
+
+const isEmpty = ({ contents }: Document.Parsed): boolean =>
+  contents === null || (isScalar(contents) && contents.value === null && contents.source === '');

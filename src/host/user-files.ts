@@ -1,0 +1,43 @@
+/** Reads files that people write or edit. Every command and the node use it, so that all accept the same forms. */
+import { readFileSync } from 'node:fs';
+import { isPair, isScalar, visit } from 'yaml';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { ambiguityOf, decodeText, readingsOf } from '#src/base/text.ts';
+import { parseOneDocument, type YamlDocument } from '#src/base/yaml-document.ts';
+
+/** @throws Errors of the file system, and EncodingError. */
+export const readTextFile = (path: string): string => decodeText(readFileSync(path));
+
+/** @throws Error with the line of the first mistake, and those of `readTextFile`. */
+export function readYamlFile(path: string): YamlDocument {
+  const parsed = parseOneDocument(readTextFile(path));
+  const [first] = parsed.errors;
+  if (first !== undefined) throw new Error(`line ${parsed.lines.linePos(first.offset).line}: ${first.message}`);
+  return parsed;
+}
+
+/** A file of settings, with its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */
+export function readSettingsDocument(path: string, what = 'the settings file'): YamlDocument {
+  try {
+    const parsed = readYamlFile(path);
+    refuseAmbiguousNumbers(parsed);
+    // An alias without its anchor fails only here.
+    parsed.document.toJS();
+    return parsed;
+  } catch (error) {
+    throw new Fault('CONFIG_INVALID', `${what} ${path} cannot be read: ${messageOf(error)}`, 'never', error);
+  }
+}
+
+/** The value of a file of settings. Faults: CONFIG_INVALID. */
+export const readSettings = (path: string, what?: string): unknown => readSettingsDocument(path, what).document.toJS();
+
+function refuseAmbiguousNumbers({ document, lines }: YamlDocument): void {
+  visit(document, {
+    Scalar(_key, { value, source = '', range }, path) {
+      if (typeof value !== 'number' || readingsOf(source) === undefined) return;
+      const field = path.flatMap((step) => (isPair(step) && isScalar(step.key) ? [String(step.key.value)] : []));
+      throw new Error(`line ${lines.linePos(range?.[0] ?? 0).line}: '${field.join('.')}' is ${ambiguityOf(source)}`);
+    },
+  });
+}
