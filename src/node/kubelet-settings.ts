@@ -10,7 +10,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
-<<<<<<< HEAD
+import { capacityOf, MAX_PODS_DEFAULT } from './capacity-settings.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NO_SERVER: ExpiringProblemKind = {
@@ -20,11 +20,6 @@ const NO_SERVER: ExpiringProblemKind = {
   afterMs: 0,
   expiresMs: Infinity,
 };
-
-const PODS_MAX = 110;
-=======
-import { capacityOf, MAX_PODS_DEFAULT } from './capacity-settings.ts';
->>>>>>> 77ae28bc (wip)
 
 export function kubeletSettings(
   { config, host }: NodeOptions,
