@@ -31,6 +31,9 @@ export type RequirePermission = (
 /** Checks the permission and says how the write is planned. @throws ApiError. */
 export type PlannerOf = (write: Write, options: WriteOptions) => Planner;
 
+/** Wraps the plan of an update or apply that finds no object: it needs the verb `create`, too. */
+type Creating = (planner: Planner) => Planner;
+
 export function plannerOf(core: RegistryCore, identity: Identity, require: RequirePermission): PlannerOf {
   return (write, options) => {
     const kind = requireKind(core, 'resource' in write ? write.resource : PODS);
@@ -39,15 +42,19 @@ export function plannerOf(core: RegistryCore, identity: Identity, require: Requi
     // Only objects have verbs of their own; a subresource was found before.
     if (subresource === '') requireVerb(kind, write.verb as 'create' | 'update' | 'patch' | 'delete');
     require(kind, write.verb === 'bind' || write.verb === 'evict' ? 'create' : write.verb, asked);
+    const creating: Creating = (planner) => (view) => {
+      require(kind, 'create', asked);
+      return planner(view);
+    };
     switch (write.verb) {
       case 'create':
         // A kind without `get` is answered and never stored.
         requireVerb(kind, 'get');
         return planCreate(core, asked, write.object);
       case 'update':
-        return planPut(core, asked, write.object);
+        return planPut(core, asked, write.object, creating);
       case 'patch':
-        return planPatch(core, asked, write.patch);
+        return planPatch(core, asked, write.patch, creating);
       case 'delete':
         return planDelete(core, { ...asked, options: { ...options, ...write.options } });
       case 'bind':
@@ -79,7 +86,7 @@ function placeOf(write: Write): Place & { subresource: string } {
   }
 }
 
-function planPut(core: RegistryCore, asked: Asked, object: KubeObject): Planner {
+function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating: Creating): Planner {
   const { kind, name, subresource } = asked;
   const wanted = { ...object, metadata: { ...object.metadata } } as NamedObject;
   // This check comes before the lookup: a body with another name is refused as such, even if the object of the URL does not
@@ -90,7 +97,7 @@ function planPut(core: RegistryCore, asked: Asked, object: KubeObject): Planner 
   return planUpdate(core, asked, {
     produce: () => ({ object: wanted, warnings: [] }),
     isPut: true,
-    ...(mayCreate ? { createInstead: planCreate(core, asked, object) } : {}),
+    ...(mayCreate ? { createInstead: creating(planCreate(core, asked, object)) } : {}),
   });
 }
 
@@ -100,8 +107,8 @@ function requireSameName(sent: string, asked: string): void {
     throw badRequest(`the name of the object (${sent}) does not match the name on the URL (${asked})`);
 }
 
-function planPatch(core: RegistryCore, asked: Asked, patch: Patch): Planner {
-  if (patch.type === 'apply') return planApply(core, asked, patch);
+function planPatch(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
+  if (patch.type === 'apply') return planApply(core, asked, patch, creating);
   const { kind, subresource = '' } = asked;
   const type = bodyType(kind, subresource);
   if (subresource === 'scale')
@@ -112,7 +119,7 @@ function planPatch(core: RegistryCore, asked: Asked, patch: Patch): Planner {
 /** PATCH application/apply-patch+yaml: server-side apply (KEP-555), which also creates. */
 
 /** @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that cannot be read. */
-function planApply(core: RegistryCore, asked: Asked, patch: Patch): Planner {
+function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
   const { kind, name, subresource = '', identity, options } = asked;
   const { fieldManager, force = false } = options;
   if ((fieldManager ?? '') === '')
@@ -141,7 +148,9 @@ function planApply(core: RegistryCore, asked: Asked, patch: Patch): Planner {
     },
     ...(created === undefined
       ? {}
-      : { createInstead: planCreate(core, asked, withName(canonical(created, kind), name), { isApply: true }) }),
+      : {
+          createInstead: creating(planCreate(core, asked, withName(canonical(created, kind), name), { isApply: true })),
+        }),
   });
 }
 

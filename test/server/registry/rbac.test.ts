@@ -223,3 +223,40 @@ test('what one may is told as the roles say it: single objects and kinds that ar
   const { resourceRules } = answer['status'] as { resourceRules: unknown[] };
   t.deepEqual(resourceRules.slice(-2), rules);
 });
+
+test('an apply or a PUT that finds no object needs the verb create', async (t) => {
+  const f = await apiFixture();
+  const leases = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
+  const rule = (...verbs: string[]): Rules => [{ apiGroups: [leases.group], resources: ['leases'], verbs }];
+  await f.run(f.admin.create(rbac('roles'), role('r', rule('update', 'patch'))));
+  await f.run(f.admin.create(rbac('rolebindings'), bind('RoleBinding', 'r', 'Role')));
+  const lease = (name: string): Loose => object('coordination.k8s.io/v1', 'Lease', name);
+  const apply = (name: string) =>
+    jane(f).patch(leases, name, { type: 'apply', body: lease(name) }, { namespace: 'default', fieldManager: 'jane' });
+  t.regex((await refusal(f, apply('a'))).message, /cannot create resource "leases"/);
+  t.regex((await refusal(f, jane(f).update(leases, lease('b')))).message, /cannot create resource "leases"/);
+  await f.run(f.admin.create(leases, lease('there')));
+  await f.run(apply('there'));
+  await f.run(f.admin.update(rbac('roles'), role('r', rule('update', 'patch', 'create'))));
+  await f.run(apply('a'));
+  await f.run(jane(f).update(leases, lease('b')));
+});
+
+test('who lacks the rules of a role cannot label it or end its aggregation, but may change its finalizers', async (t) => {
+  const f = await apiFixture();
+  const roles = rbac('clusterroles');
+  const clerk = [{ apiGroups: [roles.group], resources: ['clusterroles'], verbs: ['patch'] }];
+  await f.run(f.admin.create(roles, clusterRole('clerk', clerk)));
+  await f.run(f.admin.create(rbac('clusterrolebindings'), bind('ClusterRoleBinding', 'clerk', 'ClusterRole')));
+  await f.run(
+    f.admin.create(roles, clusterRole('strong', [{ apiGroups: [''], resources: ['secrets'], verbs: ['get'] }])),
+  );
+  const aggregationRule = { clusterRoleSelectors: [{ matchLabels: { a: 'b' } }] };
+  await f.run(f.admin.create(roles, clusterRole('sum', [], { aggregationRule })));
+  const patch = (name: string, body: object) => jane(f).patch(roles, name, { type: 'merge', body });
+  const labels = { 'rbac.authorization.k8s.io/aggregate-to-view': 'true' };
+  t.regex((await refusal(f, patch('strong', { metadata: { labels } }))).message, /not currently held/);
+  t.is((await refusal(f, patch('sum', { aggregationRule: null }))).code, 403);
+  await f.run(patch('strong', { metadata: { finalizers: ['example.com/hold'] } }));
+  await f.run(patch('clerk', { metadata: { labels } }));
+});

@@ -5,6 +5,7 @@ import { isAllowed } from '../authorize.ts';
 import { covers } from '../rbac.ts';
 import { forbidden, notFound } from '../refusals.ts';
 import type { AdmissionPlugin, Attributes } from './attributes.ts';
+import type { NamedObject } from '../raw.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 const ROLES = ['roles', 'clusterroles'];
@@ -15,13 +16,23 @@ const TOLD_MAX = 32;
 export const rbacEscalation: AdmissionPlugin = {
   name: 'RBACEscalation',
   validate(attributes) {
-    const { kind, object, subresource } = attributes;
+    const { kind, object, old, subresource } = attributes;
     if (kind.group !== GROUP || object === undefined || subresource !== '') return undefined;
+    if (old !== undefined && deepEqual(grantOf(old), grantOf(object))) return undefined;
     if (ROLES.includes(kind.resource)) judgeRole(attributes);
     if (BINDINGS.includes(kind.resource)) judgeBinding(attributes);
     return undefined;
   },
 };
+
+/**
+ * All that may influence who gets what: labels aggregate a role, and controllers read annotations. The garbage collector changes
+ * the rest without holding the permissions of the object.
+ */
+function grantOf(object: NamedObject): object {
+  const { labels = {}, annotations = {} } = object.metadata;
+  return { ...object, metadata: { labels, annotations } };
+}
 
 function may({ core, identity, kind, namespace }: Attributes, verb: string, name: string, resource: string): boolean {
   const asked = { group: GROUP, version: 'v1', resource };
@@ -33,24 +44,19 @@ function judgeRole(attributes: Attributes): void {
   const { kind, object, old, name } = attributes;
   const role = object as ClusterRole;
   const before = old as ClusterRole | undefined;
-  const isSame = before !== undefined && deepEqual(before.rules, role.rules);
-  if (isSame && deepEqual(before.aggregationRule, role.aggregationRule)) return;
   if (may(attributes, 'escalate', name, kind.resource)) return;
   // An aggregated role may get any rule later, so that its writer must hold every permission.
   const all = [
     { verbs: ['*'], apiGroups: ['*'], resources: ['*'] },
     { verbs: ['*'], nonResourceURLs: ['*'] },
   ];
-  requireHeld(attributes, role.aggregationRule === undefined ? (role.rules ?? []) : all);
+  const isAggregated = (role.aggregationRule ?? before?.aggregationRule) !== undefined;
+  requireHeld(attributes, isAggregated ? all : (role.rules ?? []));
 }
 
 function judgeBinding(attributes: Attributes): void {
-  const { core, object, old, namespace } = attributes;
-  const binding = object as unknown as { roleRef: RoleRef; subjects?: unknown };
-  const before = old as unknown as typeof binding | undefined;
-  const isSame = before !== undefined && deepEqual(before.subjects, binding.subjects);
-  if (isSame && deepEqual(before.roleRef, binding.roleRef)) return;
-  const { roleRef } = binding;
+  const { core, object, namespace } = attributes;
+  const { roleRef } = object as unknown as { roleRef: RoleRef };
   const resource = roleRef.kind === 'Role' ? 'roles' : 'clusterroles';
   if (may(attributes, 'bind', roleRef.name, resource)) return;
   const rules = core.rbac.rulesOfRole(roleRef, namespace);
