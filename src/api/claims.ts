@@ -9,6 +9,7 @@ import {
   ACCOUNT_TOKEN_TYPE,
   HERE_ANNOTATION,
   STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
   CHANGES_ANNOTATION,
   FEDERATION_MANAGER,
   HOME_LABEL,
@@ -134,6 +135,7 @@ export function asHere<T extends KubeObject>(object: T): T {
   const {
     [HERE_ANNOTATION]: patch,
     [STATUS_HERE_ANNOTATION]: status,
+    [TAKEN_ANNOTATION]: _receipts,
     ...annotations
   } = object.metadata?.annotations ?? {};
   if (patch === undefined) return object;
@@ -215,6 +217,8 @@ function spoken(object: KubeObject): Record<string, unknown> {
   return { ...fields, metadata: { labels } };
 }
 
+const homeOf = ({ metadata }: KubeObject): string | undefined => metadata?.labels?.[HOME_LABEL];
+
 interface Fields {
   status?: unknown;
 }
@@ -231,7 +235,9 @@ export function notedChanges(
   const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[CHANGES_ANNOTATION]);
   const changes = changesOf(old);
   if (manager === FEDERATION_MANAGER) {
-    if (sent === undefined || sent === before || sent.startsWith('[')) return sent;
+    // A write that was planned before a change was noted leaves the note.
+    if (sent === undefined) return homeOf(object) === homeOf(old) ? before : undefined;
+    if (sent === before || sent.startsWith('[')) return sent;
     const left = changesAfter(changes, sent);
     return left.length === 0 ? undefined : JSON.stringify(left);
   }

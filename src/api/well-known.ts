@@ -42,6 +42,8 @@ export const BINDING_CURRENT = 'Current';
 export const HOME_LABEL = 'kontiki/home';
 /** On such a copy: what people have changed in it, until all clusters know (`src/api/claims.ts`). */
 export const CHANGES_ANNOTATION = 'kontiki/changes';
+/** On an object at home: the last change of each cluster's copy that it has taken (`src/federation/workloads/edit-log.ts`). */
+export const TAKEN_ANNOTATION = 'kontiki/taken';
 /** The field manager of what a federation writes. */
 export const FEDERATION_MANAGER = 'kontiki-federation';
 export const DEFAULT_CLASS_ANNOTATION = 'storageclass.kubernetes.io/is-default-class';

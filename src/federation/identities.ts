@@ -47,6 +47,14 @@ export const userOf = (cluster: ClusterName, certificatePem: string | undefined)
 export const visitorOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
   userOf(cluster, certificatePem).replace('cluster', 'visitor');
 
+/** `CLUSTER:FINGERPRINT`: a cluster that joins again under its name is another author. */
+export type Author = string;
+
+export const authorOf = (cluster: ClusterName, certificatePem: string | undefined): Author =>
+  `${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
+
+export const clusterOfAuthor = (author: Author): ClusterName => author.split(':', 1)[0]!;
+
 const fingerprintOf = (certificatePem: string): string =>
   toHex(sha256(new TextEncoder().encode(certificatePem.trim()))).slice(0, FINGERPRINT_DIGITS);
 

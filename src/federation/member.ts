@@ -157,6 +157,7 @@ function federationOf(
     onLeadership: (handle) => members.onLeadership(handle),
     certificateOf(cluster) {
       const record = records().get(cluster);
+      if (cluster === bond.cluster && bond.certificatePem !== undefined) return bond.certificatePem;
       // The shared state says what the cluster that leads has written. The links go by what this cluster has pinned.
       return record && (others === undefined ? record : others()[record.member])?.certificatePem;
     },

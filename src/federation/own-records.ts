@@ -48,6 +48,8 @@ export interface Bond {
   member: string;
   /** It has begun the federation. */
   isFounder?: boolean;
+  /** The certificate with which it joined. */
+  certificatePem?: string;
 }
 
 export interface SelfRecord extends Bond {

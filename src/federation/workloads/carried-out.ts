@@ -1,6 +1,6 @@
 /** What a cluster does for the placements that concern it: copies to write and to delete, and what it tells of them. Pure. */
-import { changesOf, isSuspendedIn, asHere, nothingOfSpec, changesAfter, type CopyChange } from '#src/api/claims.ts';
-import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
+import { changesOf, isSuspendedIn, asHere, nothingOfSpec } from '#src/api/claims.ts';
+import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { CHANGES_ANNOTATION, HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/own-records.ts';
 import type { Refusal } from './acceptance.ts';
@@ -16,7 +16,9 @@ import {
   FORMER_HOME_ANNOTATION,
 } from './copies.ts';
 import { hasSummedStatus } from './home-status.ts';
-import { editOfChanges, isSilenced, FORM_ANNOTATION, type Step, type Edit } from './edits.ts';
+import { editOfChanges, unreported } from './edit-log.ts';
+import type { Author } from '#src/federation/identities.ts';
+import { FORM_ANNOTATION, type Step, type Edit } from './edits.ts';
 import {
   keyOfObject,
   typeOf,
@@ -36,6 +38,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 
 export interface CarryInput {
   self: Member;
+  author: Author;
   /** All clusters of the federation. */
   members: ReadonlySet<ClusterName>;
   objects: Map<ObjectKey, KubeObject>;
@@ -79,7 +82,7 @@ export function* planCarrying(input: CarryInput): Generator<undefined, Carried> 
     if (share !== undefined) told.set(key, share);
   }
   for (const [key, object] of input.objects) {
-    if (edits.has(key) || isSilenced(object, input.records.get(key), input.self)) continue;
+    if (edits.has(key) || isSilenced(object, input.records.get(key), input.author)) continue;
     const step = leftOver(key, object, input);
     if (step !== undefined) steps.push(step);
   }
@@ -144,16 +147,15 @@ function carry(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, i
     if (takesOver && !isFormer && !mayTakeOver(record)) {
       return refusal(`${key} exists in this cluster already; conflictResolution: Overwrite would take it over`);
     }
-    const noted = object === undefined || takesOver ? [] : changesOf(object);
-    const last = noted.at(-1);
-    if (object !== undefined && last !== undefined) {
-      const change = changeFor(record, { key, copy, object, noted }, input);
-      if (change !== undefined) return { ...shareOf(object, record, placement, input), edit: { change, id: last.id } };
-    } else if (object !== undefined && object.metadata?.annotations?.[FORM_ANNOTATION] === form && !takesOver) {
-      // A node of an older release notes nothing.
-      const change = input.edited(key, copy, object);
-      const isRefused = change !== undefined && record.refused?.some((one) => deepEqual(one, change)) === true;
-      if (!isRefused) return { ...shareOf(object, record, placement, input), edit: change && { change } };
+    const last = object === undefined || takesOver ? undefined : changesOf(object).at(-1);
+    if (object !== undefined && !takesOver) {
+      const edit = reportOf(record, { key, copy, object }, input);
+      // A difference without a note is what a leader left when it died in the middle of a write. Nobody has asked for it.
+      const isInForm = (): boolean =>
+        last === undefined &&
+        object.metadata?.annotations?.[FORM_ANNOTATION] === form &&
+        input.edited(key, copy, object) === undefined;
+      if (edit !== undefined || isInForm()) return { ...shareOf(object, record, placement, input), edit };
     }
     const annotations = {
       ...copy.metadata?.annotations,
@@ -409,23 +411,23 @@ interface Noted {
   key: ObjectKey;
   copy: KubeObject;
   object: KubeObject;
-  noted: CopyChange[];
 }
 
 /** What the other clusters do not know yet of the changes that are noted on a copy. */
-export function changeFor(
-  record: ObjectRecord,
-  { key, copy, object, noted }: Noted,
-  input: CarryInput,
-): object | undefined {
-  const changes = changesAfter(noted, record.heard?.[input.self.name]);
-  if (changes.length === 0) return undefined;
+function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CarryInput): Edit | undefined {
+  const changes = unreported(object, record, input.author);
+  const last = changes.at(-1);
+  if (last === undefined) return undefined;
   const isWhole = changes.some(({ patch }) => patch === undefined);
-  return isWhole ? input.edited(key, copy, object) : editOfChanges(record.object, changes);
+  return { id: last.id, change: isWhole ? input.edited(key, copy, object) : editOfChanges(record.object, changes) };
 }
 
+/** A Secret was changed here, and this cluster cannot report it: it lacks the key of the record, which the home gives it. */
+const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
+  record?.sealed !== undefined && unreported(copy, record, self).length > 0;
+
 /** What a copy that is to go still has to tell. It stays until the others know. */
-export function lastEdit(
+function lastEdit(
   key: ObjectKey,
   record: ObjectRecord,
   placement: PlacementRecord,
@@ -434,12 +436,9 @@ export function lastEdit(
   const { self, objects } = input;
   const object = objects.get(key);
   if (object?.metadata?.labels?.[HOME_LABEL] !== record.home || record.sealed !== undefined) return undefined;
-  const noted = changesOf(object);
-  const last = noted.at(-1);
-  if (last === undefined) return undefined;
+  if (changesOf(object).length === 0) return undefined;
   // Compared with the share that it still has, which is no change.
   const shares = { ...placement.shares, [self.name]: { replicas: replicasOf(object) ?? 0 } };
   const copy = copyFor(record, { ...placement, shares }, self);
-  const change = changeFor(record, { key, copy, object, noted }, input);
-  return change && { change, id: last.id };
+  return reportOf(record, { key, copy, object }, input);
 }

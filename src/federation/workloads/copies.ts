@@ -8,6 +8,7 @@ import {
   LAST_APPLIED_ANNOTATION,
   REVISION_ANNOTATION,
   STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
 } from '#src/api/well-known.ts';
 import type { Member, Amounts } from '../placement/member.ts';
 import { overridden } from '../placement/overrides.ts';
@@ -164,6 +165,7 @@ const OWN_ANNOTATIONS = new Set([
   FORMER_HOME_ANNOTATION,
   HERE_ANNOTATION,
   STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
   LAST_APPLIED_ANNOTATION,
   REVISION_ANNOTATION,
 ]);

@@ -1,18 +1,12 @@
-/**
- * An object can be changed in every cluster that has a copy of it. The change joins the shared record, so that it is in force everywhere
- * at once and outlives the home cluster, and the object at home takes it over. Pure.
- */
-import { EDITABLE, changesAfter, changesOf, type CopyChange } from '#src/api/claims.ts';
+/** How a copy differs from the form that it was given, and the steps that bring it back to that form. Pure. */
+import { EDITABLE } from '#src/api/claims.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import { typeNameOf, type Kind } from '#src/api/kinds.ts';
+import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
-import { applyMergePatch, differenceOf, isFields } from '#src/api/patch/merge-patch.ts';
-import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
-import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
+import { applyMergePatch, differenceOf } from '#src/api/patch/merge-patch.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
-import type { ObjectRecord, ObjectKey } from './records.ts';
+import type { ObjectKey } from './records.ts';
 import { asSent } from './copies.ts';
-import type { Member } from '../placement/member.ts';
 
 /** What people have changed in a copy since it was given this form: a merge patch; undefined: nothing. */
 export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
@@ -51,46 +45,6 @@ function comparable(object: KubeObject): object {
   return { ...fields, metadata: { labels } };
 }
 
-/** The object with the changes that its home has not taken over yet. */
-export function inForce(record: ObjectRecord): ObjectRecord {
-  if (record.edits === undefined) return record;
-  return { ...record, object: record.edits.reduce<unknown>(applyMergePatch, record.object) as KubeObject };
-}
-
-/** The changes with one more. What that replaces as a whole is dropped: an autoscaler changes one number again and again. */
-export const withEdit = (edits: readonly object[] = [], change: object): object[] => [
-  ...edits.filter((earlier) => !isReplaced(earlier, change)),
-  change,
-];
-
-/** Whether a merge patch leaves nothing of an earlier one. */
-function isReplaced(earlier: unknown, later: unknown): boolean {
-  if (later === undefined) return false;
-  if (!isFields(later)) return true;
-  return isFields(earlier) && Object.keys(earlier).every((key) => isReplaced(earlier[key], later[key]));
-}
-
-const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => typeNameOf(apiVersion, kind) ?? '';
-
-/** What the object at home lacks of these changes; undefined: it has them all. What was changed at home meanwhile stays. */
-export function missingEdits(record: ObjectRecord, sent: KubeObject): object | undefined {
-  if (record.edits === undefined) return undefined;
-  const type = typeNameFor(record.object);
-  const change = strategicDifference({ ...record.object }, { ...inForce(record).object }, type);
-  return change && (differenceOf(sent, applyStrategicMerge(sent, change, type)) as object | undefined);
-}
-
-/** The changes of a copy as one merge patch for the object as it is now in force; undefined: it has them. */
-export function editOfChanges(object: KubeObject, changes: CopyChange[]): object | undefined {
-  const type = typeNameFor(object);
-  const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
-  return differenceOf(object, changed) as object | undefined;
-}
-
-/** A Secret was changed here, and this cluster cannot tell it: it lacks the key of the record, which the home gives it. */
-export const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Member): boolean =>
-  record?.sealed !== undefined && changesAfter(changesOf(copy), record.heard?.[self.name]).length > 0;
-
 /** On a copy: the form that it was last given, so that it is written only when that changes. */
 export const FORM_ANNOTATION = 'kontiki/form';
 
@@ -103,9 +57,10 @@ export type Step =
   /** The object at home: how it differs there. Undefined: it is spread no more. */
   | { type: 'mark'; key: ObjectKey; object: KubeObject; here: string | undefined };
 
+/** What a copy has to report. */
 export interface Edit {
-  /** A merge patch for the object as it is in force. */
-  change: object;
-  /** Of the last change that is noted on the copy, when it is. */
-  id?: string;
+  /** A merge patch for the object as it is in force; undefined: that has the changes already. */
+  change: object | undefined;
+  /** Of the last change that is noted on the copy. */
+  id: string;
 }

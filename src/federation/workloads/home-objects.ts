@@ -7,7 +7,7 @@ import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
 import { OBJECTS, type ClusterName } from '#src/federation/own-records.ts';
 import { inSlices } from '#src/base/slices.ts';
 import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
-import { missingEdits } from './edits.ts';
+import { changeAtHome, patchOf, takingOf, untaken, type Untaken } from './edit-log.ts';
 import { CLUSTER_TYPE, performStep, writeEdit } from './local-objects.ts';
 import { mayRunAlone } from './placements.ts';
 import { keyOfObject, typeOf, type ObjectKey, type ObjectRecord } from './records.ts';
@@ -97,46 +97,52 @@ export class Publishing {
     return awaiting;
   }
 
-  /** A change that was made to a copy. What the object at home cannot be, its copies cannot be either. */
+  /** Gives the object the changes that were made to its copies. What the object at home cannot be, its copies cannot be either. */
   async #takeOver(
     writer: LocalWriter,
     writes: SharedWrites,
     { key, record, one }: { key: ObjectKey; record: ObjectRecord; one: Behind },
   ): Promise<void> {
-    const resource = this.#desk.local.resourceOf(typeOf(one.object));
-    if (resource === undefined) return;
-    let why = 'something in its home sets it back';
-    const changed = applyMergePatch(one.object, one.change) as KubeObject;
-    const isEditable = EDITABLE.has(one.object.kind ?? '');
-    const unaccepted = await this.#desk.acceptance.refusedEdit(one.object, changed, isEditable);
-    if (unaccepted !== undefined) return this.#refuse(writes, { key, record, one }, unaccepted);
-    try {
-      const written = await writeEdit(writer, resource, one.object, one.change);
-      if (missingEdits(record, asSent(written)) === undefined) {
-        // At once: from now on a change at home is newer than this one.
-        const generation = written.metadata?.generation ?? 0;
-        const next = { ...one.without, object: asSent({ ...one.object, ...written }), generation };
-        putObject(this.#desk, writes, { key, record: next, before: record });
-        return;
-      }
-    } catch (error) {
+    let { object } = one;
+    const refused: object[] = [];
+    for (const edit of one.edits) {
+      const taken = await this.#take(writer, object, edit);
       // Somebody has just changed the object. The next round sees it.
-      if (isApiError(error, 'Conflict')) return this.#desk.again();
-      if (!isApiError(error) || !REFUSALS.has(error.status)) throw error;
-      why = error.message;
+      if (taken === 'conflict') return this.#desk.again();
+      object = taken.object;
+      if (taken.refusal === undefined) continue;
+      refused.push(patchOf(edit.edit));
+      const message = `a change that was made in another cluster is undone: ${taken.refusal}`;
+      this.#desk.note(object, 'Warning', 'ChangeRefused', message);
     }
-    this.#refuse(writes, { key, record, one }, why);
+    const generation = object.metadata?.generation ?? 0;
+    const next = { ...one.without, object: asSent(object), generation, ...(refused.length > 0 && { refused }) };
+    putObject(this.#desk, writes, { key, record: next, before: record });
   }
 
-  #refuse(
-    writes: SharedWrites,
-    { key, record, one }: { key: ObjectKey; record: ObjectRecord; one: Behind },
-    why: string,
-  ): void {
-    const next = { ...one.without, refused: record.edits ?? [] };
-    putObject(this.#desk, writes, { key, record: next, before: record });
-    const message = `a change that was made in another cluster is undone: ${why}`;
-    this.#desk.note(one.object, 'Warning', 'ChangeRefused', message);
+  async #take(
+    writer: LocalWriter,
+    object: KubeObject,
+    edit: Untaken,
+  ): Promise<{ object: KubeObject; refusal?: string } | 'conflict'> {
+    const { local, acceptance } = this.#desk;
+    const resource = local.resourceOf(typeOf(object));
+    const change = takingOf(edit, object);
+    if (resource === undefined) return 'conflict';
+    if (change === undefined) return { object };
+    const changed = applyMergePatch(object, change) as KubeObject;
+    const refusal = await acceptance.refusedEdit(object, changed, EDITABLE.has(object.kind ?? ''));
+    if (refusal !== undefined) return { object, refusal };
+    try {
+      const { apiVersion, kind } = object;
+      const written = { apiVersion, kind, ...(await writeEdit(writer, resource, object, change)) } as KubeObject;
+      const isSetBack = changeAtHome(edit, written) !== undefined;
+      return { object: written, ...(isSetBack && { refusal: 'something in its home sets it back' }) };
+    } catch (error) {
+      if (isApiError(error, 'Conflict')) return 'conflict';
+      if (!isApiError(error) || !REFUSALS.has(error.status)) throw error;
+      return { object, refusal: error.message };
+    }
   }
 
   #tellTaken({ taken }: Publication, objects: Map<ObjectKey, KubeObject>): void {
@@ -209,9 +215,8 @@ interface Published {
 
 interface Behind {
   object: KubeObject;
-  /** The merge patch that brings the changes. */
-  change: object;
-  /** What is told when the object cannot take them. */
+  edits: Untaken[];
+  /** The record of the object without them. */
   without: ObjectRecord;
 }
 
@@ -272,8 +277,8 @@ function lackingEdits(
     const object = record.edits === undefined ? undefined : objects.get(key);
     const without = wanted.get(key);
     if (object === undefined || without === undefined) continue;
-    const change = missingEdits(record, asSent(object));
-    if (change !== undefined) behind.set(key, { object, change, without });
+    const edits = untaken(record, object);
+    if (edits.length > 0) behind.set(key, { object, edits, without });
   }
   return behind;
 }

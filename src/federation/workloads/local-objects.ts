@@ -28,6 +28,9 @@ export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${POLICY_
 /** A federation spreads at most so many kinds; each costs a copy in memory. */
 const KINDS_MAX = 100;
 
+/** A watch that has not delivered all changes after this time has trouble. */
+const CATCH_UP_MS = 5_000;
+
 const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `${POLICY_GROUP}/${kind}`);
 
 export class LocalObjects {
@@ -61,6 +64,16 @@ export class LocalObjects {
       if (kind !== undefined && !this.#informers.has(type)) this.#informers.set(type, this.#begin(kind));
     }
     return [...this.#informers.values()].every((informer) => informer.isSynced());
+  }
+
+  /** Waits until the objects are as new as this node's store was at the call. Returns false when that takes too long. */
+  async catchUp(): Promise<boolean> {
+    const late = Promise.withResolvers<boolean>();
+    const timer = this.#setup.clock.after(CATCH_UP_MS, () => late.resolve(false));
+    const all = Promise.all([...this.#informers.values()].map((informer) => informer.caughtUp()));
+    const isInTime = await Promise.race([all.then(() => true), late.promise]);
+    timer.cancel();
+    return isInTime;
   }
 
   #begin(kind: ResourceRef): Informer<KubeObject> {

@@ -27,11 +27,11 @@ export interface ObjectRecord {
   generation: number;
   /** Absent: no policy selects it, and it only goes where the objects are that need it. */
   policy?: { uid: string; name: string; namespace?: string; spec: PropagationSpec };
-  /** Changes that were made to copies in other clusters, as merge patches, until the object at home has them. */
+  /** Changes that were made to copies in other clusters, as merge patches, until the object at home has them (edit-log.ts). */
   edits?: object[];
   /** For each cluster the id of the last change of its copy that is part of this record (`src/api/claims.ts`). */
   heard?: Record<ClusterName, string>;
-  /** Changes that the object at home did not take, until that changes: the copies have to undo them. */
+  /** Changes that the object at home did not take, until that changes. Clusters of earlier releases read it. */
   refused?: object[];
   /** The overrides of the home cluster that name it. */
   overrides: OverridePolicy[];

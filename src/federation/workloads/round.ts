@@ -7,7 +7,7 @@ import type { StoreView, Condition, Operation, Transaction } from '#src/base/sto
 import type { Member } from '../placement/member.ts';
 import type { Acceptance } from './acceptance.ts';
 import { labelChanges, labelled, sharedTaints, plannedMembers, type Hearing } from './cluster-labels.ts';
-import { inForce } from './edits.ts';
+import { inForce } from './edit-log.ts';
 import type { Envelope } from './secret-keys.ts';
 import type { LocalObjects } from './local-objects.ts';
 import {

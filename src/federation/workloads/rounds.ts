@@ -11,7 +11,7 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import { inSlices } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/command.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { groupOf } from '#src/federation/identities.ts';
+import { authorOf, groupOf, type Author } from '#src/federation/identities.ts';
 import { SHARES } from '#src/federation/own-records.ts';
 import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
 import { planCarrying, refusedShare, Warnings, type Carried, type Result } from './carried-out.ts';
@@ -26,7 +26,8 @@ import {
   type ShownTaints,
   type ShownLabels,
 } from './cluster-labels.ts';
-import { editOf, withAdded, withEdit, type Step } from './edits.ts';
+import { stamped, withReport } from './edit-log.ts';
+import { editOf, withAdded, type Step } from './edits.ts';
 import { Envelope } from './secret-keys.ts';
 import { giveKinds, nameCluster, showClusters } from './cluster-objects.ts';
 import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES, makeExact, performStep } from './local-objects.ts';
@@ -50,6 +51,8 @@ import type { Clock, Log } from '#src/base/ports/clock.ts';
 
 /** Kinds that travel along with a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
+/** A round waits so long for a majority before it does what needs none. */
+const FIRST_READ_MS = 2_000;
 const DIGEST_DIGITS = 16;
 
 const digest = (form: string): string => toHex(sha256(new TextEncoder().encode(form))).slice(0, DIGEST_DIGITS);
@@ -70,6 +73,8 @@ export class Rounds {
   /** The objects of the clusters, as they were last written. */
   readonly #clusters: Parameters<typeof showClusters>[2] = new Map();
   #hasKinds = false;
+  /** The shared state here is at least as new as any that an earlier leader of this cluster has acted on. */
+  #isCurrent = false;
   readonly #troubles: Troubles;
   /** This cluster leads the federation in this term, since this time. */
   #leading: { term: number; sinceMs: number } | undefined;
@@ -126,11 +131,13 @@ export class Rounds {
     const writer = { client: this.#options.client, term, federation: this.#federation };
     this.#troubles.beginRound();
     await this.#give(writer);
+    const isCurrent = await this.#becomeCurrent();
     const view = this.#federation.reader.local();
     const writes = new SharedWrites(this.#federation, view);
     if (await this.#desk.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
-    if (!this.#local.use(this.#types(shared))) {
+    // The records rest on what this cluster had stored when they were written. Older objects would undo that.
+    if (!this.#local.use(this.#types(shared)) || !(await this.#local.catchUp())) {
       this.#pace.changed();
       return;
     }
@@ -139,9 +146,26 @@ export class Rounds {
     // The cluster that begins a federation introduces itself a moment later.
     const isKnown = shared.members.some(({ name }) => name === this.#federation.self);
     if (this.#leading !== undefined && isKnown) await this.#placing.place(shared, this.#leading.term, writes);
-    await this.#carryOut({ shared, awaiting }, writer, writes);
-    await this.#showing.show(shared, writer);
-    if (!(await writes.send())) this.#pace.changed();
+    if (isCurrent) {
+      await this.#carryOut({ shared, awaiting }, writer, writes);
+      await this.#showing.show(shared, writer);
+    }
+    if (!(await writes.send()) || !isCurrent) this.#pace.changed();
+  }
+
+  /** A member that has just opened replays its log. Copies that followed that state would go back in time. */
+  async #becomeCurrent(): Promise<boolean> {
+    const { reader } = this.#federation;
+    if (this.#isCurrent || reader.ageMs() === undefined) return this.#isCurrent;
+    // Without a majority the next round tries again.
+    const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: FIRST_READ_MS }).catch(() => undefined);
+    this.#isCurrent = view !== undefined;
+    return this.#isCurrent;
+  }
+
+  #author(): Author {
+    const { self } = this.#federation;
+    return authorOf(self, this.#federation.certificateOf?.(self));
   }
 
   async #give(writer: LocalWriter): Promise<void> {
@@ -228,8 +252,8 @@ export class Rounds {
     for (const [key, { change, id }] of planned.edits) {
       const record = shared.records.get(key);
       if (record === undefined) continue;
-      const heard = id === undefined ? {} : { heard: { ...record.heard, [self]: id } };
-      const next = { ...record, edits: withEdit(record.edits, change), ...heard };
+      const stamp = { author: this.#author(), id };
+      const next = withReport(record, stamp, change && stamped(change, stamp));
       putObject(this.#desk, writes, { key, record: next, before: record });
     }
     // A Pod that finds its Secret at once does not fail first.
@@ -317,7 +341,7 @@ export class Rounds {
     const work = planCarrying({
       ...{ self, members: new Set(members.map(({ name }) => name)), objects: this.#local.objects() },
       ...{ records, placements, awaiting, digest, remembered: this.#carried, unaccepted: this.#unaccepted },
-      own: this.#publishing.selected,
+      ...{ own: this.#publishing.selected, author: this.#author() },
       ...{ nowMs: this.#options.clock.wallMs(), told: told.get(self.name) ?? new Map() },
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
@@ -393,6 +417,8 @@ const versionOf = ({ metadata = {} }: KubeObject): string =>
 const ROUND_MS = 250;
 /** Without a change, time alone may ask for something. */
 const IDLE_ROUND_MS = 5_000;
+/** A round that has failed is repeated after this time, also without a change. */
+const RETRY_ROUND_MS = 1_000;
 
 export interface PaceOptions {
   clock: Clock;
@@ -410,7 +436,7 @@ export class Pace {
   readonly #loop: Loop;
   #isChanged = true;
   #seen = -1;
-  #atMs = 0;
+  #dueMs = 0;
 
   constructor(options: PaceOptions) {
     this.#options = options;
@@ -443,10 +469,11 @@ export class Pace {
     const { clock, revision, round } = this.#options;
     const nowMs = clock.monotonicMs();
     const now = revision();
-    if (!this.#isChanged && now === this.#seen && nowMs < this.#atMs + IDLE_ROUND_MS) return;
+    if (!this.#isChanged && now === this.#seen && nowMs < this.#dueMs) return;
     this.#isChanged = false;
     this.#seen = now;
-    this.#atMs = nowMs;
+    this.#dueMs = nowMs + RETRY_ROUND_MS;
     await round();
+    this.#dueMs = nowMs + IDLE_ROUND_MS;
   }
 }

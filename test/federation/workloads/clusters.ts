@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
-import type { Transaction } from '#src/base/store/command.ts';
+import type { StoreView, Transaction } from '#src/base/store/command.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/exports.ts';
@@ -18,7 +18,7 @@ import { createRegistry } from '#src/server/registry/registry.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
-import { memoryReplica } from '#test/support/memory-replica.ts';
+import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 import { settle } from '#test/support/virtual.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
 
@@ -34,6 +34,10 @@ export interface Cluster extends ControlPlane {
   tables: (RelayTable | undefined)[];
   /** Its leader is cut off from the other clusters from now on, or hears them again. */
   cut(isCut: boolean): void;
+  /** Its writes of the shared state fail from now on, while it still reads it. */
+  loseWrites(isLosing: boolean): void;
+  /** Its copy of the shared state stands still from now on, while its writes arrive. */
+  lag(isLagging: boolean): void;
   /** It takes no part any more. */
   leave(): Promise<void>;
   /** None of its nodes leads the cluster. */
@@ -85,6 +89,14 @@ async function writeKinds(): Promise<Transaction[]> {
   return written;
 }
 
+/** The state of a replica as it is now. */
+function frozen(replica: MemoryReplica): StoreView {
+  replica.lag();
+  const view = replica.reader.local();
+  void replica.reader.confirm({ type: 'linearizable' }, { deadlineMs: 0 });
+  return view;
+}
+
 /** The first name leads the federation. */
 export async function clusters(t: ExecutionContext, names: string[]): Promise<Clusters> {
   const shared = memoryReplica();
@@ -121,18 +133,20 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
         }));
     // A cluster that is cut off has the state as it was, and can write nothing.
     let view = shared.reader.local();
+    let isLosing = false;
+    let lagging: StoreView | undefined;
     const federation: Federation = {
       ...{ id: 'f', name: 'f', self: name, members: views, leadingTerm: () => (name === names[0] ? 1 : undefined) },
       proposer: {
         propose: async (transactions, options) => {
-          if (silentSince.has(name)) throw new Error('no majority of the clusters answers');
+          if (silentSince.has(name) || isLosing) throw new Error('no majority of the clusters answers');
           return await shared.proposer.propose(transactions, options);
         },
       },
       reader: {
         ...shared.reader,
         ageMs: () => (silentSince.has(name) ? nowMs() - silentSince.get(name)! : 0),
-        local: () => (silentSince.has(name) ? view : (view = shared.reader.local())),
+        local: () => lagging ?? (silentSince.has(name) ? view : (view = shared.reader.local())),
         confirm: async (...wish) => {
           if (silentSince.has(name)) throw new Error('no majority of the clusters answers');
           return await shared.reader.confirm(...wish);
@@ -193,6 +207,8 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
         hasLeft = false;
         ends = works.map((work) => work(federation));
       },
+      loseWrites: (isOn) => void (isLosing = isOn),
+      lag: (isOn) => void (lagging = isOn ? frozen(shared) : undefined),
       cut: (isCut) => void (isCut ? silentSince.set(name, nowMs()) : silentSince.delete(name)),
     };
   }

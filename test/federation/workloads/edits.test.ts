@@ -1,7 +1,7 @@
 /** Changes of copies that wait for the home of their object. */
 import test from 'ava';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { withEdit } from '#src/federation/workloads/edits.ts';
+import { withEdit } from '#src/federation/workloads/edit-log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 test('a number that is changed often is one change', (t) => {

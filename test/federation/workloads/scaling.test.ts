@@ -43,6 +43,6 @@ for (const { home, at, clusterNames } of CASES) {
     }
     const most = counts.findIndex((count) => count >= 5);
     t.true(most !== -1 && counts.slice(most).every((count) => count >= 5), counts.join(' '));
-    t.is(counts.at(-1), 5);
+    t.is(counts.at(-1), 5, counts.join(' '));
   });
 }

@@ -22,6 +22,7 @@ import {
   HERE_ANNOTATION,
   HOME_LABEL,
   STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
 } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import type { AdmissionPlugin, Attributes } from './attributes.ts';
@@ -107,6 +108,9 @@ function holdHere(object: NamedObject, old: NamedObject): void {
 
 /** `kubectl replace` sends an object without them. Until they were back, it would run here with the replicas of all clusters. */
 function keepMarks({ core, view }: Attributes, object: NamedObject, old: NamedObject): void {
+  // With an older value of it, a change of a copy would be taken a second time.
+  const taken = old.metadata.annotations?.[TAKEN_ANNOTATION];
+  if (taken !== undefined && core.isFederated?.(view) === true) annotate(object, TAKEN_ANNOTATION, taken);
   const lost = MARKS.filter(
     (name) => old.metadata.annotations?.[name] !== undefined && object.metadata.annotations?.[name] === undefined,
   );

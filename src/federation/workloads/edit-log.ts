@@ -1,0 +1,173 @@
+/**
+ * The way of a change from a copy to the object at home. Each step can be repeated after a crash and takes effect once. Pure.
+ *
+ *   1. note     The write to the copy notes the change on it, with an id that grows (`src/api/claims.ts`).
+ *   2. report   The copy's cluster appends an edit to the shared record and sets `heard` to that id, in one conditional write.
+ *               Notes are removed from the copy only when `heard` covers them.
+ *   3. take     The home applies each edit to its object, and records author and id on the object in the same write.
+ *   4. publish  The home replaces the record by one without edits, unless another edit has come meanwhile.
+ */
+import { changesAfter, changesOf, type CopyChange } from '#src/api/claims.ts';
+import { typeNameOf } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { applyMergePatch, differenceOf, isFields } from '#src/api/patch/merge-patch.ts';
+import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
+import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
+import { TAKEN_ANNOTATION } from '#src/api/well-known.ts';
+import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import { asSent } from './copies.ts';
+import type { ObjectRecord } from './records.ts';
+
+/** Who made an edit. Edits of earlier releases have none. */
+export interface Stamp {
+  author: Author;
+  /** Of the last note that is part of the edit. */
+  id: string;
+  signature?: string;
+}
+
+/**
+ * A stamp is a member of the merge patch whose value is null. It removes a field that no object has, so clusters of earlier releases
+ * apply the edit as before and keep the stamp.
+ */
+const STAMP = '$edit ';
+
+export const stamped = (patch: object, { author, id, signature = '' }: Stamp): object => ({
+  ...patch,
+  [`${STAMP}${author} ${id} ${signature}`]: null,
+});
+
+export function stampOf(edit: object): Stamp | undefined {
+  const text = Object.keys(edit).find((key) => key.startsWith(STAMP));
+  if (text === undefined) return undefined;
+  const [author = '', id = '', signature = ''] = text.slice(STAMP.length).split(' ');
+  return { author, id, signature };
+}
+
+/** The edit without its stamp. */
+export const patchOf = (edit: object): object =>
+  Object.fromEntries(Object.entries(edit).filter(([key]) => !key.startsWith(STAMP)));
+
+// ── report ──────────────────────────────────────────────────────────────────
+
+/**
+ * The notes of a copy that the record does not contain yet. Ids are compared by size: a former leader of the cluster may see a copy
+ * that is older than the record. Earlier releases write only the entry under the cluster's name.
+ */
+export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self: Author): CopyChange[] {
+  const last = Number(heard[self] ?? -1);
+  return changesAfter(changesOf(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
+}
+
+/** The record with a report. Without `edit` the notes change nothing; that is recorded too, since the record that was read may be old. */
+export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: object | undefined): ObjectRecord {
+  const cluster = clusterOfAuthor(author);
+  const others = Object.entries(record.heard ?? {}).filter(([one]) => clusterOfAuthor(one) !== cluster);
+  const heard = { ...Object.fromEntries(others), [cluster]: id, [author]: id };
+  return { ...record, heard, ...(edit && { edits: withEdit(record.edits, edit) }) };
+}
+
+/**
+ * The home may have taken an edit that a later one replaces, and needs both to merge their lists. So the first edits all stay, and only
+ * a home that has been away for longer finds replaced ones missing.
+ */
+const EDITS_KEPT = 16;
+
+/** The edits with one more. An autoscaler changes one number again and again, which stays one edit. */
+export function withEdit(edits: readonly object[] = [], edit: object): object[] {
+  const later = patchOf(edit);
+  const isDropped = (one: object, at: number): boolean => {
+    const earlier = patchOf(one);
+    return isReplaced(earlier, later) && (at >= EDITS_KEPT || isReplaced(later, withoutLists(earlier)));
+  };
+  return [...edits.filter((one, at) => !isDropped(one, at)), edit];
+}
+
+/** Whether a merge patch leaves nothing of an earlier one. */
+function isReplaced(earlier: unknown, later: unknown): boolean {
+  if (later === undefined) return false;
+  if (!isFields(later)) return true;
+  return isFields(earlier) && Object.keys(earlier).every((key) => isReplaced(earlier[key], later[key]));
+}
+
+/** The object with the edits that its home has not published yet. */
+export function inForce(record: ObjectRecord): ObjectRecord {
+  if (record.edits === undefined) return record;
+  return { ...record, object: record.edits.reduce<unknown>(applyMergePatch, record.object) as KubeObject };
+}
+
+const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => typeNameOf(apiVersion, kind) ?? '';
+
+/** The notes of a copy as one merge patch for the object as it is now in force; undefined: it has them. */
+export function editOfChanges(object: KubeObject, changes: CopyChange[]): object | undefined {
+  const type = typeNameFor(object);
+  const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
+  return differenceOf(object, changed) as object | undefined;
+}
+
+// ── take ────────────────────────────────────────────────────────────────────
+
+export interface Untaken {
+  edit: object;
+  /** The object that was in force when the edit was made. */
+  before: KubeObject;
+}
+
+/** The edits of a record that the object at home has still to take, in their order. */
+export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject): Untaken[] {
+  const taken = takenBy(atHome);
+  const found: Untaken[] = [];
+  let before = object;
+  for (const edit of edits) {
+    const stamp = stampOf(edit);
+    if (stamp === undefined || Number(stamp.id) > Number(taken[stamp.author] ?? -1)) found.push({ edit, before });
+    // Edits are taken in order, so those before it were taken or refused.
+    else found.length = 0;
+    before = applyMergePatch(before, edit) as KubeObject;
+  }
+  return found;
+}
+
+/**
+ * The merge patch that gives the object at home this edit; undefined: it has it. Items of lists are merged, so what was changed at home
+ * meanwhile stays. Other fields are set even where `before` has the same value: the home may have taken an edit that this one replaced.
+ */
+export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): object | undefined {
+  const type = typeNameFor(before);
+  const sent = asSent(atHome);
+  const change = strategicDifference({ ...before }, applyMergePatch(before, edit) as Record<string, unknown>, type);
+  const merged = change === undefined ? sent : applyStrategicMerge(sent, change, type);
+  return differenceOf(sent, applyMergePatch(merged, withoutLists(patchOf(edit)) ?? {})) as object | undefined;
+}
+
+/** Undefined: nothing is left. */
+function withoutLists(patch: unknown): unknown {
+  if (Array.isArray(patch)) return undefined;
+  if (!isFields(patch) || Object.keys(patch).length === 0) return patch;
+  const left = Object.entries(patch)
+    .map(([key, value]) => [key, withoutLists(value)] as const)
+    .filter(([, value]) => value !== undefined);
+  return left.length === 0 ? undefined : Object.fromEntries(left);
+}
+
+/** The write that takes an edit: its change, and the receipt. Undefined: there is nothing to write. */
+export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
+  const change: KubeObject | undefined = changeAtHome(one, atHome);
+  const stamp = stampOf(one.edit);
+  if (stamp === undefined) return change;
+  const cluster = clusterOfAuthor(stamp.author);
+  const others = Object.entries(takenBy(atHome)).filter(([author]) => clusterOfAuthor(author) !== cluster);
+  const receipt = JSON.stringify({ ...Object.fromEntries(others), [stamp.author]: stamp.id });
+  const annotations = { ...change?.metadata?.annotations, [TAKEN_ANNOTATION]: receipt };
+  return { ...change, metadata: { ...change?.metadata, annotations } };
+}
+
+/** The id of the last edit of each author that the object has taken. */
+function takenBy({ metadata }: KubeObject): Record<Author, unknown> {
+  try {
+    const taken: unknown = JSON.parse(metadata?.annotations?.[TAKEN_ANNOTATION] ?? '{}');
+    return isFields(taken) ? taken : {};
+  } catch {
+    return {}; // Somebody has damaged it.
+  }
+}

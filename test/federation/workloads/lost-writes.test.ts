@@ -1,0 +1,99 @@
+/** A change of a copy takes effect once, wherever a leader dies or a write of the shared state is lost on its way home. */
+import test from 'ava';
+import { DEPLOYMENTS } from '#src/api/resources.ts';
+import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster, type Clusters } from './clusters.ts';
+
+const namespace = NAMESPACE;
+const NAMES = ['a', 'b', 'c'];
+
+const scale = (replicas: number): object => ({ spec: { replicas } });
+const image = (name: string): object => ({
+  spec: { template: { spec: { containers: [{ name: 'c', image: name }] } } },
+});
+
+async function change({ run, admin }: Cluster, body: object, options: object = {}): Promise<void> {
+  await run(admin.patch(DEPLOYMENTS, 'web', { type: 'strategic', body }, { namespace, ...options }));
+}
+
+/** `replicas image` in each cluster. */
+async function seen(c: Clusters): Promise<string[]> {
+  const all = await Promise.all(NAMES.map((name) => c.deployment(name)));
+  return all.map(({ spec }) => `${spec?.replicas} ${spec?.template?.spec?.containers[0]?.image}`);
+}
+
+/** The home is `c`, and `web` has two replicas of the image `one` everywhere. */
+async function spread(t: Parameters<typeof clusters>[0]): Promise<[Clusters, Cluster, Cluster, Cluster]> {
+  const c = await clusters(t, NAMES);
+  const [a, b, home] = NAMES.map((name) => c.by[name]!) as [Cluster, Cluster, Cluster];
+  await createPolicy(home, {});
+  await createWeb(home, 2);
+  await c.pass(4_000);
+  return [c, a, b, home];
+}
+
+for (const [what, there, back] of [
+  ['a number', scale(1), scale(2)],
+  ['an item of a list', image('two'), image('one')],
+] as const) {
+  test(`${what} that is changed back after the home has taken the first change, and before it has said so`, async (t) => {
+    const [c, a, b, home] = await spread(t);
+    home.loseWrites(true);
+    await change(a, there);
+    await c.pass(2_000);
+    t.not((await seen(c))[2], '2 one');
+    await change(b, back);
+    await c.pass(2_000);
+    home.leadAnew();
+    home.loseWrites(false);
+    await c.pass(3_000);
+    t.deepEqual(await seen(c), ['2 one', '2 one', '2 one']);
+  });
+}
+
+test('a change at home is not undone by a change of a copy that the home had taken before', async (t) => {
+  const [c, a, , home] = await spread(t);
+  home.loseWrites(true);
+  await change(a, scale(1));
+  await c.pass(2_000);
+  t.is((await seen(c))[2], '1 one');
+  await change(home, scale(3));
+  home.leadAnew();
+  home.loseWrites(false);
+  await c.pass(3_000);
+  t.deepEqual(await seen(c), ['3 one', '3 one', '3 one']);
+});
+
+test('a cluster that has not heard of the last change does not take its own for one that changes nothing', async (t) => {
+  const [c, , b, home] = await spread(t);
+  b.lag(true);
+  await change(home, scale(3));
+  await c.pass(2_000);
+  await change(b, scale(2), { subresource: 'scale' });
+  await c.pass(2_000);
+  b.lag(false);
+  await c.pass(3_000);
+  t.deepEqual(await seen(c), ['2 one', '2 one', '2 one']);
+});
+
+test('what a leader left in a copy when it died between two writes is not spread as a change', async (t) => {
+  const [c, , b] = await spread(t);
+  b.stop();
+  await change(b, { metadata: { labels: { removed: 'at-home' } } }, { fieldManager: FEDERATION_MANAGER });
+  b.leadAnew();
+  await c.pass(3_000);
+  for (const name of NAMES) t.is((await c.deployment(name)).metadata.labels?.['removed'], undefined, name);
+});
+
+test('a change that the home refuses does not take the changes of others with it', async (t) => {
+  const [c, a, b, home] = await spread(t);
+  home.cut(true);
+  await change(a, scale(3));
+  const containers = [{ name: 'c', securityContext: { privileged: true } }];
+  await change(b, { spec: { template: { spec: { containers } } } });
+  await c.pass(2_000);
+  home.cut(false);
+  await c.pass(3_000);
+  t.deepEqual(await seen(c), ['3 one', '3 one', '3 one']);
+  t.notRegex(JSON.stringify((await c.deployment('c')).spec), /privileged/);
+});
