@@ -20,6 +20,7 @@ import {
 } from './plugins/node-resources-fit.ts';
 import { interPodAffinity, podTopologySpread } from './plugins/inter-pod-affinity.ts';
 import { nodeAffinity, nodeName, nodeUnschedulable, taintToleration } from './plugins/node-affinity.ts';
+import { isolation } from './plugins/isolation.ts';
 
 export const DEFAULT_PROFILE = 'default-scheduler';
 export const BIN_PACKING_PROFILE = 'bin-packing-scheduler';
@@ -39,6 +40,7 @@ const FILTERS: readonly Plugin[] = [
   podTopologySpread,
   interPodAffinity,
   dynamicResources,
+  isolation,
 ];
 
 const COMMON_SCORES: Profile['scores'] = [
@@ -92,6 +94,7 @@ export const SAFETY: Profile = {
     nodeVolumeLimits,
     volumeBinding,
     dynamicResources,
+    isolation,
   ],
   scores: [],
 };

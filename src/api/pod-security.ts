@@ -58,13 +58,14 @@ const CHECKS: readonly Check[] = [
   { level: 'baseline', since: 0, run: hostPorts },
   { level: 'baseline', since: 34, run: hostProbes },
   { level: 'baseline', since: 0, run: privileged },
-  { level: 'baseline', since: 0, run: procMount },
+  { level: 'baseline', since: 0, sharpenedSince: 0, run: baselineProcMount },
   { level: 'baseline', since: 0, run: seLinuxOptions },
-  { level: 'baseline', since: 19, sharpenedSince: 19, run: baselineSeccomp },
+  { level: 'baseline', since: 0, sharpenedSince: 19, run: baselineSeccomp },
   { level: 'baseline', since: 0, run: sysctls },
   { level: 'baseline', since: 0, run: windowsHostProcess },
   { level: 'restricted', since: 8, run: allowPrivilegeEscalation },
   { level: 'restricted', since: 22, run: restrictedCapabilities },
+  { level: 'restricted', since: 0, run: procMount },
   { level: 'restricted', since: 0, run: restrictedVolumes },
   { level: 'restricted', since: 0, run: runAsNonRoot },
   { level: 'restricted', since: 23, run: runAsUser },
@@ -94,6 +95,9 @@ function applies(check: Check, level: 'baseline' | 'restricted', minor: number):
 type Context = SecurityContext;
 
 const APPARMOR_ANNOTATION = 'container.apparmor.security.beta.kubernetes.io/';
+const SECCOMP_POD_ANNOTATION = 'seccomp.security.alpha.kubernetes.io/pod';
+const SECCOMP_ANNOTATION = 'container.seccomp.security.alpha.kubernetes.io/';
+const SECCOMP_FIELD_SINCE = 19;
 const BASELINE_CAPABILITIES = new Set(
   'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'.split(
     ' ',
@@ -105,7 +109,6 @@ const RESTRICTED_VOLUMES = new Set(
 /** From these minor versions on, Pods in a user namespace and Pods of Windows have milder rules. */
 const WINDOWS_EXEMPT_SINCE = 25;
 const USER_NAMESPACE_EXEMPT_SINCE = 35;
-const LOOPBACK = ['127.0.0.1', '::1'];
 
 function quoted(names: readonly string[]): string {
   return names.map((name) => JSON.stringify(name)).join(', ');
@@ -203,13 +206,13 @@ function hostProbes(subject: Subject): Violation | undefined {
   const hosts = (one: Container): string[] =>
     [one.livenessProbe, one.readinessProbe, one.startupProbe, one.lifecycle?.postStart, one.lifecycle?.preStop]
       .flatMap((handler) => [handler?.httpGet?.host ?? '', handler?.tcpSocket?.host ?? ''])
-      .filter((host) => host !== '' && !LOOPBACK.includes(host));
+      .filter((host) => host !== '');
   const names = namesWhere(subject, (_context, one) => hosts(one).length > 0);
   if (names.length === 0) return undefined;
   const found = sorted(subject.containers.flatMap(hosts));
   const verb = plural(names.length, 'uses', 'use');
-  const noun = plural(found.length, 'hostProbeOrHostLifecycle', 'hostProbesOrHostLifecycles');
-  return { reason: 'hostProbesOrHostLifecycle', detail: `${containersNamed(names)} ${verb} ${noun} ${quoted(found)}` };
+  const noun = plural(found.length, 'probe or lifecycle host');
+  return { reason: 'probe or lifecycle host', detail: `${containersNamed(names)} ${verb} ${noun} ${quoted(found)}` };
 }
 
 function privileged(subject: Subject): Violation | undefined {
@@ -218,8 +221,11 @@ function privileged(subject: Subject): Violation | undefined {
   return { reason: 'privileged', detail: `${containersNamed(names)} must not set securityContext.privileged=true` };
 }
 
+function baselineProcMount(subject: Subject): Violation | undefined {
+  return hasOwnUsers(subject) ? undefined : procMount(subject);
+}
+
 function procMount(subject: Subject): Violation | undefined {
-  if (hasOwnUsers(subject)) return undefined;
   const isBad = ({ procMount: mount }: Context): boolean => mount !== undefined && mount !== 'Default';
   const names = namesWhere(subject, isBad);
   if (names.length === 0) return undefined;
@@ -250,7 +256,22 @@ function seLinuxOptions(subject: Subject): Violation | undefined {
   };
 }
 
+function seccompAnnotations({ pod, containers }: Subject): Violation | undefined {
+  const keys = [SECCOMP_POD_ANNOTATION, ...containers.map(({ name }) => SECCOMP_ANNOTATION + name)];
+  const bad = keys.flatMap((key) => {
+    const value = pod.metadata?.annotations?.[key];
+    const isAllowed = value === undefined || /^(?:runtime\/default$|docker\/default$|localhost\/)/.test(value);
+    return isAllowed ? [] : `${key}=${JSON.stringify(value)}`;
+  });
+  if (bad.length === 0) return undefined;
+  return {
+    reason: 'seccompProfile',
+    detail: `forbidden ${plural(bad.length, 'annotation')} ${sorted(bad).join(', ')}`,
+  };
+}
+
 function baselineSeccomp(subject: Subject): Violation | undefined {
+  if (subject.minor < SECCOMP_FIELD_SINCE) return seccompAnnotations(subject);
   const isBad = ({ seccompProfile: own }: Pick<Context, 'seccompProfile'>): boolean => own?.type === 'Unconfined';
   const setters = [...(isBad(subject.podContext) ? ['pod'] : []), ...containersClause(namesWhere(subject, isBad))];
   if (setters.length === 0) return undefined;

@@ -7,6 +7,9 @@ import { askNewer } from '../local/admin.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError, type Flags } from '../usage.ts';
 import { secondsOf } from './token.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
+import { runsProcesses } from '#src/api/isolation.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { messageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
@@ -54,6 +57,7 @@ export async function accessCommand(args: string[]): Promise<number> {
       }),
     );
     console.error(`'kontiki access withdraw ${made.id}' ends it`);
+    if (scope.role !== undefined) await warnOfProcesses(ask);
   } else if (task === 'list') {
     const { access } = (await ask('GET', PATH)) as { access: AccessView[] };
     if (isJson) console.log(JSON.stringify(access, null, 2));
@@ -69,6 +73,21 @@ export async function accessCommand(args: string[]): Promise<number> {
       console.error('a node that kept it in its data directory makes itself another within seconds');
   }
   return 0;
+}
+
+/** A role limits its holder only where Pods are containers. The kubeconfig is printed by now, so a failure here is a warning, too. */
+async function warnOfProcesses(ask: (method: string, path: string) => Promise<unknown>): Promise<void> {
+  try {
+    const { items } = (await ask('GET', '/api/v1/nodes')) as { items: Node[] };
+    const names = items.filter(runsProcesses).map(({ metadata }) => metadata.name);
+    if (names.length === 0) return;
+    console.error(
+      `warning: Pods on ${names.join(', ')} are processes of the machine (the process runtime), so whoever may create Pods there ` +
+        "can read the cluster's keys. Use Docker or containerd, and enforce the Pod Security level 'baseline' in the namespace",
+    );
+  } catch (error) {
+    console.error(`warning: cannot check whether the nodes isolate their Pods: ${messageOf(error)}`);
+  }
 }
 
 /** Faults: UsageError. */

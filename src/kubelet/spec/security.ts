@@ -8,6 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { effectOf } from '#src/api/effects/effects.ts';
 import { findType } from '#src/api/facts/facts.ts';
 import { deepEqual } from '#src/api/object.ts';
+import { ISOLATION_ANNOTATION, isolatedLevelOf, whyNotIsolated } from '#src/api/isolation.ts';
 
 type SecuritySpec = Pick<
   ContainerSpec,
@@ -74,15 +75,21 @@ export function securityOf(
 
 const nameOf = ({ metadata }: Pod): string => `${metadata.name}_${metadata.namespace}(${metadata.uid})`;
 
+const USER_ID_MAX = 2 ** 31 - 1;
+
 function requireNonRoot(uid: number | undefined, imageUser: string, whose: string): void {
   const fail = (why: string): never => {
     throw new Fault('KUBELET_CONFIG', `${why} ${whose}`, 'later');
   };
   if (uid === 0) fail("container's runAsUser breaks non-root policy");
+  // The kernel reads -1 as "keep the user", and larger numbers wrap around.
+  if (uid !== undefined && (uid < 0 || uid > USER_ID_MAX))
+    fail(`container has runAsNonRoot and runAsUser ${uid} is not between 1 and ${USER_ID_MAX}`);
   if (uid !== undefined) return;
   const [user = ''] = imageUser.split(':');
   if (user === '' || user === 'root' || Number(user) === 0)
     fail('container has runAsNonRoot and image will run as root');
+  if (Number(user) > USER_ID_MAX) fail(`container has runAsNonRoot and image has an invalid user (${user})`);
   if (!/^\d+$/.test(user))
     fail(`container has runAsNonRoot and image has non-numeric user (${user}), cannot verify user is non-root`);
 }
@@ -117,6 +124,8 @@ const CORE = 'io.k8s.api.core.v1.';
 
 /** `spec.hostUsers: …` of the first such field; undefined: all of the Pod can be had. */
 export function refusedField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
+  const level = containers === 'hostProcess' ? isolatedLevelOf(pod) : undefined;
+  if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${whyNotIsolated(level)}`;
   return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });
 }
 

@@ -336,3 +336,13 @@ test('bin packing weighs the resources of the settings, and devices only for Pod
   t.is(placed({ cpu: '1', gpu: '1' }, { cpu: 1, gpu: 10 }), 'devices');
   t.is(placed({ cpu: '1' }, { cpu: 1, gpu: 10 }), 'cores');
 });
+
+test('a Pod under Pod Security avoids nodes with the process runtime', (t) => {
+  const plain = node('a');
+  const nodeInfoOf = { containerRuntimeVersion: 'kontiki-process://26.0.0' };
+  const processes = on({ ...plain, status: { ...plain.status, nodeInfo: nodeInfoOf } } as Node);
+  const marked = pod({}, {}, { annotations: { 'kontiki/pod-security': 'baseline' } });
+  t.regex(JSON.stringify(place(marked, [processes])), /cannot enforce PodSecurity/);
+  t.like(place(marked, [processes, on(node('b', { cpu: '1' }))]), { node: 'b' });
+  t.like(place(pod(), [processes]), { node: 'a' });
+});

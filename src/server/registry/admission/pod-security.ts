@@ -19,8 +19,13 @@ import {
   type Policy,
   type PodSecuritySettings,
 } from '#src/api/pod-security.ts';
+import { ISOLATION_ANNOTATION, isolatedLevelOf, runsProcesses, whyNotIsolated } from '#src/api/isolation.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { nodeNameOf } from '../authorize.ts';
+import { objectKey, objectRange } from '../keys.ts';
 
 const NAMESPACES = fixedKind('', 'v1', 'namespaces');
+const NODES = fixedKind('', 'v1', 'nodes');
 const PREFIX = 'pod-security.kubernetes.io/';
 /** Subresources whose writes bring no new containers. */
 const EXEMPT_SUBRESOURCES = [
@@ -43,6 +48,13 @@ const WORKLOADS = ['replicationcontrollers', 'replicasets', 'deployments', 'stat
 
 export const podSecurity: AdmissionPlugin = {
   name: 'PodSecurity',
+  mutate(attributes) {
+    const { operation, kind, object, old } = attributes;
+    if (!isPodKind(kind) || object === undefined) return;
+    const level = operation === 'CREATE' ? enforcedLevel(attributes, object as Pod) : isolatedLevelOf(old as Pod);
+    if (level === undefined || isolatedLevelOf(object as Pod) === level) return;
+    object.metadata.annotations = { ...object.metadata.annotations, [ISOLATION_ANNOTATION]: level };
+  },
   validate(attributes) {
     const { operation, subresource, object } = attributes;
     if (operation === 'DELETE' || object === undefined) return undefined;
@@ -68,7 +80,30 @@ function judgePod(attributes: Attributes, object: NamedObject): void {
   if (enforced !== undefined) {
     throw forbidden(attributes.kind, attributes.name, `violates ${enforced}`);
   }
+  if (old === undefined) requireIsolatingNode(attributes, pod);
   tell(attributes, policies, pod);
+}
+
+/** Undefined: nothing is enforced for this new Pod. A mirror Pod only shows what its node runs already. */
+function enforcedLevel(attributes: Attributes, pod: Pod): SecurityLevel | undefined {
+  const { level } = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity).enforce;
+  const isMirror = nodeNameOf(attributes.identity) !== undefined;
+  return level === 'privileged' || isMirror || isExempt(attributes, pod) ? undefined : level;
+}
+
+/** Refuses at once a Pod that no node of the cluster could isolate, so that its creator learns why. @throws ApiError 403. */
+function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod): void {
+  const level = isolatedLevelOf(pod);
+  if (level === undefined) return;
+  const nodeName = pod.spec?.nodeName ?? '';
+  const key = objectKey(NODES, undefined, nodeName);
+  const range = nodeName === '' ? objectRange(NODES, undefined) : { from: key, to: `${key}\0` };
+  const haveNoContainers = (limit: number): boolean => {
+    const { items } = view.range({ ...range, limit, uncounted: true });
+    return items.length > 0 && items.every(({ value }) => runsProcesses(core.decoded.peek(NODES, value) as Node));
+  };
+  // In most clusters the first node settles it.
+  if (haveNoContainers(1) && haveNoContainers(0)) throw forbidden(kind, name, whyNotIsolated(level));
 }
 
 /** What may change in a Pod and matters here. A scheduling gate or a toleration does not. */
@@ -111,7 +146,7 @@ function labelsOf({ core, view, namespace }: Attributes): Record<string, string>
 /** The Pod template of a kind that creates Pods. */
 function templateOf(kind: Kind, object: NamedObject): (Pod & { spec?: PodSpec }) | undefined {
   const path = TEMPLATE_PATHS[kind.resource] ?? (WORKLOADS.includes(kind.resource) ? ['spec', 'template'] : undefined);
-  if (path === undefined) return undefined;
+  if (path === undefined || kind.custom !== undefined) return undefined;
   let at: unknown = object;
   for (const part of path) at = (at as Record<string, unknown> | undefined)?.[part];
   return at as Pod | undefined;

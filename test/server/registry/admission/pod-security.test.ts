@@ -1,7 +1,7 @@
 import test from 'ava';
 import { apiFixture, type ApiFixture, ADMIN } from '#test/support/api-fixture.ts';
 import { findKind } from '#src/api/kinds.ts';
-import { DEPLOYMENTS, NAMESPACES, object, pod, PODS, refusal, type Loose } from './support.ts';
+import { core, DEPLOYMENTS, NAMESPACES, object, pod, PODS, refusal, type Loose } from './support.ts';
 
 const GOOD = {
   allowPrivilegeEscalation: false,
@@ -67,7 +67,20 @@ for (const [level, spec, container, reasons] of [
       livenessProbe: { httpGet: { port: 80, host: '10.0.0.1' } },
       readinessProbe: { tcpSocket: { port: 80, host: '127.0.0.1' } },
     },
-    'hostProbesOrHostLifecycle (container "main" uses hostProbeOrHostLifecycle "10.0.0.1")',
+    'probe or lifecycle host (container "main" uses probe or lifecycle hosts "10.0.0.1", "127.0.0.1")',
+  ],
+  [
+    'baseline',
+    {},
+    { lifecycle: { postStart: { httpGet: { port: 80, host: '::1' } } } },
+    'probe or lifecycle host (container "main" uses probe or lifecycle host "::1")',
+  ],
+  ['baseline', { hostUsers: false }, { securityContext: { procMount: 'Unmasked' } }, undefined],
+  [
+    'restricted',
+    { hostUsers: false },
+    { securityContext: { ...GOOD, procMount: 'Unmasked' } },
+    'procMount (container "main" must not set securityContext.procMount to "Unmasked")',
   ],
 ] as [string, Record<string, unknown>, Record<string, unknown>, string | undefined][]) {
   test(`${level}: ${JSON.stringify({ spec, container })}`, async (t) => {
@@ -182,4 +195,35 @@ test('the settings name defaults for all namespaces, and who is exempt', async (
   t.is((await f.run(f.admin.create(PODS, away))).metadata?.name, 'p');
   await label(f, { enforce: 'privileged' });
   t.is((await f.run(f.admin.create(PODS, pod('q', { hostNetwork: true })))).metadata?.name, 'q');
+});
+
+test('before v1.19 seccomp is judged by its annotations', async (t) => {
+  const f = await apiFixture();
+  await label(f, { enforce: 'baseline', 'enforce-version': 'v1.18' });
+  const annotations = { 'container.seccomp.security.alpha.kubernetes.io/main': 'unconfined' };
+  const sent = { ...pod('p'), metadata: { name: 'p', namespace: 'default', annotations } };
+  t.regex((await refusal(f, f.admin.create(PODS, sent))).message, /seccompProfile \(forbidden annotation container\./);
+});
+
+test('a Pod under a level is refused where only processes can run, and elsewhere marked for good', async (t) => {
+  const f = await apiFixture();
+  const node = (name: string, containerRuntimeVersion: string): Promise<unknown> =>
+    f.run(
+      f.admin.create<Loose>(core('nodes'), { metadata: { name }, status: { nodeInfo: { containerRuntimeVersion } } }),
+    );
+  await node('a', 'kontiki-process://26.0.0');
+  t.is((await f.run(f.admin.create(PODS, pod('free')))).metadata?.annotations, undefined);
+  await label(f, { enforce: 'baseline' });
+  const why = /the process runtime cannot enforce PodSecurity "baseline"/;
+  t.regex((await refusal(f, f.admin.create(PODS, pod('p')))).message, why);
+  await node('b', 'docker://27.0.0');
+  t.regex((await refusal(f, f.admin.create(PODS, pod('p', { nodeName: 'a' })))).message, why);
+  const marked = { 'kontiki/pod-security': 'baseline' };
+  t.deepEqual((await f.run(f.admin.create(PODS, pod('p')))).metadata?.annotations, marked);
+  const unmark = { type: 'merge', body: { metadata: { annotations: null } } } as const;
+  for (const more of [{}, { subresource: 'status' } as const])
+    t.deepEqual(
+      (await f.run(f.admin.patch(PODS, 'p', unmark, { namespace: 'default', ...more }))).metadata?.annotations,
+      marked,
+    );
 });

@@ -1,0 +1,18 @@
+/** Keeps Pods under Pod Security away from nodes whose Pods are plain processes: their kubelet would refuse them. */
+import { isolatedLevelOf, runsProcesses } from '#src/api/isolation.ts';
+import type { Plugin } from '../framework.ts';
+
+const NO_CONTAINERS = {
+  reasons: ['node(s) use the process runtime, which cannot enforce PodSecurity'],
+  unresolvable: true,
+};
+
+export const isolation: Plugin = {
+  name: 'Isolation',
+  filter({ pod }) {
+    if (isolatedLevelOf(pod) === undefined) return undefined;
+    return { refuse: ({ node }) => (runsProcesses(node) ? NO_CONTAINERS : undefined) };
+  },
+  mayHelp: (_pod, change) => change.type === 'node' && !runsProcesses(change.node.node),
+  remedy: () => 'a node with Docker or containerd',
+};

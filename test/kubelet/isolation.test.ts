@@ -1,0 +1,28 @@
+/** What a kubelet refuses so that a Pod gets no more of the machine than its namespace allows. */
+import test from 'ava';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { refusedField, securityOf } from '#src/kubelet/spec/security.ts';
+
+const container = { name: 'c', image: 'i' };
+
+test('a Pod under Pod Security does not run as a process of the machine', (t) => {
+  const pod: Pod = {
+    metadata: { annotations: { 'kontiki/pod-security': 'baseline' } },
+    spec: { containers: [container] },
+  };
+  t.regex(refusedField(pod, 'hostProcess') ?? '', /cannot enforce PodSecurity "baseline"/);
+  t.is(refusedField(pod, 'isolated'), undefined);
+  t.is(refusedField({ ...pod, metadata: {} }, 'hostProcess'), undefined);
+});
+
+for (const [runAsUser, imageUser] of [
+  [-1, ''],
+  [2 ** 32 - 1, ''],
+  [2 ** 32, ''],
+  [undefined, '4294967296'],
+] as const)
+  test(`runAsNonRoot refuses the user ${runAsUser ?? `${imageUser} of an image`}`, (t) => {
+    const securityContext = { runAsNonRoot: true, ...(runAsUser !== undefined && { runAsUser }) };
+    const pod: Pod = { metadata: {}, spec: { containers: [container], securityContext } };
+    t.throws(() => securityOf(pod, container, { imageUser }), { code: 'KUBELET_CONFIG' });
+  });
