@@ -22,6 +22,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { OWN_IDENTITY } from './lists.ts';
 import type { Door } from './answers.ts';
+import { isOwnCookie } from '#src/base/own-cookies.ts';
 
 /** A door that nobody has used for this time is closed. */
 const UNUSED_MS = 30 * 60_000;
@@ -291,7 +292,7 @@ const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
 /** The Pod gets what the browser sent, without the keys of doors: one Pod has no business behind another's. */
 function headersFor(request: HttpRequest): HeaderList {
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
-  const cookies = cookiesIn(request).filter(([name]) => name !== '' && !name.startsWith('kontiki-door-'));
+  const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isOwnCookie(name));
   const kept = Object.entries(request.headers).filter(
     ([name]) => !name.startsWith(':') && name !== 'cookie' && ![...HOP_BY_HOP, ...named].includes(name),
   );
@@ -305,7 +306,9 @@ function headersFor(request: HttpRequest): HeaderList {
 }
 
 function answerHeaders({ headers }: Answer): Record<string, string | string[]> {
-  const kept = headers.filter(([name]) => !HOP_BY_HOP.includes(name));
+  const kept = headers.filter(
+    ([name, value]) => !HOP_BY_HOP.includes(name) && !(name === 'set-cookie' && isOwnCookie(value)),
+  );
   return Object.fromEntries(
     [...Map.groupBy(kept, ([name]) => name)].map(([name, all]) => {
       const values = all.map(([, value]) => value);

@@ -47,7 +47,8 @@ export function createOpenId(of: {
   clock: Clock;
   random: Random;
   judge: Registry['judgeToken'];
-  login: (identity: Identity) => Promise<Opened>;
+  /** `untilMs`: the end of the ID token. */
+  login: (identity: Identity, untilMs: number) => Promise<Opened>;
 }): OpenId {
   const { settings, http, clock, random, judge, login } = of;
   let known: { places: Places; atMs: number } | undefined;
@@ -96,7 +97,7 @@ export function createOpenId(of: {
 
   const secret = (): string => random.bytes(SECRET_BYTES).toBase64({ alphabet: 'base64url', omitPadding: true });
 
-  async function identityFrom(request: HttpRequest): Promise<Identity> {
+  async function loginFrom(request: HttpRequest): Promise<Opened> {
     const query = new URL(request.url, 'https://node').searchParams;
     const [state, verifier, nonce] = attemptIn(request);
     if (state === undefined || verifier === undefined || nonce === undefined || query.get('state') !== state)
@@ -113,9 +114,9 @@ export function createOpenId(of: {
     const judged = await judge?.(token, []);
     if (judged?.ok !== true) throw new Error(judged?.why ?? 'the API takes no tokens');
     // The judge has verified it.
-    if (decodeJwt(token, required().signingAlgorithms)?.claims['nonce'] !== nonce)
-      throw new Error('the ID token belongs to another attempt');
-    return judged.identity;
+    const claims = decodeJwt(token, required().signingAlgorithms)?.claims ?? {};
+    if (claims['nonce'] !== nonce) throw new Error('the ID token belongs to another attempt');
+    return await login(judged.identity, Number(claims['exp']) * 1000);
   }
 
   return {
@@ -140,7 +141,7 @@ export function createOpenId(of: {
     },
     async back(request, response) {
       try {
-        const { token } = await login(await identityFrom(request));
+        const { token } = await loginFrom(request);
         // Browsers send no server what stands behind the #.
         redirect(response, `/ui/#login=${token}`, cookie('', 0));
       } catch (error) {

@@ -22,7 +22,7 @@ import type { Change, Trouble } from './answers.ts';
 
 /** The time in which the address that `kontiki ui` prints can be opened. */
 export const LOGIN_MS = 2 * 60_000;
-/** The length of a long working day. A session never outlives the certificate behind it. */
+/** The length of a long working day. A session never outlives the certificate or ID token behind it. */
 export const SESSION_MS = 12 * 3_600_000;
 
 /** The last logins that this node remembers by itself. */
@@ -36,8 +36,8 @@ export interface Opened {
 export interface Sessions {
   /** @throws ApiError 401 without a certificate. */
   login(request: HttpRequest): Promise<Opened>;
-  /** A login for somebody whom an OpenID issuer knows. */
-  loginOf(identity: Identity): Promise<Opened>;
+  /** A login for somebody whom an OpenID issuer knows. Its session ends with the ID token, at `untilMs`. */
+  loginOf(identity: Identity, untilMs: number): Promise<Opened>;
   /** @throws ApiError 401 for a login that has expired or was used already. */
   open(login: string): Promise<Opened>;
   /**
@@ -77,8 +77,11 @@ export function createSessions(of: {
       const what = { identity, use: 'login', lifeMs: LOGIN_MS, untilMs, via } as const;
       return await issuePersonToken({ keys: requireKeys(), clock, random }, what);
     },
-    loginOf: async (identity) =>
-      await issuePersonToken({ keys: requireKeys(), clock, random }, { identity, use: 'login', lifeMs: LOGIN_MS }),
+    loginOf: async (identity, untilMs) =>
+      await issuePersonToken(
+        { keys: requireKeys(), clock, random },
+        { identity, use: 'login', lifeMs: LOGIN_MS, untilMs },
+      ),
     async open(login) {
       const keys = requireKeys();
       const person = await readPersonToken({ keys, clock }, { token: login, use: 'login' });

@@ -152,7 +152,7 @@ function dashboardOf(
     charts: createCharts({ registry, http: ports.http, clock }),
     openid: createOpenId({
       ...{ settings: config.access?.oidc, http: ports.http, clock, random, judge: registry.judgeToken },
-      login: (identity) => sessions.loginOf(identity),
+      login: (identity, untilMs) => sessions.loginOf(identity, untilMs),
     }),
     objects,
     find: createFind({ registry, clock, view: () => replica.store }),

@@ -146,6 +146,8 @@ needs('chromium', CHROMIUM !== undefined)(
         await context.request.get(`${server.url}api/namespaces`, { headers: { authorization: `Bearer ${token}` } })
       ).status();
     t.is(await status(), 200);
+    const { exp } = JSON.parse(Buffer.from(token?.split('.')[1] ?? '', 'base64url').toString()) as { exp: number };
+    t.true(exp <= Date.now() / 1000 + 300, 'the session ends with the ID token');
     await page.getByRole('button', { name: 'Sign out' }).click();
     await page.getByText('The quickest way in').waitFor();
     t.is(await status(), 401, 'a copy of the token is worth nothing');

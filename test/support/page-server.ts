@@ -51,7 +51,7 @@ export async function pageServer(
           clusters: createClusters({ registry, http }),
           openid: createOpenId({
             ...{ settings: oidc, http, clock, random, judge: registry.judgeToken },
-            login: (identity) => own.loginOf(identity),
+            login: (identity, untilMs) => own.loginOf(identity, untilMs),
           }),
           ...more,
         }),
@@ -64,7 +64,10 @@ export async function pageServer(
     ...server,
     url,
     async login() {
-      const opened = await sessions?.loginOf({ user: 'ann', groups: ['system:masters', 'system:authenticated'] });
+      const opened = await sessions?.loginOf(
+        { user: 'ann', groups: ['system:masters', 'system:authenticated'] },
+        Date.now() + 86_400_000,
+      );
       return `${url}#login=${opened?.token}`;
     },
   };

@@ -27,6 +27,7 @@ import {
 } from './proxy-target.ts';
 import type { ResourceRoute } from './request-info.ts';
 import { idleGuard } from './kubelet-stream.ts';
+import { isOwnCookie, withoutOwnCookies } from '#src/base/own-cookies.ts';
 
 /** The size of a body that is sent as a whole; streamed bodies have no limit. */
 export const PROXY_BODY_BYTES_MAX = 16 * 1024 * 1024;
@@ -136,7 +137,7 @@ async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
   if (!/^[\x21-\x7e]+$/.test(path)) throw badRequest('the path holds characters that a URL has not');
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
   const dropped = new Set([...HOP_BY_HOP, ...CREDENTIALS, ...named, 'host', 'content-length', 'expect']);
-  const kept = Object.entries(request.headers).filter(
+  const kept = Object.entries(withoutOwnCookies(request.headers)).filter(
     ([name]) => !dropped.has(name) && !name.startsWith(':') && !name.startsWith('impersonate-'),
   );
   const forwardedFor = [request.headers['x-forwarded-for'], request.remoteAddress].filter(
@@ -205,7 +206,7 @@ function answerHeaders(
   const dropped = new Set([...HOP_BY_HOP, ...named]);
   const headers: ResponseHeaders = {};
   for (const [name, value] of answer.headers) {
-    if (dropped.has(name)) continue;
+    if (dropped.has(name) || (name === 'set-cookie' && isOwnCookie(value))) continue;
     const before = headers[name];
     headers[name] = before === undefined ? value : [...(Array.isArray(before) ? before : [before]), value];
   }

@@ -14,6 +14,7 @@ import type { RegistryCore } from './core.ts';
 import { decodeValue, utf8 } from './bytes.ts';
 import { objectKey } from './keys.ts';
 import { endpointOf, WEBHOOK_ANSWER_BYTES_MAX } from './webhook-client.ts';
+import { withoutOwnCookies } from '#src/base/own-cookies.ts';
 
 export interface ProxiedRequest {
   method: string;
@@ -219,7 +220,7 @@ function unavailable(why: string, cause?: unknown): ApiError {
 
 function headersFor({ headers, identity, length, upgrade }: ProxiedRequest): NonNullable<HttpFetchOptions['headers']> {
   const sent: NonNullable<HttpFetchOptions['headers']> = {};
-  for (const [name, value] of Object.entries(headers)) if (!KEPT_BACK.test(name)) sent[name] = value;
+  for (const [name, value] of Object.entries(withoutOwnCookies(headers))) if (!KEPT_BACK.test(name)) sent[name] = value;
   if (length !== undefined) sent['content-length'] = String(length);
   if (upgrade !== undefined) Object.assign(sent, { connection: 'Upgrade', upgrade });
   sent['x-remote-user'] = inHeader(identity.user);

@@ -149,3 +149,17 @@ test('the body of a request goes through the proxy as it comes, however long it 
   sent.end();
   t.is(await answer, `${SENT_MIB * MIB} chunked`);
 });
+
+test("a Pod neither gets nor sets the dashboard's cookies", async (t) => {
+  const nodes = await twoNodes(t);
+  const port = await web(t, (request, response) => {
+    response.setHeader('Set-Cookie', ['own=2', 'kontiki-door-4000=planted', '__Host-kontiki-openid=planted']);
+    response.end(request.headers.cookie);
+  });
+  const cookies = 'kontiki-door-4000=key; own=1; __Host-kontiki-openid=a.b.c; list=a,b';
+  const { headers, body } = await nodes.ask(
+    `GET /api/v1/namespaces/default/pods/p:${port}/proxy/ HTTP/1.1\r\nHost: api\r\nConnection: close\r\nCookie: ${cookies}\r\n\r\n`,
+  );
+  t.is(body, 'own=1; list=a,b');
+  t.is(headers['set-cookie'], 'own=2');
+});
