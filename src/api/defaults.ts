@@ -131,7 +131,6 @@ function defaultNamespace(namespace: Namespace): void {
     namespace.metadata.labels = { ...namespace.metadata.labels, [NAMESPACE_NAME_LABEL]: name };
   }
   namespace.spec ??= {};
-  namespace.spec.finalizers ??= ['kubernetes'];
   namespace.status ??= {};
   namespace.status.phase ??= 'Active';
 }

@@ -282,3 +282,40 @@ test('a file of the first format opens whole', (t) => {
     2,
   );
 });
+
+test('a right in a namespace does not reach the objects of an earlier namespace of that name', async (t) => {
+  const f = await fixture(t);
+  const namespaces = { group: '', version: 'v1', resource: 'namespaces' };
+  const team = { namespace: 'team' };
+  const create = (name: string) => f.run(f.admin.create(CONFIG_MAPS, { metadata: { name, ...team } }, {}));
+  await f.record();
+  await f.run(f.admin.create(namespaces, { metadata: { name: 'team' } }, {}));
+  for (const name of ['bank', 'both']) await create(name);
+  await f.record();
+  await f.pass(MINUTE_MS);
+  const at = f.at();
+  await f.pass(MINUTE_MS);
+  for (const name of ['bank', 'both']) await f.run(f.admin.delete(CONFIG_MAPS, name, team));
+  await f.run(f.admin.delete(namespaces, 'team', {}));
+  const finalize = { type: 'merge', body: { spec: { finalizers: null } } } as const;
+  await f.run(f.admin.patch(namespaces, 'team', finalize, { subresource: 'finalize' }));
+  await f.run(f.admin.create(namespaces, { metadata: { name: 'team' } }, {}));
+  await create('both');
+  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const metadata = { name: 'view', ...team };
+  const rules = [{ apiGroups: [''], resources: ['configmaps'], verbs: ['list'] }];
+  await f.run(f.admin.create({ group, version, resource: 'roles' }, { metadata, rules } as never, {}));
+  const binding = {
+    roleRef: { apiGroup: group, kind: 'Role', name: 'view' },
+    subjects: [{ kind: 'User', name: 'ann' }],
+  };
+  await f.run(f.admin.create({ group, version, resource: 'rolebindings' }, { metadata, ...binding } as never, {}));
+  await f.record();
+
+  const client = { commonName: 'ann', organizations: [] };
+  const url = `/ui/api/then?${new URLSearchParams({ at, ...CONFIG_MAPS, ...team }).toString()}`;
+  t.is((await f.ask({ url: `${url}&name=bank`, client })).status, 404);
+  t.notRegex((await f.ask({ url, client })).text, /bank|both/);
+  t.deepEqual(shortly(await f.changed({ since: at }, client)), ['ConfigMap both made']);
+  t.is((await f.ask({ url: `${url}&name=bank` })).status, 200, 'a right in the whole cluster does');
+});

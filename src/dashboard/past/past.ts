@@ -3,7 +3,8 @@
  *   GET /ui/api/changed?since=…&until=…&namespace=…    what differs, with the fields
  *   GET /ui/api/then?at=…&group=…&resource=…&namespace=…[&name=…]  the objects of a kind as a table, or one object
  * Each server keeps the changes that it has seen (recorder.ts). If this one does not reach back so far, another one is asked; if none does,
- * `changed` begins with the first moment that is known, and `then` is refused. Who may list a kind at present may also see its past.
+ * `changed` begins with the first moment that is known, and `then` is refused. Who may list a kind at present may also see its past;
+ * a right in one namespace reaches back to the creation of that namespace.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -29,6 +30,7 @@ import { momentOf } from '#src/telemetry/log-questions.ts';
 import { askedListingOf, listingOf } from '../listing.ts';
 import { type ChangedObject, type ChangedThen, type ChangedField } from '../answers.ts';
 import { withoutValues } from './recorder.ts';
+import type { NamespaceLife } from '#src/server/registry/namespace-life.ts';
 
 const ASK_MS_MAX = 20_000;
 const REACH_MS_MAX = 3_000;
@@ -123,6 +125,15 @@ export function createPast(options: PastOptions): Past {
     return ranges;
   }
 
+  /** Returns the life of a namespace to which the user's view of this kind is limited; undefined: it is not limited. */
+  function limitsOf(identity: Identity): (kind: Kind, namespace: string) => NamespaceLife | undefined {
+    const isUnlimited = new Map<Kind, boolean>();
+    return (kind, namespace) => {
+      if (!isUnlimited.has(kind)) isUnlimited.set(kind, !kind.namespaced || listingOf(registry, identity, kind)());
+      return isUnlimited.get(kind) === true ? undefined : registry.lifeOf(namespace);
+    };
+  }
+
   return {
     async changed(identity, query) {
       const nowMs = clock.wallMs();
@@ -139,9 +150,12 @@ export function createPast(options: PastOptions): Past {
       );
       const { changed, isCut } = answer as BetweenAnswer;
       const kinds = [...kindsByPrefix().values()].map((kind) => ({ kind, ...objectRange(kind, undefined) }));
+      const limitOf = limitsOf(identity);
       const found = changed.map((one) => {
         const at = kinds.find(({ from, to }) => one.key >= from && one.key < to);
-        return at === undefined ? undefined : changeOf(at.kind, one, one.key.slice(at.from.length), view());
+        if (at === undefined) return undefined;
+        const place = one.key.slice(at.from.length);
+        return changeOf(at.kind, one, { place, view: view(), life: limitOf(at.kind, place.split('/')[0] ?? '') });
       });
       const shown = found.filter((one) => typeof one === 'object');
       return {
@@ -165,7 +179,8 @@ export function createPast(options: PastOptions): Past {
           : rangeOfKey(objectKey(kind, namespace, name));
       const { answer } = await askWhoKnows({ atMs }, 'objects.then', () => ({ atMs, ...range }));
       const { changed, isCut } = answer as ThenAnswer;
-      const objects = objectsThen(kind, { view: view(), range, changed, max: name === '' ? ROWS_MAX + 1 : 1 });
+      const life = limitsOf(identity)(kind, namespace);
+      const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
       if (name === '')
         return tableOf(kind, objects.slice(0, ROWS_MAX), {
           ...{ nowMs: atMs, includeObject: 'Metadata', version: 'v1' },
@@ -203,10 +218,21 @@ function presentOf(kind: Kind, value: Value | undefined): KubeObject | undefined
 const pastOf = (kind: Kind, { text }: Was): KubeObject | undefined =>
   text === null ? undefined : foundRaw(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
 
-function changeOf(kind: Kind, one: Between, place: string, view: StoreView): ChangedObject | 'passed' | undefined {
-  const before = pastOf(kind, one.before);
-  const after = one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after);
+/** Undefined for a version of an object that is older than its namespace. */
+const within = (life: NamespaceLife | undefined, object: KubeObject | undefined): KubeObject | undefined =>
+  life === undefined || Number(object?.metadata?.resourceVersion) > life.revision ? object : undefined;
+
+function changeOf(
+  kind: Kind,
+  one: Between,
+  { place, view, life }: { place: string; view: StoreView; life: NamespaceLife | undefined },
+): ChangedObject | 'passed' | undefined {
+  const before = within(life, pastOf(kind, one.before));
+  const after = within(life, one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after));
   const unkept = one.before.unkept ?? one.after?.unkept;
+  // Without a version of this life, even the name may be one of the predecessor.
+  if (life !== undefined && before === undefined && after === undefined && one.firstMs < life.ownSinceMs)
+    return undefined;
   if (before === undefined && after === undefined && unkept === undefined) return 'passed';
   const slash = place.indexOf('/');
   const { group, version, resource } = kind;
@@ -236,10 +262,18 @@ function byImportance(a: ChangedObject, b: ChangedObject): number {
 /** The present, with what has changed since as it was. */
 function objectsThen(
   kind: Kind,
-  of: { view: StoreView; range: { from: string; to: string }; changed: ThenAnswer['changed']; max: number },
+  of: {
+    view: StoreView;
+    range: { from: string; to: string };
+    changed: ThenAnswer['changed'];
+    life: NamespaceLife | undefined;
+    max: number;
+  },
 ): KubeObject[] {
-  const { view, range, changed, max } = of;
-  const then = new Map<string, KubeObject | undefined>(changed.map(({ key, was }) => [key, pastOf(kind, was)]));
+  const { view, range, changed, life, max } = of;
+  const then = new Map<string, KubeObject | undefined>(
+    changed.map(({ key, was }) => [key, within(life, pastOf(kind, was))]),
+  );
   const present = view.range({ ...range, limit: 0, uncounted: true }).items;
   const values = new Map(present.map(({ key, value }) => [key, value]));
   const keys = [...new Set([...values.keys(), ...then.keys()])].toSorted();

@@ -177,9 +177,5 @@ function withEphemeralContainers(current: PodSpec | undefined, wanted: PodSpec |
 
 /** spec.finalizers of a Namespace changes only through its finalize subresource. */
 function keepNamespaceFinalizers(updated: NamedObject, current: NamedObject): void {
-  const spec = (current as NamedObject & Namespace).spec;
-  (updated as NamedObject & Namespace).spec = {
-    ...(updated as NamedObject & Namespace).spec,
-    ...(spec?.finalizers === undefined ? {} : { finalizers: spec.finalizers }),
-  };
+  (updated as NamedObject & Namespace).spec = { ...(current as NamedObject & Namespace).spec };
 }

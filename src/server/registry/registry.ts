@@ -46,6 +46,7 @@ import type { Value } from '#src/base/store/command.ts';
 import { readList, readObject } from './read.ts';
 import { forbidden } from './refusals.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
+import { namespaceLifeOf, type NamespaceLife } from './namespace-life.ts';
 
 export type { RegistryConfig, RegistryPorts } from './core.ts';
 
@@ -71,6 +72,8 @@ export interface Registry {
   impersonate(identity: Identity, as: Impersonated): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
   countOf(kind: Kind, namespace?: string): number;
+  /** When the namespace of this name began, by the local state. */
+  lifeOf(namespace: string): NamespaceLife;
   readonly config: Required<RegistryConfig>;
   /** Runs on the leader. */
   readonly quotas: QuotaKeeper;
@@ -123,6 +126,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
   if (judges.length > 0) core.judgeToken = firstJudgement(judges);
   return {
     config,
+    lifeOf: (namespace) => namespaceLifeOf(core.reader.local(), namespace),
     judgeToken: core.judgeToken,
     tokens: core.tokens,
     spendToken: (person) => spend(placeNow(), person),
