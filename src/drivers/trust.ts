@@ -1,9 +1,11 @@
 /**
  * Which servers of others are believed, for every program of a node: without an authority of their own by those that the machine
- * trusts. Names and authorities are read as by Go, since people know them from there.
+ * trusts. Names and authorities are read as by Go, since people know them from there. And which servers a user may name.
  */
-import { isIP, BlockList, isIPv6 } from 'node:net';
+import { lookup, type LookupAddress } from 'node:dns';
+import { isIP, type LookupFunction } from 'node:net';
 import { checkServerIdentity, getCACertificates, setDefaultCACertificates, type ConnectionOptions } from 'node:tls';
+import { localRangeOf } from '#src/base/local-addresses.ts';
 
 export interface Trusted {
   /**
@@ -43,30 +45,34 @@ function trustMachine(): void {
   if (own.length > 0) setDefaultCACertificates([...new Set([...getCACertificates('default'), ...own])]);
 }
 
-const LOCAL = new BlockList();
-for (const [range, prefix] of [
-  ['0.0.0.0', 8],
-  ['127.0.0.0', 8],
-  ['169.254.0.0', 16],
-  ['224.0.0.0', 4],
-  // Providers of machines tell each its secrets there.
-  ['100.100.100.200', 32],
-  ['168.63.129.16', 32],
-] as const)
-  LOCAL.addSubnet(range, prefix, 'ipv4');
-for (const [range, prefix] of [
-  ['::', 128],
-  ['::1', 128],
-  ['fe80::', 10],
-  ['ff00::', 8],
-  ['fd00:ec2::254', 128],
-] as const)
-  LOCAL.addSubnet(range, prefix, 'ipv6');
+/** Returns true for an address that no name or field of a user may lead to. A name is judged when it is looked up. */
+export function isLocalAddress(ip: string): boolean {
+  return isIP(ip) > 0 && localRangeOf(ip) !== undefined;
+}
 
 /**
- * Addresses that no name or field of a user may lead to: behind them are programs of the machine and of its provider, which trust whoever
- * can reach them.
+ * Options for a connection to a host that a user has named. A name is judged at the moment of the connection, since it may lead
+ * elsewhere at the next lookup. @throws what `refusal` returns, for a local address; for a name the connection fails with it.
  */
-export function isLocalAddress(ip: string): boolean {
-  return LOCAL.check(ip, isIPv6(ip) ? 'ipv6' : 'ipv4');
+export function outsideOnly(
+  host: string,
+  refusal: () => Error,
+  {
+    isForbidden = isLocalAddress,
+    find = lookup,
+  }: { isForbidden?: (ip: string) => boolean; find?: LookupFunction } = {},
+): { lookup: LookupFunction } {
+  const bare = host.replace(/^\[|\]$/g, '');
+  if (isIP(bare) > 0 && isForbidden(bare)) throw refusal();
+  return {
+    lookup(name, options, done) {
+      find(name, { ...options, all: true }, (error, found) => {
+        const allowed = error === null ? (found as LookupAddress[]).filter((one) => !isForbidden(one.address)) : [];
+        const [first] = allowed;
+        if (first === undefined) done(error ?? refusal(), '');
+        else if (options.all === true) done(null, allowed);
+        else done(null, first.address, first.family);
+      });
+    },
+  };
 }

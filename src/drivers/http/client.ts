@@ -14,10 +14,9 @@ import type {
   RawStream,
 } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { isLocalAddress, namedAs, trustIn } from '../trust.ts';
+import { namedAs, outsideOnly, trustIn } from '../trust.ts';
 import { headersOf } from './request.ts';
-import { lookup } from 'node:dns';
-import { isIP, type LookupFunction, type Socket } from 'node:net';
+import type { LookupFunction, Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 
 type Identified = Omit<HttpOpenOptions, 'body'>;
@@ -204,19 +203,7 @@ function wayOf({ url, isOutside }: Identified): { lookup?: LookupFunction } {
   if (isOutside !== true) return {};
   const refusal = (): Fault =>
     new Fault('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');
-  const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
-  if (isIP(host) > 0 && isLocalAddress(host)) throw refusal();
-  return {
-    lookup(name, options, done) {
-      lookup(name, { ...options, all: true }, (error, found) => {
-        const [first, ...others] = error === null ? found.filter(({ address }) => !isLocalAddress(address)) : [];
-        if (error !== null) done(error, '');
-        else if (first === undefined) done(refusal(), '');
-        else if (options.all === true) done(null, [first, ...others]);
-        else done(null, first.address, first.family);
-      });
-    },
-  };
+  return outsideOnly(new URL(url).hostname, refusal);
 }
 
 /** The time between our end of a raw stream and the cut of its socket. */

@@ -2,7 +2,7 @@
 import { request as httpRequest } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
-import { connect } from 'node:net';
+import { connect, isIPv6 } from 'node:net';
 import type { ProbeAnswer, Prober, ProbeTarget } from '#src/base/ports/prober.ts';
 import { Fault } from '#src/base/fault.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
@@ -52,8 +52,10 @@ async function probeHttp(
   const headers: Record<string, string> = { 'user-agent': 'kube-probe/1.36', accept: '*/*', connection: 'close' };
   for (const { name, value } of target.headers) headers[name.toLowerCase()] = value;
   const endMs = performance.now() + timeoutMs;
-  const first = `${target.scheme}://${target.host}:${target.port}${target.path}`;
-  let url = new URL(first);
+  // Without its slash, a path such as `@other/` would choose the host.
+  const path = target.path.startsWith('/') ? target.path : `/${target.path}`;
+  const host = isIPv6(target.host) ? `[${target.host}]` : target.host;
+  let url = new URL(`${target.scheme}://${host}:${target.port}${path}`);
   for (let redirects = 0; ; redirects += 1) {
     const answer = await get(url, headers, Math.max(1, endMs - performance.now()));
     const next = nextOf(url, answer);

@@ -1,11 +1,11 @@
 /**
  * Requests to Pods, and to the servers that monitors name beside them. The names of these servers must not lead to the node itself.
  */
-import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
+import { lookup as lookupByHost } from 'node:dns';
 import { Agent, request as requestPlainly, request, type IncomingMessage } from 'node:http';
 import { Agent as SecureAgent, request as requestSecurely } from 'node:https';
 import { isIP, isIPv6, BlockList, connect, type LookupFunction, type Socket } from 'node:net';
-import { namedAs, trustIn, isLocalAddress } from '#src/drivers/trust.ts';
+import { namedAs, outsideOnly, trustIn, isLocalAddress } from '#src/drivers/trust.ts';
 import type { ScrapeProxy, TlsAccess } from './target.ts';
 import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
 
@@ -125,20 +125,11 @@ function outside(
   isForbidden: (ip: string) => boolean,
   find: LookupFunction,
 ): LookupFunction {
+  const known: LookupFunction =
+    address === undefined ? find : (_host, _options, done) => done(null, [{ address, family: isIP(address) }]);
   return (host, options, done) => {
-    const give = (found: readonly LookupAddress[]): void => {
-      const allowed = found.filter((one) => !isForbidden(one.address));
-      const [first] = allowed;
-      if (first === undefined) done(new Error(`${host} has only addresses of the node itself`), '');
-      else if (options.all === true) done(null, allowed);
-      else done(null, first.address, first.family);
-    };
-    if (address !== undefined) give([{ address, family: isIPv6(address) ? 6 : 4 }]);
-    else
-      find(host, { ...options, all: true }, (error, found) => {
-        if (error !== null) done(error, '');
-        else give(found as LookupAddress[]);
-      });
+    const refusal = (): Error => new Error(`${host} has only addresses of the node itself`);
+    outsideOnly(host, refusal, { isForbidden, find: known }).lookup(host, options, done);
   };
 }
 

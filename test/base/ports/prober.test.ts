@@ -32,3 +32,16 @@ test('a server that never answers fails its probe', async (t) => {
   const target: ProbeTarget = { type: 'http', host: '127.0.0.1', port, path: '/', scheme: 'http', headers: [] };
   await t.throwsAsync(createProber().probe(target, LIMIT_MS), { message: /context deadline exceeded/ });
 });
+
+test('the path of a probe cannot choose its host', async (t) => {
+  const listen = async (text: string): Promise<number> => {
+    const server = createServer((_, response) => response.end(text));
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    t.teardown(() => server.close());
+    return (server.address() as AddressInfo).port;
+  };
+  const [port, other] = [await listen('pod'), await listen('other')];
+  const path = `@127.0.0.1:${other}/`;
+  const target: ProbeTarget = { type: 'http', host: '127.0.0.1', port, path, scheme: 'http', headers: [] };
+  t.like(await createProber().probe(target, 10_000), { body: 'pod' });
+});

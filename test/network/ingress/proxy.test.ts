@@ -510,17 +510,19 @@ test('who comes too often is sent away', async (t) => {
 });
 
 test('a program of the user decides who passes, and says who it is', async (t) => {
-  const { http, use } = await lab(t);
+  const { http, use } = await proxyLab(t);
   const judge = await pod(t, (request, response) => {
     response.writeHead(request.headers.cookie === 'k=1' ? 200 : 401, { 'X-User': 'ann' }).end();
   });
   const external = {
-    url: `http://${HOST}:${judge}/`,
+    url: 'http://judge.login.svc/',
+    pool: 'judge',
     method: 'GET',
     signInUrl: 'https://login.example/?rd=$escaped_request_uri',
     responseHeaders: ['x-user'],
   };
-  await use({ '/': { external } }, [await pod(t, echo)]);
+  const pools = { pods: poolOf([await pod(t, echo)]), judge: poolOf([judge]) };
+  await use({ certificates: [], pools, routes: [routeOf('/', 'pods', { handling: { external } })] });
   t.regex(
     await say(http, get('/a', 'X-User: root')),
     /^HTTP\/1\.1 302 [^]*Location: https:\/\/login\.example\/\?rd=%2Fa\r\n/,
@@ -528,6 +530,23 @@ test('a program of the user decides who passes, and says who it is', async (t) =
   t.is(seen(await say(http, get('/a', 'X-User: root', 'Cookie: k=1'))).headers['x-user'], 'ann');
   const body = 'POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nCookie: k=1\r\nContent-Length: 2\r\n\r\nhi';
   t.is(seen(await say(http, body)).body, 'hi');
+});
+
+test('auth-url does not lead to the machine itself, by address or by name', async (t) => {
+  const { http, use } = await lab(t);
+  let asked = 0;
+  const port = await pod(t, (_request, response) => {
+    asked += 1;
+    response.end();
+  });
+  const hosts = [HOST, 'localhost', '2130706433', '[::ffff:127.0.0.1]'];
+  const routes = hosts.map((host, i): [string, Handling] => [
+    `/${i}`,
+    { external: { url: `http://${host}:${port}/`, method: 'GET', responseHeaders: [] } },
+  ]);
+  await use(Object.fromEntries(routes), [await pod(t, echo)]);
+  for (const [path] of routes) t.regex(await say(http, get(path)), /^HTTP\/1\.1 500 /, path);
+  t.is(asked, 0);
 });
 
 test('who decides about logins may be a Service, or a path of the same host, which the node need not find by DNS', async (t) => {

@@ -241,6 +241,7 @@ test('a path whose protection cannot be had is closed', (t) => {
     { 'auth-tls-secret': 'x' },
     { 'auth-type': 'digest' },
     { 'auth-url': 'x' },
+    { 'auth-url': 'http://127.0.0.1:8080/' },
     { 'auth-url': 'http://judge/', 'auth-response-headers': 'X-User X-Groups' },
     { 'auth-type': 'basic', 'auth-secret': 'logins', 'auth-secret-type': 'auth-maps' },
   ];

@@ -22,7 +22,7 @@ import type { Logins } from './logins.ts';
 import type { Rates } from './crew.ts';
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import type { RequestOptions } from 'node:https';
-import { trustIn } from '#src/drivers/trust.ts';
+import { outsideOnly, trustIn } from '#src/drivers/trust.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Balancer } from './balance.ts';
 import type { Ports } from './doors.ts';
@@ -234,7 +234,16 @@ export function createExternalLogin({
 
   /** Returns how the connection differs from the one that the URL names. */
   function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): RequestOptions | string {
-    if (!HERE.test(external.url)) return {};
+    if (!HERE.test(external.url)) {
+      try {
+        return outsideOnly(
+          url.hostname,
+          () => new Error(`${url.hostname} is a local address of the node, which is not asked`),
+        );
+      } catch (error) {
+        return messageOf(error);
+      }
+    }
     // The request would be asked about without end.
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
     // The client names this host, so no DNS may decide who answers. The node might not know the name either.

@@ -13,7 +13,8 @@ import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import { isAllowed, UNLIMITED_USERS, nodeNameOf } from '../authorize.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
-import { specialRangeOf } from '#src/api/cidr.ts';
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
+import { localRangeOf } from '#src/base/local-addresses.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 
@@ -180,7 +181,7 @@ export const endpointAddresses: AdmissionPlugin = {
     const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
     const causes = new Causes();
     for (const [field, ip] of addressesOf(object)) {
-      const special = before.has(ip) ? undefined : specialRangeOf(ip);
+      const special = before.has(ip) || !(isIpv4(ip) || isIpv6(ip)) ? undefined : localRangeOf(ip);
       if (special !== undefined) causes.invalid(field, ip, `may not be ${special}`);
     }
     if (causes.list.length > 0) throw invalid(kind, name, causes.list);

@@ -1,0 +1,37 @@
+/**
+ * The one rule for addresses that a user can name (docs/access.md lists the fields). Behind a local address are programs of the
+ * machine or of its provider, which trust whoever can reach them. Pure; `src/drivers/trust.ts` applies it to names.
+ */
+import { ipv4Number, ipv6Number } from './length-frames.ts';
+
+const METADATA = 'the metadata address of a provider';
+const RANGES: readonly (readonly [first: string, prefix: number, what: string])[] = [
+  ['0.0.0.0', 8, 'unspecified'],
+  ['127.0.0.0', 8, 'in the loopback range'],
+  ['169.254.0.0', 16, 'in the link-local range'],
+  ['224.0.0.0', 24, 'in the link-local multicast range'],
+  ['224.0.0.0', 4, 'a multicast address'],
+  ['100.100.100.200', 32, METADATA],
+  ['168.63.129.16', 32, METADATA],
+  ['::', 128, 'unspecified'],
+  ['::1', 128, 'in the loopback range'],
+  ['fe80::', 10, 'in the link-local range'],
+  ['ff02::', 16, 'in the link-local multicast range'],
+  ['ff00::', 8, 'a multicast address'],
+  ['fd00:ec2::254', 128, METADATA],
+];
+const IPV4_IN_IPV6 = 0xffffn << 32n;
+
+/** An IPv4 address gets the number of `::ffff:ADDRESS`, which leads to the same place. */
+const numberOf = (ip: string): bigint => (ip.includes(':') ? ipv6Number(ip) : IPV4_IN_IPV6 | ipv4Number(ip));
+
+const LOCAL = RANGES.map(([first, prefix, what]) => {
+  const hostBits = BigInt((first.includes(':') ? 128 : 32) - prefix);
+  return { network: numberOf(first) >> hostBits, hostBits, what };
+});
+
+/** Why a valid IP address is local, as in "in the loopback range"; undefined: users may name it. */
+export function localRangeOf(ip: string): string | undefined {
+  const address = numberOf(ip.replace(/%.*/, ''));
+  return LOCAL.find(({ network, hostBits }) => address >> hostBits === network)?.what;
+}
