@@ -59,7 +59,7 @@ export function routesOf(
   const { registry, options } = ground;
   return [
     ...(telemetry === undefined ? [] : createLogRoutes({ registry, telemetry, clock: options.ports.clock })),
-    ...(telemetry === undefined ? [] : createMetricsRoutes({ telemetry })),
+    ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: ground.registry, telemetry })),
     ...ground.federation.routes,
     ...clusterRoutesOf(ground, { ...parts, overview }),
     ...dashboardOf(ground, { members: overview, volumes: parts.volumes, telemetry, gate }),

@@ -29,6 +29,7 @@ import {
 } from '#src/telemetry/log-questions.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { FoundSpan, TraceQuestion } from '#src/telemetry/traces/traces.ts';
+import { ownHistory, WHOLE_HISTORY, type OwnHistory } from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';
 export const SEARCH_MS_MAX = 30_000;
@@ -72,6 +73,15 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     }
   }
 
+  async function historyFor(identity: Identity, namespaces: readonly string[] | undefined): Promise<OwnHistory> {
+    if (namespaces === undefined) return WHOLE_HISTORY;
+    const place = { subresource: 'log' };
+    return await consulting(registry, () => registry.verbsFor(identity).require(pods, 'get', place)).then(
+      () => WHOLE_HISTORY,
+      () => ownHistory(registry, registry.clientFor(SELF), namespaces),
+    );
+  }
+
   /** Those that the user may list. */
   async function eventsFor(identity: Identity, filter: LogFilter): Promise<Event[]> {
     const client = registry.clientFor(identity);
@@ -103,19 +113,31 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   async function search(identity: Identity, query: LogQuery, response: HttpResponse): Promise<void> {
     const { namespace: _, node, follow, trace, ...rest } = query;
     const namespaces = await consulting(registry, () => namespacesFor(identity, query));
+    const own = await historyFor(identity, namespaces);
     const search = trace === undefined ? {} : { search: trace };
-    const filter = { ...rest, ...search, ...(namespaces === undefined ? {} : { namespaces }) };
+    const filter = {
+      ...rest,
+      sinceUs: Math.max(rest.sinceUs, own.sinceUs),
+      ...search,
+      ...(namespaces === undefined ? {} : { namespaces }),
+    };
     const how = { timeoutMs: SEARCH_MS_MAX, nodes: node === undefined ? undefined : [node] };
     const [{ answers, away }, events, spans] = await Promise.all([
       telemetry.askAll('logs.search', filter, how),
       trace === undefined ? eventsFor(identity, filter) : [],
       trace === undefined ? [] : spansOf({ traceId: trace.toLowerCase(), namespaces }, query.pod, how),
     ]);
-    const found = answers.map(({ node: name, answer }): NodeAnswer => ({ node: name, answer: answer as LogAnswer }));
+    const found = await ownAnswers(own, answers);
     const merged = mergeLogs(found, events, filter);
     if (!follow) {
       // A trace tells by itself what happened.
-      const entries = trace === undefined ? merged.entries : withSpans(merged.entries, spans);
+      const entries =
+        trace === undefined
+          ? merged.entries
+          : withSpans(
+              merged.entries,
+              spans.filter((span) => own.has(span)),
+            );
       sendReply(response, { status: 200, body: { ...merged, entries, away } }, { compress: true });
       return;
     }
@@ -126,6 +148,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
         clock,
         response,
         filter,
+        own,
         nodes: how.nodes,
         begin: { found, entries: merged.entries, away },
       });
@@ -156,6 +179,9 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   return [{ method: '*', path: PATH, needs: 'signed-in', lasts: true, answer }];
 }
 
+const ownAnswers = (own: OwnHistory, answers: readonly { node: string; answer: unknown }[]): Promise<NodeAnswer[]> =>
+  Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogAnswer) })));
+
 function kindOfPods(): Kind {
   const kind = findKind(PODS);
   assert(kind !== undefined, 'the kind of Pods is known');
@@ -173,10 +199,11 @@ async function followLogs(options: {
   clock: Clock;
   response: HttpResponse;
   filter: LogFilter;
+  own: OwnHistory;
   nodes: readonly string[] | undefined;
   begin: { found: readonly NodeAnswer[]; entries: readonly LogEntry[]; away: readonly Away[] };
 }): Promise<void> {
-  const { telemetry, clock, response, filter, nodes, begin } = options;
+  const { telemetry, clock, response, filter, own, nodes, begin } = options;
   const cursors: Record<string, Cursor> = {};
   const missing = new Set<string>();
 
@@ -199,8 +226,7 @@ async function followLogs(options: {
   while (!response.closed) {
     const question = { ...filter, cursors };
     const { answers, away } = await telemetry.askAll('logs.follow', question, { timeoutMs: ANSWER_MS_MAX, nodes });
-    const rows = answers.flatMap(({ node, answer }) => {
-      const found = answer as LogAnswer;
+    const rows = (await ownAnswers(own, answers)).flatMap(({ node, answer: found }) => {
       cursors[node] = found.cursor;
       const begun = found.runs.flatMap((run) =>
         run.begunUs === undefined ? [] : [restartEntry({ ...run, node }, run.begunUs)],

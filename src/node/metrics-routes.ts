@@ -10,6 +10,9 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { thePath, type Call, type Permissions, type Reply, type Route } from '#src/server/apiserver/route.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
+import type { Identity } from '#src/client/client.ts';
+import { consulting } from '#src/server/apiserver/exchange.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
 
 const PATH =
   /^\/prometheus\/(?:namespaces\/([a-z0-9][-a-z0-9]{0,62})\/)?(?:api\/v1\/([\w/.%:-]+)|(federate|-\/(?:ready|healthy)))$/;
@@ -36,8 +39,23 @@ const toRead: Permissions = (asked) => {
 };
 const toWrite: Permissions = () => [{ verb: 'create', path: WRITE }];
 
-export function createMetricsRoutes({ telemetry }: { telemetry: Pick<Telemetry, 'ask'> }): Route[] {
+export function createMetricsRoutes({
+  registry,
+  telemetry,
+}: {
+  registry: Registry;
+  telemetry: Pick<Telemetry, 'ask'>;
+}): Route[] {
   let asked = 0;
+
+  /** A right in one namespace does not reach the samples of an earlier namespace of its name. */
+  async function confinedTo(identity: Identity, namespace: string): Promise<{ namespace: string; sinceMs?: number }> {
+    const question = { identity, verb: 'get', resource: POD_METRICS, namespace: undefined, name: undefined };
+    return await consulting(registry, () => registry.requireAllowed(question)).then(
+      () => ({ namespace }),
+      () => ({ namespace, sinceMs: registry.lifeOf(namespace).ownSinceMs }),
+    );
+  }
 
   /** Counts those who ask at the same time. @throws ApiError when there are too many. */
   async function seated<T>(work: () => Promise<T>): Promise<T> {
@@ -68,7 +86,7 @@ export function createMetricsRoutes({ telemetry }: { telemetry: Pick<Telemetry, 
   }
 
   /** @throws ApiError. */
-  async function read({ request, method, path, query }: Call): Promise<Answer> {
+  async function read({ request, method, path, query, identity }: Call): Promise<Answer> {
     const [, namespace, asksFor, page] = PATH.exec(path) ?? [];
     const rest = asksFor ?? page;
     if (rest === undefined)
@@ -78,7 +96,7 @@ export function createMetricsRoutes({ telemetry }: { telemetry: Pick<Telemetry, 
     return await seated(async () => {
       const form = method === 'POST' ? new TextDecoder().decode(await request.body(BODY)) : '';
       const params = [...query, ...new URLSearchParams(form)];
-      const question = { path: rest, params, ...(namespace !== undefined && { namespace }) };
+      const question = { path: rest, params, ...(namespace !== undefined && (await confinedTo(identity, namespace))) };
       return (await telemetry.ask('metrics.api', question, { timeoutMs: ANSWER_MS_MAX })) as Answer;
     });
   }

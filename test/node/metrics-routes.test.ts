@@ -21,6 +21,7 @@ test('who may ask for all metrics may not write any', async (t) => {
   }
   const written: Uint8Array[] = [];
   const routes = createMetricsRoutes({
+    registry,
     telemetry: {
       ask(question, body) {
         if (question === 'metrics.write') written.push(body as Uint8Array);
@@ -45,4 +46,29 @@ test('who may ask for all metrics may not write any', async (t) => {
   t.deepEqual(written, [Uint8Array.of(1, 2)]);
   t.is(await write('agent', { method: 'GET' }), 405);
   t.is(await write('agent', { type: 'application/x-protobuf;proto=io.prometheus.write.v2.Request' }), 415);
+});
+
+test('a right in one namespace reaches back to its creation, a right in the cluster further', async (t) => {
+  const { registry, admin, run, clock, log } = await apiFixture();
+  const [group, version] = ['rbac.authorization.k8s.io', 'v1'];
+  const metadata = { name: 'metrics', namespace: 'default' };
+  const rules = [{ apiGroups: ['metrics.k8s.io'], resources: ['pods'], verbs: ['get'] }];
+  await run(admin.create({ group, version, resource: 'roles' }, { metadata, rules } as never));
+  const binding = {
+    roleRef: { apiGroup: group, kind: 'Role', name: 'metrics' },
+    subjects: [{ kind: 'User', name: 'ann' }],
+  };
+  await run(admin.create({ group, version, resource: 'rolebindings' }, { metadata, ...binding } as never));
+  const asked: (number | undefined)[] = [];
+  const ask = (_question: string, body: unknown): Promise<unknown> => {
+    asked.push((body as { sinceMs?: number }).sinceMs);
+    return Promise.resolve({ status: 200, body: new Uint8Array() });
+  };
+  const serve = gateOf({ registry, clock, log }).port(createMetricsRoutes({ registry, telemetry: { ask } })).handle;
+  for (const organizations of [[], ['system:masters']]) {
+    const url = '/prometheus/namespaces/default/api/v1/labels';
+    const request = { method: 'GET', url, headers: {}, client: { commonName: 'ann', organizations } };
+    await run(new Promise((head) => serve(request as never, { closed: false, head, end: () => undefined } as never)));
+  }
+  t.deepEqual(asked, [registry.lifeOf('default').ownSinceMs, undefined]);
 });

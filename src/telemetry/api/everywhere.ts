@@ -42,6 +42,8 @@ interface EverywhereOptions {
   askOthers: AskOthers;
   timeoutMs: number;
   confine?: readonly Matcher[];
+  /** Nothing older is found. */
+  sinceMs?: number | undefined;
   /** Refuses selections that may lack series. Without it they are given, and name the nodes that did not answer. */
   silence?: Silence;
   /** True when nodes that keep no telemetry are not named as missing. */
@@ -50,7 +52,7 @@ interface EverywhereOptions {
 
 /** Creates the source. `confine` has matchers that are added to each selector, whatever the question says. */
 export function everywhere(options: EverywhereOptions): Everywhere {
-  const { store, askOthers, timeoutMs, confine = [], silence, onlySilent = false } = options;
+  const { store, askOthers, timeoutMs, confine = [], sinceMs = -Infinity, silence, onlySilent = false } = options;
 
   async function names(question: string, selected: Selected, own: Promise<string[]>): Promise<Names> {
     const [mine, { answers, away }] = await Promise.all([own, askOthers(question, selected, { timeoutMs })]);
@@ -60,7 +62,10 @@ export function everywhere(options: EverywhereOptions): Everywhere {
   }
 
   return {
-    async select(asked, fromMs, toMs, edges) {
+    async select(asked, askedMs, toMs, askedEdges) {
+      const fromMs = Math.max(askedMs, sinceMs);
+      const edges = fromMs === askedMs ? askedEdges : undefined;
+      if (toMs < sinceMs) return { series: [], missing: [] };
       const matchers = [...asked, ...confine];
       const [own, { answers, away }] = await Promise.all([
         store.select(matchers, fromMs, toMs, edges),
@@ -79,16 +84,22 @@ export function everywhere(options: EverywhereOptions): Everywhere {
         ],
       };
     },
-    labelNames(asked, fromMs, toMs) {
+    labelNames(asked, askedMs, toMs) {
+      const fromMs = Math.max(askedMs, sinceMs);
+      if (toMs < sinceMs) return Promise.resolve({ found: [], missing: [] });
       const matchers = [...asked, ...confine];
       return names('metrics.names', { matchers, fromMs, toMs }, store.labelNames(matchers, fromMs, toMs));
     },
-    labelValues(name, asked, fromMs, toMs) {
+    labelValues(name, asked, askedMs, toMs) {
+      const fromMs = Math.max(askedMs, sinceMs);
+      if (toMs < sinceMs) return Promise.resolve({ found: [], missing: [] });
       const matchers = [...asked, ...confine];
       const own = store.labelValues(name, matchers, fromMs, toMs);
       return names('metrics.values', { matchers, fromMs, toMs, name }, own);
     },
-    async seriesOf(asked, fromMs, toMs) {
+    async seriesOf(asked, askedMs, toMs) {
+      const fromMs = Math.max(askedMs, sinceMs);
+      if (toMs < sinceMs) return { found: [], missing: [] };
       const matchers = [...asked, ...confine];
       const [own, { answers, away }] = await Promise.all([
         store.seriesOf(matchers, fromMs, toMs),

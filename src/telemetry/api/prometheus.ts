@@ -26,6 +26,8 @@ export interface ApiQuestion {
   params: [string, string][];
   /** The namespace to which the answer is confined. */
   namespace?: string;
+  /** With `namespace`: older samples are those of an earlier namespace of that name. */
+  sinceMs?: number;
   /** True when an answer without the series of a silent node is worse than none. */
   needsAll?: boolean;
 }
@@ -56,17 +58,23 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
   const ranges = createRangeMemory(clock);
   const views = createClusterViews(sources);
 
-  async function answer({ path, params: given, namespace, needsAll }: ApiQuestion): Promise<Data> {
+  async function answer({ path, params: given, namespace, sinceMs, needsAll }: ApiQuestion): Promise<Data> {
     const params = new Params(given);
     const confine: Matcher[] = namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
-    const all = everywhere({ ...sources, timeoutMs: ANSWER_MS_MAX, confine, ...(needsAll === true && { silence }) });
+    const all = everywhere({
+      ...sources,
+      timeoutMs: ANSWER_MS_MAX,
+      confine,
+      sinceMs,
+      ...(needsAll === true && { silence }),
+    });
     const label = /^label\/([^/]+)\/values$/.exec(path)?.[1];
     if (label !== undefined) return await values(clock.wallMs(), params, all, label);
     switch (path) {
       case 'query':
         return await seats(() => query(params, all, { timeMs: params.timeMs('time', clock.wallMs()) }));
       case 'query_range':
-        return await seats(() => query(params, all, rangeOf(params), namespace));
+        return await seats(() => query(params, all, rangeOf(params), [namespace, sinceMs]));
       case 'series':
         return await series(clock.wallMs(), params, all);
       case 'labels':
@@ -87,7 +95,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
         return { data: buildInfo(sources.version) };
       case 'status/tsdb':
         return {
-          data: countsOf(await sources.store.seriesOf(confine, 0, Infinity), sources.status, {
+          data: countsOf(await sources.store.seriesOf(confine, sinceMs ?? 0, Infinity), sources.status, {
             nowMs: clock.wallMs(),
             params,
           }),
@@ -109,7 +117,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
     }
   }
 
-  async function query(params: Params, source: Everywhere, time: QueryTime, namespace?: string): Promise<Data> {
+  async function query(params: Params, source: Everywhere, time: QueryTime, scope?: unknown): Promise<Data> {
     const timeoutMs = Math.min(params.durationMs('timeout') ?? QUERY_LIMITS.timeoutMs, QUERY_LIMITS.timeoutMs);
     const lookbackMs = params.durationMs('lookback_delta') ?? QUERY_LIMITS.lookbackMs;
     const limits = { ...QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs, lookbackMs };
@@ -119,7 +127,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
       ? evaluate(expression, time, source, limits)
       : ranges.evaluate({
           ...{ expression, query: text, time, source, limits },
-          scope: JSON.stringify([namespace, lookbackMs]),
+          scope: JSON.stringify([scope, lookbackMs]),
         }));
     const isList = resultType === 'vector' || resultType === 'matrix';
     const cut = isList ? limited<unknown>(result as unknown[], params) : { found: result, warnings: [] };
@@ -132,9 +140,9 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
     return { startMs: params.timeMs('start', 0), endMs: params.timeMs('end', 0), stepMs };
   }
 
-  async function federate({ params: given, namespace }: ApiQuestion): Promise<ApiAnswer> {
+  async function federate({ params: given, namespace, sinceMs }: ApiQuestion): Promise<ApiAnswer> {
     const confine: Matcher[] = namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
-    const all = everywhere({ ...sources, timeoutMs: ANSWER_MS_MAX, confine });
+    const all = everywhere({ ...sources, timeoutMs: ANSWER_MS_MAX, confine, sinceMs });
     const nowMs = clock.wallMs();
     const found = new Map<string, Series>();
     for (const matchers of new Params(given).selectors())

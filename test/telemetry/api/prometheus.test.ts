@@ -300,3 +300,17 @@ test('series on their way between nodes keep their numbers', (t) => {
   moved.set(packed, 3);
   t.deepEqual(unpackSeries(moved.subarray(3)).series, series);
 });
+
+test('samples of an earlier namespace of the same name are not found', async (t) => {
+  const { api } = lab(t);
+  const ask = async (path: string, params: Record<string, string>, sinceMs: number): Promise<string> =>
+    (await api({ path, params: Object.entries(params), namespace: 'shop', sinceMs })).body;
+  const count = { query: 'count_over_time(x_total[1h])', time: '540' };
+  t.regex(await ask('query', count, 0), /\[540,"4"\]/);
+  t.regex(await ask('query', count, 8 * MINUTE), /\[540,"2"\]/);
+  t.notRegex(await ask('query', count, 10 * MINUTE), /shop/);
+  const range = { query: 'x_total', start: '360', end: '540', step: '60' };
+  t.regex(await ask('query_range', range, 0), /\[360,/);
+  t.notRegex(await ask('query_range', range, 8 * MINUTE), /\[360,/);
+  t.notRegex(await ask('series', { 'match[]': 'x_total', start: '0', end: '500' }, 10 * MINUTE), /shop/);
+});

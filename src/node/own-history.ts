@@ -1,0 +1,70 @@
+/** Limits logs and spans to what the present namespaces wrote, for a user whose rights are those of single namespaces. */
+import { isApiError } from '#src/api/api-error.ts';
+import { PODS } from '#src/api/resources.ts';
+import type { Client } from '#src/client/client.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import type { LogAnswer, LoggedRun } from '#src/telemetry/log-questions.ts';
+import type { FoundSpan } from '#src/telemetry/traces/traces.ts';
+
+export interface OwnHistory {
+  /** Nothing older belongs to any of the namespaces. */
+  readonly sinceUs: number;
+  lines(answer: LogAnswer): Promise<LogAnswer>;
+  has(span: FoundSpan): boolean;
+}
+
+/** For a user with the right in the whole cluster. */
+export const WHOLE_HISTORY: OwnHistory = { sinceUs: 0, lines: (answer) => Promise.resolve(answer), has: () => true };
+
+/** `client` may read all Pods. */
+export function ownHistory(
+  registry: Pick<Registry, 'lifeOf'>,
+  client: Client,
+  namespaces: readonly string[],
+): OwnHistory {
+  const lives = new Map(namespaces.map((name) => [name, registry.lifeOf(name)]));
+
+  /** A namespace may be replaced while its logs are followed. */
+  const lifeOf = (namespace: string) => {
+    const life = lives.get(namespace);
+    return life?.revision === registry.lifeOf(namespace).revision ? life : undefined;
+  };
+
+  async function isPresent({ namespace, pod, podUid }: LoggedRun): Promise<boolean> {
+    try {
+      return (await client.get(PODS, pod, { namespace, resourceVersion: '0' })).metadata?.uid === podUid;
+    } catch (error) {
+      if (isApiError(error, 'NotFound')) return false;
+      throw error;
+    }
+  }
+
+  /** Within the second in which the namespace was created, only the uid of the Pod tells whose a line is. */
+  async function beginningOf(run: LoggedRun, firstUs: number): Promise<number> {
+    const sinceUs = (lifeOf(run.namespace)?.ownSinceMs ?? Infinity) * 1000;
+    return firstUs < sinceUs && sinceUs < Infinity && (await isPresent(run)) ? 0 : sinceUs;
+  }
+
+  return {
+    sinceUs: [...lives.values()].reduce(
+      (least, { createdMs }) => Math.min(least, createdMs * 1000),
+      Number.MAX_SAFE_INTEGER,
+    ),
+    async lines(answer) {
+      const firstUs = new Map(answer.lines.toReversed().map(({ run, atUs }) => [run, atUs]));
+      const beginnings = await Promise.all(
+        answer.runs.map((run, at) => beginningOf(run, Math.min(firstUs.get(at) ?? Infinity, run.begunUs ?? Infinity))),
+      );
+      const isOwn = (run: number, atUs: number): boolean => atUs >= (beginnings[run] ?? Infinity);
+      return {
+        ...answer,
+        lines: answer.lines.filter(({ run, atUs }) => isOwn(run, atUs)),
+        // Runs keep their places, by which lines name them. One without its beginning is not shown as a restart.
+        runs: answer.runs.map(({ begunUs, ...run }, at) =>
+          begunUs !== undefined && isOwn(at, begunUs) ? { ...run, begunUs } : run,
+        ),
+      };
+    },
+    has: ({ namespace, beganUs }) => beganUs >= (lifeOf(namespace)?.ownSinceMs ?? Infinity) * 1000,
+  };
+}
