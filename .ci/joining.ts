@@ -133,9 +133,11 @@ const OF_YAML = [
   'stringify',
   'isAlias',
   'isMap',
+  'isPair',
   'isScalar',
   'isSeq',
   'LineCounter',
+  'visit',
 ];
 
 /** Many commands can read YAML, and few have to: the package takes a sixth of the time of a short command. */
