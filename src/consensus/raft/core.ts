@@ -4,7 +4,7 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { hasQuorum } from './configuration.ts';
-import type { Doubt } from './doubt.ts';
+import { newDoubt, type Doubt } from './doubt.ts';
 import type { RaftLog } from './log.ts';
 import { safeguardsWith, type Safeguards, type RaftMutation } from './safeguards.ts';
 import { checkedRules, type RaftMark } from './options.ts';
@@ -19,7 +19,7 @@ export const READ_IDS = 2 ** 32;
 const READ_BASES = 2 ** 20;
 const INQUIRIES = 2 ** 31;
 /** Stands in `votedFor` for a vote that was given, and nobody knows to whom. It is no member's name. */
-const SOMEBODY = '?';
+export const SOMEBODY = '?';
 
 export interface RaftConfig {
   /** The shortest silence before an election, in ticks. */
@@ -200,7 +200,7 @@ export class Core {
     const doubt = this.safeguards.doubtOf(options.recovered.doubt);
     if (doubt !== undefined) {
       const { doubtTicks: untilTick = Infinity } = this.config;
-      this.doubt = { ...doubt, inquiry: options.randomBelow(INQUIRIES), untilTick, lacking: new Set() };
+      this.doubt = newDoubt(doubt, options.randomBelow(INQUIRIES), untilTick);
       // That term had a leader, and this member may have voted for it in the write that is lost.
       if (doubt.term > this.currentTerm || (doubt.term === this.currentTerm && this.votedFor === undefined)) {
         this.currentTerm = doubt.term;

@@ -5,41 +5,59 @@
  * the write was committed, this member does not stand for election, and does not vote for a log that ends before it.
  *
  * The doubt is settled by a leader's entries, since a leader has everything that is committed, or by the logs of the others. After a power
- * cut of all nodes each may have such a write, so one disk at a time is assumed to lie: a committed entry is whole on all but one member of
- * its quorum. A member in doubt therefore asks the others where their logs end. When all end before the write, nothing of it was committed.
- * A member that does not answer may have the entry, and is waited for during `doubtTicks`: a cluster that lost a machine with its power has
- * to come back without it.
+ * cut of all nodes each may have such a write, so one disk at a time is assumed to lie: a committed entry is whole on another voter. A member
+ * in doubt therefore asks all voters where their logs end, in two rounds:
  *
- * Only answers of one round count together. Between two rounds a leader that is about to end may commit the entry, with the acknowledgement
- * that this disk had given and a member that has answered before.
+ * 1. When all logs end before the write, the leader that got the acknowledgement is gone, and commits nothing more with it.
+ * 2. Whatever it has committed is in one of the logs now. The doubt is lowered to the longest: a write may have several entries, of which
+ *    only the first ones were committed.
+ *
+ * A voter that does not answer may have the entry, and is waited for during `doubtTicks`: a cluster that lost a machine with its power has
+ * to come back without it.
  */
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './options.ts';
 import type { Outbox } from './replication.ts';
-import type { Configuration, Message, NodeId } from './types.ts';
+import type { Message, NodeId } from './types.ts';
+
+type EntryId = { index: number; term: number };
 
 /** A write that was cut off, and may have been acknowledged. */
 export interface Doubt {
-  /** The last entry that may have been acknowledged. */
-  readonly index: number;
-  readonly term: number;
+  /** The last entry that may have been committed with this member's acknowledgement. */
+  index: number;
+  term: number;
   /** The number of this round of questions: answers to an earlier round say nothing. */
   inquiry: number;
+  /** The number of rounds that all voters have answered. */
+  answeredRounds: number;
   readonly untilTick: number;
-  /** Members whose logs end before that entry, as they have said in this round. */
-  readonly lacking: Set<NodeId>;
+  /** The members to ask: the voters of this log, and those that answers have named. */
+  readonly asked: Set<NodeId>;
+  /** Members whose logs end before that entry, with the ends that they have told in this round. */
+  readonly lacking: Map<NodeId, EntryId>;
+}
+
+export function newDoubt({ index, term }: EntryId, inquiry: number, untilTick: number): Doubt {
+  return { index, term, inquiry, answeredRounds: 0, untilTick, asked: new Set(), lacking: new Map() };
 }
 
 /** What this file needs of the core, which lies above it. */
 export interface Doubter {
   readonly id: NodeId;
   readonly log: RaftLog;
-  readonly configuration: Configuration;
   readonly currentTerm: number;
+  readonly commitIndex: number;
   readonly tick: number;
   readonly impaired: boolean;
   readonly outbox: Outbox;
   readonly mark: (mark: RaftMark) => void;
+  readonly safeguards: {
+    remainingDoubt(longest: EntryId): EntryId;
+    inquiryRounds(): number;
+    unheardMax(voters: number): number;
+    votersToHear(named: readonly NodeId[]): readonly NodeId[];
+  };
   doubt: Doubt | undefined;
   doubtGivenUp: boolean;
 }
@@ -62,8 +80,7 @@ export function isInDoubt(core: Doubter): boolean {
   const { doubt, log } = core;
   if (doubt === undefined) return false;
   const end = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm };
-  const { voters, votersOutgoing } = core.configuration;
-  const isAlone = ![...voters, ...votersOutgoing].some((id) => id !== core.id);
+  const isAlone = votersOf(core).every((id) => id === core.id);
   if (!isAlone && endsBefore(doubt, end)) return true;
   core.doubt = undefined;
   return false;
@@ -79,11 +96,21 @@ export function inquire(core: Doubter): boolean {
     core.doubtGivenUp = true;
     return true;
   }
+  beginRound(core, doubt);
+  return false;
+}
+
+function beginRound(core: Doubter, doubt: Doubt): void {
   doubt.inquiry += 1;
   doubt.lacking.clear();
-  const { voters, votersOutgoing } = core.configuration;
-  for (const to of new Set([...voters, ...votersOutgoing])) {
-    if (to === core.id) continue;
+  doubt.asked.clear();
+  ask(core, doubt, votersOf(core));
+}
+
+function ask(core: Doubter, doubt: Doubt, voters: readonly NodeId[]): void {
+  for (const to of voters) {
+    if (to === core.id || doubt.asked.has(to)) continue;
+    doubt.asked.add(to);
     core.outbox.sendAfterPersist(to, {
       type: 'vote',
       term: core.currentTerm + 1,
@@ -94,40 +121,48 @@ export function inquire(core: Doubter): boolean {
       inquiry: doubt.inquiry,
     });
   }
-  return false;
+}
+
+/** The voters of every configuration in this log that may be in force. */
+function votersOf({ log, commitIndex }: Doubter): NodeId[] {
+  const all = log
+    .configurationsSince(commitIndex)
+    .flatMap(({ voters, votersOutgoing }) => [...voters, ...votersOutgoing]);
+  return [...new Set(all)];
 }
 
 /** The answer of a member that has lost entries says nothing of its log: it does not know what it had. */
 export function answerTo(
   core: Doubter,
   { inquiry }: Message & { type: 'vote' },
-): Partial<LogEnd> & { inquiry?: number } {
+): Partial<LogEnd> & { inquiry?: number; voters?: NodeId[] } {
   if (inquiry === undefined) return {};
   if (core.impaired) return { inquiry };
-  return { inquiry, lastLogIndex: core.log.lastIndex, lastLogTerm: core.log.lastTerm };
+  return { inquiry, lastLogIndex: core.log.lastIndex, lastLogTerm: core.log.lastTerm, voters: votersOf(core) };
 }
 
-/** Take an answer. True when it settles the doubt. */
+/** Take an answer. True when it ends the doubt. */
 export function onAnswer(core: Doubter, from: NodeId, message: Message & { type: 'voteReply' }): boolean {
-  const { doubt } = core;
-  const { inquiry, lastLogIndex, lastLogTerm } = message;
-  if (doubt === undefined || doubt.inquiry !== inquiry) return false;
+  const { doubt, safeguards } = core;
+  const { inquiry, lastLogIndex, lastLogTerm, voters = [] } = message;
+  if (doubt === undefined || doubt.inquiry !== inquiry || !doubt.asked.has(from)) return false;
   if (lastLogIndex === undefined || lastLogTerm === undefined) return false;
   if (!endsBefore(doubt, { lastLogIndex, lastLogTerm })) return false;
-  doubt.lacking.add(from);
-  const { voters, votersOutgoing } = core.configuration;
-  if (![voters, votersOutgoing].every((group) => isExcluded(group, core.id, doubt))) return false;
+  doubt.lacking.set(from, { index: lastLogIndex, term: lastLogTerm });
+  ask(core, doubt, safeguards.votersToHear(voters));
+  if (doubt.asked.size - doubt.lacking.size > safeguards.unheardMax(doubt.asked.size + 1)) return false;
+  doubt.answeredRounds += 1;
+  if (doubt.answeredRounds < safeguards.inquiryRounds()) {
+    beginRound(core, doubt);
+    return false;
+  }
+  const ends = [...doubt.lacking.values()].sort((a, b) => b.term - a.term || b.index - a.index);
+  Object.assign(doubt, safeguards.remainingDoubt(ends[0]!));
+  doubt.asked.clear();
+  if (isInDoubt(core)) {
+    core.mark('raft: doubt about the last write lowered to the longest log');
+    return false;
+  }
   core.mark('raft: doubt about the last write settled by the others');
-  core.doubt = undefined;
   return true;
-}
-
-/**
- * Returns true if so many of a group lack the entry that it cannot be committed. Of five voters three commit an entry, and two
- * have it whole when one disk has lied: one voter may stay unheard. Of three voters all have to answer. The lost write may even
- * have removed a voter, so the smaller group counts.
- */
-function isExcluded(group: readonly NodeId[], self: NodeId, { lacking }: Doubt): boolean {
-  const unheard = group.filter((id) => id !== self && !lacking.has(id)).length;
-  return unheard <= Math.max(0, Math.floor((group.length - 3) / 2));
 }

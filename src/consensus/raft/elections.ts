@@ -59,7 +59,8 @@ export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
   countVotes(core);
 }
 
-function askForVote(core: Core, to: NodeId, isWritten: boolean): void {
+/** `agreedIndex`: up to here this log is known to equal that of the voter. */
+function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = core.commitIndex): void {
   const preVote = core.role === 'preCandidate';
   const message: Message = {
     type: 'vote',
@@ -68,7 +69,7 @@ function askForVote(core: Core, to: NodeId, isWritten: boolean): void {
     lastLogIndex: core.log.lastIndex,
     lastLogTerm: core.log.lastTerm,
     transfer: core.campaignTransfer,
-    ...(core.takesMissing ? { commitIndex: core.commitIndex } : {}),
+    ...(core.takesMissing ? { commitIndex: agreedIndex } : {}),
   };
   if (isWritten) core.outbox.send(to, message);
   else core.outbox.sendAfterPersist(to, message);
@@ -87,7 +88,8 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
   const fits = core.safeguards.isUpToDate(core.log, message);
   if (!fits) {
     core.mark('raft: vote refused to a shorter log');
-    sendMissing(core, from, message);
+    // The entries take the place of the refusal, which could end the election before they are complete.
+    if (sendMissing(core, from, message)) return;
   }
   const upToDate = fits && core.safeguards.mayVote(core, message);
   if (message.preVote) {
@@ -117,20 +119,20 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
 /**
  * Where all members reach only one, and its log is short, Raft elects nobody: that one gets no votes, and the others reach no majority. So a
  * voter that hears no leader sends the candidate what it lacks. The log of a voter that is more up to date has everything that was committed,
- * as a leader's has, and only it may take the place of entries of the candidate (docs/raft-traps.md A3.30).
+ * as a leader's has, and only it may take the place of entries of the candidate (docs/raft-traps.md A3.30). Returns true if it sent some.
  */
-function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): void {
+function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): boolean {
   const { log } = core;
   const { preVote, term, lastLogIndex, lastLogTerm, commitIndex, inquiry } = message;
-  if (commitIndex === undefined || inquiry !== undefined || core.hearsLeader) return;
+  if (commitIndex === undefined || inquiry !== undefined || core.hearsLeader) return false;
   // A log with a gap is no leader's.
-  if (!core.safeguards.isWhole(core) || isInDoubt(core) || !membersOf(core.configuration).includes(to)) return;
-  // The logs are equal up to the candidate's end, or at least up to what it knows to be committed.
+  if (!core.safeguards.isWhole(core) || isInDoubt(core) || !membersOf(core.configuration).includes(to)) return false;
+  // The logs are equal up to the candidate's end, or at least as far as it says.
   const agreed = log.matches(lastLogIndex, lastLogTerm) ? lastLogIndex : commitIndex;
   const prevIndex = Math.max(agreed, log.firstIndex - 1);
   const prevTerm = log.termAt(prevIndex);
-  if (prevTerm === undefined || prevIndex > lastLogIndex || prevIndex === log.lastIndex) return;
-  if (!core.rules.completes(core.member, { id: to, term, lastLogIndex, lastLogTerm, preVote })) return;
+  if (prevTerm === undefined || prevIndex > lastLogIndex || prevIndex === log.lastIndex) return false;
+  if (!core.rules.completes(core.member, { id: to, term, lastLogIndex, lastLogTerm, preVote })) return false;
   core.outbox.sendAfterPersist(to, {
     type: 'missing',
     // A candidate that only asks may be in a newer term than this member.
@@ -139,27 +141,35 @@ function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }
     entries: log.slice(prevIndex + 1, log.lastIndex, core.config.appendBytesMax),
     ...{ lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm },
   });
+  return true;
 }
 
 /** A voter has sent what this candidate lacks: with it the candidate asks again. */
 export function onMissing(core: Core, from: NodeId, message: Message & { type: 'missing' }): void {
   const { log, safeguards } = core;
-  const { prevIndex, prevTerm } = message;
-  if (core.role === 'leader' || core.hearsLeader || !mayCampaign(core)) return;
+  const { prevIndex, prevTerm, entries } = message;
+  if ((core.role !== 'preCandidate' && core.role !== 'candidate') || !mayCampaign(core)) return;
+  if (core.role === 'candidate' && safeguards.isTermTaken(core, message)) {
+    core.mark('raft: candidate learned from a voter that its term has a leader');
+    core.becomeFollower(core.currentTerm, undefined);
+    return;
+  }
   if (!log.matches(prevIndex, prevTerm)) return;
-  if (safeguards.isBehind(core, message)) {
-    const at = message.entries[safeguards.firstConflict(log, message.entries)]?.index;
+  const at = entries[safeguards.firstConflict(log, entries)]?.index;
+  if (at !== undefined && safeguards.isBehind(core, message)) {
     // A later leader may have committed an entry that the voter has never seen.
-    if (at === undefined || at <= core.commitIndex) return;
-    if (at <= log.lastIndex) {
-      core.mark('raft: candidate cut entries for those of a voter');
-      safeguards.beginCut(core);
+    if (at <= core.commitIndex) return;
+    if (at <= log.lastIndex && !safeguards.mayCut(core)) {
+      // The voter hears no leader, and would vote for the complete log: that is a pre-vote. A majority of them begins the next term.
+      core.votes.set(from, true);
+      countVotes(core);
+      return;
     }
-    takeEntries(core, message.entries);
+    if (at <= log.lastIndex) core.mark('raft: candidate cut entries for those of a voter');
+    takeEntries(core, entries);
     core.mark('raft: candidate was sent the entries that it lacked');
   }
-  if (core.role === 'follower') stand(core);
-  else askForVote(core, from, false);
+  askForVote(core, from, false, safeguards.agreedIndex(core, entries));
 }
 
 export function onVoteReply(core: Core, from: NodeId, message: Message & { type: 'voteReply' }): void {

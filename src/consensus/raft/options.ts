@@ -141,6 +141,7 @@ export const RAFT_MARKS = [
   'raft: member learned that its disk had lost entries',
   'raft: leader forgot what a damaged member had',
   'raft: no vote for a log that ends before a write that was cut off',
+  'raft: doubt about the last write lowered to the longest log',
   'raft: doubt about the last write settled by the others',
   'raft: doubt about the last write given up, since a voter stays away',
 ] as const;
@@ -149,6 +150,7 @@ export const RAFT_MARKS = [
 export const COMPLETES_MARKS = [
   'raft: candidate was sent the entries that it lacked',
   'raft: candidate cut entries for those of a voter',
+  'raft: candidate learned from a voter that its term has a leader',
 ] as const;
 
 export type RaftMark = (typeof RAFT_MARKS | typeof COMPLETES_MARKS)[number];

@@ -15,12 +15,12 @@ type EntryId = { index: number; term: number };
 /** What the decisions need of the core, which lies above them. core.ts says what each means. */
 interface State extends Doubter {
   readonly config: { readonly leaseMs?: number };
+  readonly configuration: Configuration;
   role: Role;
   currentTerm: number;
   votedFor: NodeId | undefined;
   hardStateDirty: boolean;
   readonly votes: ReadonlyMap<NodeId, boolean>;
-  readonly commitIndex: number;
   readonly termStartIndex: number;
   readonly promisedTick: number;
   readonly repairTo: number;
@@ -57,6 +57,14 @@ const SAFEGUARDS = {
   writesWereCut: ({ writes, log }: State, index: number): boolean => writes.cutFrom(index, log),
   /** The last write was cut off: an acknowledged entry may be missing (doubt.ts). */
   doubtOf: (found: EntryId | undefined): EntryId | undefined => found,
+  /** All logs end before the lost write does. An earlier entry of it may be committed: the longest of them has it. */
+  remainingDoubt: (longest: EntryId): EntryId => longest,
+  /** The first round of answers shows only that no leader counts on the lost write any more. */
+  inquiryRounds: (): number => 2,
+  /** Any voter may be the leader that still counts on the lost write. */
+  unheardMax: (_voters: number): number => 0,
+  /** The lost write may have changed the voters. */
+  votersToHear: (named: readonly NodeId[]): readonly NodeId[] => named,
 
   // ── elections ───────────────────────────────────────────────────────────────────────────────
 
@@ -77,10 +85,16 @@ const SAFEGUARDS = {
   isBehind: ({ log }: State, { lastLogIndex, lastLogTerm }: Pick<Vote, 'lastLogIndex' | 'lastLogTerm'>): boolean =>
     log.isUpToDate(lastLogIndex, lastLogTerm) && (log.lastIndex !== lastLogIndex || log.lastTerm !== lastLogTerm),
   /**
-   * A leader of this term may count on the entries that the candidate cuts, since the candidate has acknowledged them. In a new term it refuses
-   * that leader's messages.
+   * A leader of this term may count on the entries that would be cut, since this member may have acknowledged them. A candidate has begun a
+   * term of its own, in which it has acknowledged nothing.
    */
-  beginCut: (core: State): void => core.becomeFollower(core.currentTerm + 1, undefined),
+  mayCut: (core: State): boolean => core.role === 'candidate',
+  /** Entries of a term come from its leader. A candidate that took them would count its votes by the voters that this leader has chosen. */
+  isTermTaken: ({ currentTerm }: State, { lastLogTerm }: Pick<Vote, 'lastLogTerm'>): boolean =>
+    lastLogTerm >= currentTerm,
+  /** The next batch of a voter begins behind this one. Otherwise a conflict that lies more than a batch ahead is never reached. */
+  agreedIndex: ({ commitIndex }: State, batch: readonly Entry[]): number =>
+    Math.max(commitIndex, batch.at(-1)?.index ?? 0),
   /** A member that has lost entries does not stand until the leader has refilled it. */
   isWhole: (core: State): boolean => !core.impaired,
 
@@ -248,7 +262,19 @@ const MISTAKES = {
   /** A candidate takes the entries of any voter, and cuts its own for them. */
   'candidate-takes-older-log': { isBehind: () => true },
   /** A candidate that cuts entries still listens to the leader to whom it had acknowledged them. */
-  'candidate-cuts-within-term': { beginCut: (core) => core.becomeFollower(core.currentTerm, undefined) },
+  'candidate-cuts-within-term': { mayCut: () => true },
+  /** A member that only asks for pre-votes begins a new term to cut entries, without a majority. */
+  'cut-raises-term': {
+    mayCut(core) {
+      core.becomeFollower(core.currentTerm + 1, undefined);
+      core.role = 'preCandidate';
+      return true;
+    },
+  },
+  /** A candidate takes entries of its own term from a voter, and counts its votes by the configuration in them. */
+  'candidate-takes-own-term': { isTermTaken: () => false },
+  /** A voter sends the same batch again and again. */
+  'missing-repeats-batch': { agreedIndex: ({ commitIndex }) => commitIndex },
   /** A snapshot older than the log is installed. */
   'stale-snapshot-installed': { isNewer: () => true },
   /** The end of a write vouches for entries that replaced what was written. */
@@ -267,6 +293,14 @@ const MISTAKES = {
   'damaged-member-believes-heartbeat': { believesHeartbeat: () => true },
   /** A last write without its end is taken for one that was never acknowledged. */
   'lost-write-taken-for-torn': { doubtOf: () => undefined },
+  /** When no other log has the last entry of a lost write, none of its entries counts as committed. */
+  'doubt-ends-with-last-entry': { remainingDoubt: () => ({ index: 0, term: 0 }) },
+  /** An answer about a log is believed although a leader could still commit the lost write after it. */
+  'doubt-ends-in-one-round': { inquiryRounds: () => 1 },
+  /** Of five voters one need not answer, although it may lead. */
+  'doubt-ends-without-a-voter': { unheardMax: (voters) => Math.max(0, Math.floor((voters - 3) / 2)) },
+  /** Only the voters that the shortened log knows are asked. */
+  'doubt-asks-former-voters': { votersToHear: () => [] },
   /** A lease does not end. */
   'lease-for-ever': { leaseMs: () => Infinity },
   /** A lease survives the handing over of leadership. */

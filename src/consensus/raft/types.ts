@@ -51,7 +51,7 @@ export type Message =
       lastLogIndex: number;
       lastLogTerm: number;
       transfer: boolean;
-      /** Up to here the sender's log equals that of everybody. Absent: the sender does not take the message `missing`. */
+      /** Up to here the sender's log equals that of the receiver. Absent: the sender does not take the message `missing`. */
       commitIndex?: number;
       /** In a pre-vote: the sender does not stand for election, it wants to know where the log ends (doubt.ts). */
       inquiry?: number;
@@ -65,8 +65,10 @@ export type Message =
       /** The answer to an inquiry; absent when this member does not know what it had. */
       lastLogIndex?: number;
       lastLogTerm?: number;
+      /** With that answer: the members that may vote according to this log. Older releases leave it out. */
+      voters?: NodeId[];
     }
-  /** From a voter that refused its vote: the entries behind `prevIndex` that the candidate lacks (elections.ts). */
+  /** From a voter, in the place of a refusal: the entries behind `prevIndex` that the candidate lacks (elections.ts). */
   | {
       type: 'missing';
       term: number;

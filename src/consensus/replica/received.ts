@@ -74,6 +74,7 @@ const RAFT: Readonly<Record<Message['type'], Shape>> = {
     inquiry: optional(isCount),
     lastLogIndex: optional(isCount),
     lastLogTerm: optional(isCount),
+    voters: optional(isListOf(isText(NAME_MAX), MEMBERS_MAX)),
   },
   missing: {
     term: isCount,

@@ -197,6 +197,10 @@ const MISTAKES = {
   'disk-hang-ignored': ({ consensus }) => {
     consensus.pauseForDisk = () => false;
   },
+  /** Entries of a voter are written while a snapshot is being installed (A3.30). */
+  'missing-during-snapshot': ({ consensus }) => {
+    consensus.writesToLog = ({ type }) => type === 'append';
+  },
   /** Where every timer is late, an election that is due waits for a timer that is not. */
   'late-timers-wait-for-ever': ({ consensus }) => {
     consensus.ticker.isPutOff = () => true;

@@ -48,8 +48,8 @@ export interface Replica {
   readonly store: Store;
   /** The consensus core itself, for checkers that compare nodes. */
   readonly raft: Raft;
-  /** The disk and the memory of the past. */
-  readonly state: Pick<State, 'purge' | 'forgetHistory'>;
+  /** The disk and the memory of the past; for the search, the snapshot that is being installed. */
+  readonly state: Pick<State, 'purge' | 'forgetHistory' | 'snapshotReceiver'>;
   /** The revisions of this state at moments of the past, the oldest first: one a second in which something was written. */
   moments(): readonly Moment[];
   /** Begin to tick, vote and answer. */

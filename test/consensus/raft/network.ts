@@ -25,7 +25,6 @@ export interface NetworkOptions {
   seed?: number;
   config?: Partial<RaftConfig>;
   mutations?: RaftMutation[];
-  started?: Surroundings['started'];
   mark?: Surroundings['mark'];
 }
 
@@ -45,13 +44,12 @@ export class Network {
   #readId = 0;
   readonly #around: Surroundings;
 
-  constructor({ voters, seed = 1, config = {}, mutations = plantedMutations(), started, mark }: NetworkOptions) {
+  constructor({ voters, seed = 1, config = {}, mutations = plantedMutations(), mark }: NetworkOptions) {
     this.prng = createPrng(seed, 'raft');
     const timeouts = this.prng.fork('timeouts');
     this.#around = {
       nowMs: () => this.nowTicks,
       config: { ...RAFT_DEFAULTS, ...config, mutations: new Set(mutations) },
-      started,
       mark,
       randomBelow: (bound) => timeouts.below(bound),
       send: (from, { to, message }) => {

@@ -5,7 +5,6 @@ import type { Configuration, ConfigurationChange, NodeId, Role } from '#src/cons
 import { isFault } from '#src/base/fault.ts';
 import type { Member } from './member.ts';
 import { Network } from './network.ts';
-import type { NetworkOptions } from './network.ts';
 
 /** Ticks after which a healed cluster must have converged: a few elections and a snapshot for each. */
 const CONVERGE_TICKS = 400;
@@ -20,8 +19,6 @@ export interface RunOptions {
   reckless?: boolean;
   /** Single links between two members are cut and mended all the time, and leaders write whatever they reach: logs are cut again and again. */
   torn?: boolean;
-  /** For those who look on (test/consensus/raft/model). */
-  started?: NetworkOptions['started'];
 }
 
 /** What happened, for coverage. */
@@ -29,7 +26,7 @@ export type Marks = Map<string, number>;
 
 /** Throws what went wrong, with the seed. */
 export function randomRun(
-  { seed, steps, mutations = [], formerLogs = false, reckless = false, torn = false, started }: RunOptions,
+  { seed, steps, mutations = [], formerLogs = false, reckless = false, torn = false }: RunOptions,
   marks: Marks = new Map(),
 ): Network {
   const size = torn ? 5 : ([1, 2, 3, 3, 3, 5][seed % 6] ?? 3);
@@ -48,7 +45,7 @@ export function randomRun(
     ...(torn ? { rules: { completes: () => true } } : {}),
   };
   const mark = (name: string): void => void marks.set(name, (marks.get(name) ?? 0) + 1);
-  const network = new Network({ voters, seed, config, mutations, started, mark });
+  const network = new Network({ voters, seed, config, mutations, mark });
   const run = new RandomRun(network, marks, { lease, formerLogs, reckless, torn });
   try {
     for (let i = 0; i < steps; i += 1) run.step();

@@ -46,6 +46,7 @@ const RARE_MARKS = [
   'raft: member learned that its disk had lost entries',
   // The disks of these runs say what they lost; test/consensus/replica/doubt.test.ts has some that do not.
   'raft: no vote for a log that ends before a write that was cut off',
+  'raft: doubt about the last write lowered to the longest log',
   'raft: doubt about the last write settled by the others',
   'raft: doubt about the last write given up, since a voter stays away',
 ];

@@ -1203,28 +1203,72 @@ trap(
   },
 );
 
-test('A3.18: what the others say of their logs settles a doubt only when they say it in one round', (t) => {
-  const one = core({ logTerms: [1, 1], doubt: { index: 4, term: 1 } });
-  const ask = (): number => only(one.timeOut(), 'vote')[0]?.inquiry ?? -1;
-  const answer = (from: string, inquiry: number): void =>
-    void one.deliver(from, {
-      type: 'voteReply',
-      term: 1,
-      preVote: true,
-      granted: false,
-      inquiry,
-      lastLogIndex: 3,
-      lastLogTerm: 1,
-    });
-  const first = ask();
-  answer('n2', first);
-  // Since then n2 may have taken entry 4, and n3 have committed it and lost it.
-  const second = ask();
-  answer('n3', second);
-  answer('n2', first);
+/** A member whose log ends at entry 2, and whose lost write went up to entry 4. */
+function doubter(voters = ['n1', 'n2', 'n3']): {
+  one: Core;
+  /** Lets a member answer the newest question that it was asked. False: it was asked none. */
+  answer: (from: string, lastLogIndex: number, named?: string[]) => boolean;
+} {
+  const one = core({ voters, logTerms: [1, 1], doubt: { index: 4, term: 1 } });
+  const questions = only(one.timeOut(), 'vote');
+  const answer = (from: string, lastLogIndex: number, named = voters): boolean => {
+    const inquiry = questions.findLast(({ to }) => to === from)?.inquiry;
+    if (inquiry === undefined) return false;
+    const told = { inquiry, lastLogIndex, lastLogTerm: 1, voters: named };
+    questions.push(
+      ...only(one.deliver(from, { type: 'voteReply', term: 1, preVote: true, granted: false, ...told }), 'vote'),
+    );
+    return true;
+  };
+  return { one, answer };
+}
+
+trap(
+  'A3.18: the first entry of a lost write may be committed although no log has its last',
+  'doubt-ends-with-last-entry',
+  (t) => {
+    const { one, answer } = doubter();
+    for (const from of ['n2', 'n3', 'n2', 'n3']) answer(from, from === 'n2' ? 3 : 2);
+    t.like(one.raft.doubt, { index: 3, term: 1 });
+    const ask = (term: number, lastLogIndex: number): unknown =>
+      only(one.deliver('n3', vote({ term, lastLogIndex, lastLogTerm: 1 })), 'voteReply')[0]?.granted;
+    t.deepEqual([ask(2, 2), ask(3, 3)], [false, true]);
+  },
+);
+
+trap(
+  'A3.18: logs settle a doubt only when no leader can commit the lost write any more',
+  'doubt-ends-in-one-round',
+  (t) => {
+    const { one, answer } = doubter();
+    answer('n2', 2);
+    // Meanwhile n2 may have taken entry 4, and the leader n3 have committed it and lost its own copy in a crash.
+    answer('n3', 2);
+    t.not(one.raft.doubt, undefined);
+    for (const from of ['n2', 'n3']) answer(from, 2);
+    t.is(one.raft.doubt, undefined);
+  },
+);
+
+test('A3.18: an answer to an earlier round says nothing', (t) => {
+  const { one, answer } = doubter();
+  for (const from of ['n2', 'n3', 'n2']) answer(from, 2);
+  one.timeOut();
+  answer('n3', 2);
   t.not(one.raft.doubt, undefined);
-  answer('n2', second);
-  t.is(one.raft.doubt, undefined);
+});
+
+trap('A3.18: the one of five voters that does not answer may be the leader', 'doubt-ends-without-a-voter', (t) => {
+  const { one, answer } = doubter(['n1', 'n2', 'n3', 'n4', 'n5']);
+  for (const from of ['n2', 'n3', 'n4', 'n2', 'n3', 'n4']) answer(from, 2);
+  t.not(one.raft.doubt, undefined);
+});
+
+trap('A3.18: voters that the lost write has added are asked, too', 'doubt-asks-former-voters', (t) => {
+  const { one, answer } = doubter();
+  for (const from of ['n2', 'n3', 'n2', 'n3']) answer(from, 2, ['n1', 'n2', 'n3', 'n4']);
+  t.not(one.raft.doubt, undefined);
+  t.true(answer('n4', 4));
 });
 
 test('A3.18: what a leader has sent settles a doubt, also when its commit was never heard of', (t) => {
@@ -1383,21 +1427,47 @@ const missing = (fields: Partial<Message & { type: 'missing' }>): Message =>
   }) as Message;
 
 trap('A3.30: a candidate cuts nothing for a log that is older than its own', 'candidate-takes-older-log', (t) => {
-  const candidate = core({ config: completing, logTerms: [1, 4], term: 5 });
-  candidate.timeOut();
+  const candidate = core({ config: completing, logTerms: [1, 4], term: 4 });
+  candidate.campaign('n2');
   candidate.deliver('n2', missing({ entries: [entry(2, 3), entry(3, 3)], lastLogIndex: 3, lastLogTerm: 3 }));
   t.deepEqual(candidate.logTerms, [1, 4]);
 });
 
-trap('A3.30: a leader that counts on what was cut is not heard again', 'candidate-cuts-within-term', (t) => {
-  const candidate = core({ config: completing, logTerms: [1, 2], term: 5 });
+const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
+const conflicting = missing({ entries: [entry(2, 3)], lastLogIndex: 2, lastLogTerm: 3 });
+
+trap('A3.30: a member cuts nothing on which the leader of its term may count', 'candidate-cuts-within-term', (t) => {
+  const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
   // The leader of term 5 knows that entry 2 is here. It falls silent before it has sent an entry of its own.
-  candidate.deliver('n2', append({ term: 5, prevIndex: 2, prevTerm: 2 }));
-  candidate.tick(3 * candidate.raft.electionTicks);
-  candidate.deliver('n3', missing({ entries: [entry(2, 3)], lastLogIndex: 2, lastLogTerm: 3 }));
-  t.deepEqual(candidate.logTerms, [1, 3]);
-  candidate.deliver('n2', heartbeat({ term: 5, commitIndex: 2 }));
-  t.is(candidate.raft.commitIndex, 0);
+  one.deliver('n2', append({ term: 5, prevIndex: 2, prevTerm: 2 }));
+  one.timeOut();
+  one.deliver('n3', conflicting);
+  t.deepEqual(one.logTerms, [1, 2]);
+});
+
+trap('A3.30: a member that has to cut entries begins a term only with a majority', 'cut-raises-term', (t) => {
+  const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
+  one.timeOut();
+  one.deliver('n3', conflicting);
+  t.is(one.raft.currentTerm, 5);
+  one.deliver('n4', conflicting);
+  t.like(one.raft, { role: 'candidate', currentTerm: 6 });
+  one.deliver('n4', { ...conflicting, term: 6 });
+  t.deepEqual(one.logTerms, [1, 3]);
+});
+
+trap('A3.30: a candidate that is sent entries of its own term gives up', 'candidate-takes-own-term', (t) => {
+  const candidate = core({ config: completing, logTerms: [1], term: 4 });
+  candidate.campaign('n2');
+  candidate.deliver('n3', missing({ entries: [entry(2, 5)], lastLogIndex: 2, lastLogTerm: 5 }));
+  t.deepEqual([candidate.raft.role, candidate.logTerms], ['follower', [1]]);
+});
+
+trap('A3.30: a batch that the candidate has already is followed by the next', 'missing-repeats-batch', (t) => {
+  const candidate = core({ config: completing, logTerms: [1, 2, 2, 3], term: 5 });
+  candidate.timeOut();
+  const sent = candidate.deliver('n2', missing({ entries: [entry(2, 2)], lastLogIndex: 4, lastLogTerm: 4 }));
+  t.like(only(sent, 'vote'), [{ to: 'n2', commitIndex: 2 }]);
 });
 
 test('A3.30: a voter that hears a leader, or has lost entries, sends nothing', (t) => {

@@ -1,5 +1,6 @@
 /** Replicas of one group in one process over virtual time, simulated disks and a plain network that can be cut. */
 import type { CommandRange } from '#src/consensus/store/codec.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import {
   createReplica,
@@ -246,6 +247,7 @@ export class Cluster {
   readonly #diskBytes: number | undefined;
   readonly #mutations: ReadonlySet<ReplicaMutation>;
   readonly #voters: NodeId[];
+  readonly #rules: Partial<RaftRules> | undefined;
   /** Command versions of the release each node runs at its next start; absent: this program's. */
   readonly releases = new Map<NodeId, CommandRange>();
   /** Marks hit, by name. */
@@ -257,11 +259,13 @@ export class Cluster {
       voters?: NodeId[];
       settings?: Partial<ReplicaSettings>;
       mutations?: ReplicaMutation[];
+      rules?: Partial<RaftRules>;
       /** Of each disk; the log then chooses the size of its files. */
       diskBytes?: number;
     } = {},
   ) {
     this.#diskBytes = options.diskBytes;
+    this.#rules = options.rules;
     this.#prng = createPrng(options.seed ?? 1);
     this.#settings = options.settings ?? {};
     this.#mutations = new Set(options.mutations ?? []);
@@ -300,6 +304,7 @@ export class Cluster {
       peers: net,
       config: {
         settings: this.#settings,
+        rules: this.#rules,
         ...(this.#diskBytes === undefined ? { walSegmentBytes: 256 * 1024 } : {}),
         ...(options.joins === true ? {} : { bootstrap: { voters: this.#voters, addresses } }),
       },

@@ -98,3 +98,44 @@ test('a machine that does not come back after the power cut is waited for as lon
     /error .*may have been acknowledged/,
   );
 });
+
+/** The follower's last write has two entries. The leader has acknowledged the first, and has only that one on its disk. */
+async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Promise<boolean> {
+  const cluster = await new Cluster({ seed, mutations }).up();
+  const leader = await cluster.leader();
+  const [loser, third] = (await cluster.followers()) as [Member, Member];
+  const write = (key: string, bytes?: number): Promise<unknown> =>
+    leader.replica.writes.propose([put(key, bytes)], WAIT);
+  await cluster.settle(write('before'));
+  await cluster.run(500);
+  cluster.isolate(third.id);
+  // Three entries reach the follower together: it writes one, and then two at once.
+  const send = leader.net.send.bind(leader.net);
+  const held: Parameters<typeof send>[] = [];
+  leader.net.send = (...message) => void held.push(message);
+  write('earlier').catch(() => undefined);
+  await cluster.run(5);
+  const acknowledged = write('acknowledged', 3000);
+  await cluster.run(5);
+  leader.disk.faults.syncDelayMs = 1000;
+  write('second', 3000).catch(() => undefined);
+  await cluster.run(5);
+  leader.net.send = send;
+  for (const message of held) send(...message);
+  await cluster.settle(acknowledged);
+  await loseLastWrite(cluster, loser);
+  for (const id of ALL) cluster.crash(id, 'power');
+  cluster.isolate(third.id, false);
+  for (const { id } of [leader, loser, third]) await cluster.start(id);
+  const { replica } = await cluster.leader();
+  await cluster.settle(replica.writes.propose([put('after')], WAIT));
+  return replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', limit: 0 }).count === 1;
+}
+
+test('an acknowledged entry survives the loss of a batch whose last entry no disk has', async (t) => {
+  // Who is elected depends on the seed: take the first with which the mistake loses the write.
+  let seed = 1;
+  while (seed < 100 && (await keepsFirstOfBatch(seed, ['doubt-ends-with-last-entry']))) seed += 1;
+  t.true(seed < 100);
+  t.true(await keepsFirstOfBatch(seed, []));
+});

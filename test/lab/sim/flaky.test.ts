@@ -1,6 +1,6 @@
 /**
  * Whole nodes, as a bad week treats them: crashes, power cuts, partitions, pauses and slow disks. Hostile seeds add power cuts of all
- * nodes, one-way partitions, failing syncs, full disks and jumping clocks. That a seed gives the same events twice shows model.test.ts.
+ * nodes, one-way partitions, failing syncs, full disks and jumping clocks. That a seed gives the same events twice shows determinism.test.ts.
  */
 import test from 'ava';
 import { testSeeds } from './node-seeds.ts';

@@ -23,6 +23,7 @@ const SEEDS_FOR_COVERAGE = 100;
 const RARE_MARKS = [
   'raft: append paused by a full window',
   'raft: answer to a read of an earlier life ignored',
+  'raft: doubt about the last write lowered to the longest log',
   'raft: elected in a joint configuration',
   'raft: leader forgot what a damaged member had',
   'raft: log replaced by an installed snapshot',

@@ -70,11 +70,13 @@ const OTHERS: Found[] = [
   ['vote-under-live-leader', 'consensus', 'hostile', 19],
   ['vote-within-lease', 'consensus', 'hostile', 17],
 ];
-/**
- * Shows only when a member is asked twice to take over, and crashes between (test/consensus/raft/random.test.ts brings it about), or when a
- * candidate gets entries that are older than its own (the search of test/consensus/raft/model/explore.test.ts finds both).
- */
-const NEVER: ReplicaMutation[] = ['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term'];
+/** Random runs are not known to find these. The search does (search.test.ts). */
+const NEVER: ReplicaMutation[] = [
+  ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),
+  ...(['candidate-takes-own-term', 'missing-repeats-batch', 'missing-during-snapshot'] as const),
+  ...(['doubt-ends-with-last-entry', 'doubt-ends-in-one-round', 'doubt-ends-without-a-voter'] as const),
+  'doubt-asks-former-voters',
+];
 
 test('every mistake that can be planted is here', (t) => {
   const here = [...[...EACH_KIND, ...OTHERS].map(([mutation]) => mutation), ...NEVER];

@@ -260,12 +260,17 @@ export class Consensus {
     members.availability.heard(from);
     this.leaderWait.heard(from);
     if (received.type === 'timeoutNow' && members.availability.refusesOffice(from)) return;
-    if (received.type === 'append' && state.refusesAppends(received.term)) return;
+    if (this.writesToLog(received) && state.refusesAppends(received.term)) return;
     this.#tellTime();
     this.ticker.catchUp();
     this.#guard(() => this.#raft.receive(from, received));
     if (received.type === 'heartbeatReply') this.#readRoute.answered(from, received);
     this.#roundLater();
+  }
+
+  /** Returns true if the core may write entries of this message. They would not fit to a snapshot that is being installed. */
+  writesToLog(message: Message): boolean {
+    return 'entries' in message;
   }
 
   // ── time ────────────────────────────────────────────────────────────────────────────────────

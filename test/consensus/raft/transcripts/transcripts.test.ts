@@ -41,6 +41,10 @@ const UNNOTICED: RaftMutation[] = [
   'candidate-cuts-within-term',
   'damaged-member-believes-heartbeat',
   'lost-write-taken-for-torn',
+  'doubt-ends-with-last-entry',
+  'doubt-ends-in-one-round',
+  'doubt-ends-without-a-voter',
+  'doubt-asks-former-voters',
 ];
 
 /** A whole test run has a trap for each (../traps.test.ts), and looks for some here. */

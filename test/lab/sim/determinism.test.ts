@@ -1,0 +1,19 @@
+/** Whole nodes with faults do the same in two runs of one seed. */
+import test from 'ava';
+import { runSimulation } from '#src/lab/sim/run.ts';
+import { settled } from '#src/cli/sim/event-loop.ts';
+import { isLong } from './seeds.ts';
+
+const RUNS = [
+  [7, 'flaky'],
+  [5, 'flaky'],
+  [1, 'calm'],
+] as const;
+for (const [seed, profile] of isLong ? RUNS : RUNS.slice(0, 1)) {
+  test.serial(`a second time in one process a seed gives the same events (${profile}, seed ${seed})`, async (t) => {
+    const options = { seed, profile, settle: settled, writes: isLong ? 60 : 30, leaderChanges: isLong ? 2 : 1 };
+    const result = await runSimulation(options);
+    t.deepEqual(result.violations, [], result.details);
+    t.deepEqual(await runSimulation(options), result);
+  });
+}
