@@ -2,7 +2,7 @@
  * `kontiki sim`: runs a cluster with faults and clients in virtual time, from a seed, and checks what the clients saw. There are
  * three tiers: whole nodes with clients of the API, the consensus group with its store alone, which is many times faster, and a
  * federation of clusters with its workloads. A failing seed is printed with the command that replays it.
- * Read next: event-loop.ts, consensus.ts.
+ * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
 import { profiles, type Profile } from '#src/lab/sim/faults.ts';
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -10,6 +10,7 @@ import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/rules.ts';
 import { marksMissed } from '#src/lab/sim/state-checks.ts';
 import { outputFlags, choiceFlag, integerFlag, readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
 import { playFile, runConsensusSeed, shrinkSeed, played } from './consensus.ts';
+import { isSearch, SEARCH_FLAGS, searchCommand } from './search.ts';
 import { coreChoice } from './cores.ts';
 import {
   runNodesSeed,
@@ -45,7 +46,7 @@ export const FLAGS = {
   },
   seed: { type: 'string', value: 'N', default: '1', meaning: 'the first seed' },
   seeds: { type: 'string', value: 'COUNT', meaning: 'how many (default: 1, or as many as --minutes has time for)' },
-  minutes: { type: 'string', value: 'M', meaning: 'for how long, in real time' },
+  minutes: { type: 'string', value: 'M', meaning: 'for how long, in real time; with --search, in processor time' },
   profile: {
     type: 'string',
     value: 'PROFILE',
@@ -70,7 +71,7 @@ export const FLAGS = {
     type: 'string',
     value: 'CORE',
     meaning:
-      'a protocol of your own in the place of Raft: a module, as ./my-core.ts, or a program, as "python3 my_raft.py"; --tier consensus only',
+      'a protocol of your own in the place of Raft: a module, as ./my-core.ts, or a program, as "python3 my_raft.py"; with --tier consensus or --search',
   },
   story: { type: 'boolean', meaning: 'tell what happened, moment by moment; --tier federation only' },
   coverage: { type: 'boolean', meaning: 'count rare situations; exit code 1 if one never came up' },
@@ -78,7 +79,7 @@ export const FLAGS = {
   json: {
     type: 'string',
     value: 'FILE',
-    meaning: 'write totals, or the case that was shrunk, to FILE (-: to the output)',
+    meaning: 'write totals, or the case that was shrunk or found, to FILE (-: to the output)',
   },
   shrink: {
     type: 'boolean',
@@ -86,11 +87,13 @@ export const FLAGS = {
   },
   faults: { type: 'string', value: 'FILE', meaning: 'play the case that --shrink wrote' },
   mutants: { type: 'boolean', meaning: 'plant every mistake in turn, and tell which are found' },
+  ...SEARCH_FLAGS,
 } as const;
 
 /** Exit code 1 when a run shows what a correct cluster never shows. */
 export async function simCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
+  if (isSearch(flags)) return searchCommand(flags);
   const wanted = wantedOf(flags);
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = integerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });

@@ -63,7 +63,7 @@ export function createPrng(seed: number, label = ''): Prng {
 }
 
 /** FNV-1a, 32 bits. */
-function hash(text: string): number {
+export function hash(text: string): number {
   let result = 0x811c9dc5;
   for (let i = 0; i < text.length; i += 1) result = Math.imul(result ^ text.charCodeAt(i), 0x01000193);
   return result >>> 0;

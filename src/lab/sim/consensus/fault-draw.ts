@@ -35,9 +35,9 @@ export class FaultDraw {
   readonly #group: SimGroup;
   readonly #prng: Prng;
 
-  constructor(group: SimGroup) {
+  constructor(group: SimGroup, prng = group.prng.fork('faults')) {
     this.#group = group;
-    this.#prng = group.prng.fork('faults');
+    this.#prng = prng;
   }
 
   /** The time until the next fault. */

@@ -132,14 +132,8 @@ export async function runConsensus(
     watch,
   }: { rules?: Partial<RaftRules> | undefined; core?: CoreMaker | undefined; watch?: Watcher | undefined } = {},
 ): Promise<ConsensusResult> {
-  const { seed, mutations } = played;
-  const knobs = core === undefined ? played.knobs : knobsForCore(played.knobs);
-  const nowMs = (): number => group.world.nowMs();
-  const group: SimGroup = new SimGroup({
-    ...{ seed, knobs, mutations, host },
-    rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
-    core: core !== undefined && core.isTrusted !== true ? { ...core, within: ownCode(seed, nowMs) } : core,
-  });
+  const { seed } = played;
+  const group = groupOf(played, host, { rules, core });
   group.afterEvent = watch?.(group);
   const faults = new GroupFaults(group, played.faults);
   const workload = createGroupWorkload(group);
@@ -157,12 +151,38 @@ export async function runConsensus(
   };
 }
 
+/** The group of a case. Code of one's own gets its time and its random numbers from the run. */
+export function groupOf(
+  { seed, knobs, mutations }: Pick<ConsensusCase, 'seed' | 'knobs' | 'mutations'>,
+  host: SimHost,
+  { rules, core }: { rules?: Partial<RaftRules> | undefined; core?: CoreMaker | undefined },
+): SimGroup {
+  const nowMs = (): number => group.world.nowMs();
+  const group: SimGroup = new SimGroup({
+    ...{ seed, mutations, host },
+    knobs: core === undefined ? knobs : knobsForCore(knobs),
+    rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
+    core: core !== undefined && core.isTrusted !== true ? { ...core, within: ownCode(seed, nowMs) } : core,
+  });
+  return group;
+}
+
 async function tell(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
+  await form(group, faults, workload);
+  await group.pass(group.knobs.safetyMs, () => group.steps > stepsMax);
+  await recover(group, faults, workload);
+}
+
+/** The beginning of a story: a leader is elected, and clients and faults start. */
+export async function form(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   for (const id of [...group.nodes.keys()]) group.start(id);
   await group.demand('no leader was elected', formMs, () => group.leader() !== undefined);
   workload.start();
   faults.start();
-  await group.pass(group.knobs.safetyMs, () => group.steps > stepsMax);
+}
+
+/** The end of a story: the faults end, first in a core of the group, and the clients' histories are judged. */
+export async function recover(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   faults.stop();
 
   // Faults outside of the core stay.
@@ -418,13 +438,13 @@ export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Pro
 }
 
 /** A message without names and numbers, which identifies the kind of violation. */
-function shapeOf(message: string): string {
+export function shapeOf(message: string): string {
   const [first = ''] = message.split('\n');
   return first.replaceAll(/[a-z]*\d[\d.]*/g, '#').replaceAll(/(#,)+/g, '');
 }
 
 /** Each function makes one knob simpler; undefined when it is simple already. */
-const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Knobs | undefined)[] = [
+export const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Knobs | undefined)[] = [
   (knobs, faults) => {
     const last = faults.at(-1);
     const safetyMs = Math.ceil((last?.atMs ?? 0) + 2 * (last?.lastsMs ?? 0) + 100);

@@ -1,0 +1,243 @@
+/**
+ * `kontiki sim --search` and `--replay`: chooses the worlds, prints what the search has covered, and shrinks, tells and saves a finding.
+ * Read next: worlds.ts, src/lab/sim/search/search.ts.
+ */
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { messageOf } from '#src/base/fault.ts';
+import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
+import { search, searchAll, type Outcome, type Searched } from '#src/lab/sim/search/search.ts';
+import type { Case, Finding, World } from '#src/lab/sim/search/world.ts';
+import { KONTIKI } from '../self.ts';
+import { choiceFlag, integerFlag, outputFlags, shellWord, textFlag, UsageError, type Flags } from '../usage.ts';
+import { coreChoice } from './cores.ts';
+import { WORLDS, worldsFor, type Code } from './worlds.ts';
+
+export const SEARCH_FLAGS = {
+  search: { type: 'boolean', meaning: 'search for a run that breaks a guarantee, preferring rare situations' },
+  world: {
+    type: 'string',
+    value: 'WORLD',
+    meaning: `search only this one of ${Object.keys(WORLDS).join(', ')} (default: all in turn)`,
+  },
+  seconds: {
+    type: 'string',
+    value: 'S',
+    meaning: 'processor time for --search; with --mutants for each mistake (default: 60)',
+  },
+  exhaustive: { type: 'boolean', meaning: 'with --search: visit all states within small bounds' },
+  rules: { type: 'string', value: 'FILE', meaning: 'with --search: a module with rules of your own' },
+  older: { type: 'string', value: 'DIR', meaning: 'with --search: a checkout of the release that older members run' },
+  replay: { type: 'string', value: 'FILE', meaning: 'play and tell the case that --search wrote' },
+} as const;
+
+const OF_RANDOM_RUNS = ['tier', 'seeds', 'profile', 'nodes', 'writes', 'story', 'shrink', 'faults'];
+/** Processor time for shrinking a finding. */
+const SHRINK_SECONDS = 60;
+/** Processor time between two lines of progress. */
+const PROGRESS_SECONDS = 60;
+
+type Write = (value: unknown) => Promise<void>;
+
+/** Processor time, so that a busy machine searches as much as an idle one. */
+export function usedSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
+}
+
+export const isSearch = ({ values }: Flags): boolean =>
+  Object.keys(SEARCH_FLAGS).some((name) => values[name] !== undefined);
+
+/** Exit code 1 when a guarantee is broken; with `--mutants`, when a mistake is not found. */
+export async function searchCommand(flags: Flags): Promise<number> {
+  const { values } = flags;
+  refuseMixtures(flags);
+  if (typeof values['replay'] === 'string') return replayFile(values['replay']);
+  const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
+  const minutes = integerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
+  const seconds = integerFlag(flags, 'seconds', 60 * minutes, { min: 1, max: 24 * 3600 });
+  const code = codeOf(flags);
+  const names = worldsOf(flags, code);
+  const [out] = await outputFlags(flags, ['json']);
+  const write: Write = async (value) => out?.write(`${JSON.stringify(value)}\n`);
+  const print = out?.isStdout === true ? (): void => undefined : console.log;
+  if (values['mutants'] === true) return huntMutants(names, { seed, seconds, print, write });
+  const worlds = await loaded(names, code);
+  const isExhaustive = values['exhaustive'] === true;
+  if (isExhaustive && worlds.every(({ small }) => small === undefined))
+    throw new UsageError(
+      `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
+    );
+  const { searched, finding }: Outcome = isExhaustive
+    ? searchAll(worlds, { seconds, usedSeconds })
+    : await search(worlds, {
+        seed,
+        seconds,
+        usedSeconds,
+        between: progress(values['quiet'] === true ? undefined : print),
+      });
+  for (const one of searched) print(lineOf(one));
+  const missed = isExhaustive ? [] : marksMissed(searched);
+  if (finding !== undefined) {
+    const world = worlds.find(({ name }) => name === finding.world)!;
+    await write({ code, ...(await tell(world, finding, print)) });
+    print(
+      out === undefined
+        ? 'to save the case, add --json FILE'
+        : `again: ${KONTIKI} sim --replay ${shellWord(textFlag(flags, 'json', ''))}`,
+    );
+    return 1;
+  }
+  for (const mark of missed) print(`  never reached: ${mark}`);
+  const isCut = searched.some(({ bounds }) => bounds?.isComplete === false);
+  print(isCut ? '✘ not all states were visited; give more --seconds' : '✔ no guarantee was broken');
+  await write({ seed, worlds: searched.map(figuresOf), marksMissed: missed });
+  return isCut || (values['coverage'] === true && missed.length > 0) ? 1 : 0;
+}
+
+function refuseMixtures({ values }: Flags): void {
+  const given = (names: readonly string[]): string | undefined => names.find((name) => values[name] !== undefined);
+  const beside = given(Object.keys(values).filter((name) => name !== 'replay'));
+  if (values['replay'] !== undefined && beside !== undefined)
+    throw new UsageError(`--replay plays the case as it was saved; leave out --${beside}`);
+  if (values['replay'] === undefined && values['search'] !== true)
+    throw new UsageError(`--${given(Object.keys(SEARCH_FLAGS))} belongs to --search; add it`);
+  const random = given(OF_RANDOM_RUNS);
+  if (random !== undefined)
+    throw new UsageError(`--${random} belongs to random runs; the search draws its own conditions`);
+  if (values['seconds'] !== undefined && values['minutes'] !== undefined)
+    throw new UsageError('--seconds and --minutes both give the time; give one of them');
+  const single = given(['mutation', 'core', 'rules', 'older', 'exhaustive']);
+  if (values['mutants'] === true && single !== undefined)
+    throw new UsageError(`--mutants plants every mistake of this release in turn; leave out --${single}`);
+  if (values['core'] !== undefined && values['mutation'] !== undefined)
+    throw new UsageError(
+      '--core and planted mistakes exclude each other: the mistakes are in the core of this release',
+    );
+}
+
+const mutationsOf = (names: readonly string[]): string[] => [
+  ...new Set(names.flatMap((name) => WORLDS[name]!.mutations)),
+];
+
+function codeOf(flags: Flags): Code {
+  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(WORLDS))]);
+  const given = <T>(name: string, read: (text: string) => T): T | undefined =>
+    flags.values[name] === undefined ? undefined : read(textFlag(flags, name, ''));
+  return {
+    mutation: mutation === 'none' ? undefined : mutation,
+    rules: given('rules', resolve),
+    core: given('core', coreChoice),
+    older: given('older', resolve),
+  };
+}
+
+function worldsOf(flags: Flags, code: Code): string[] {
+  const able = worldsFor(code);
+  const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
+  if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
+  if (flags.values['world'] === undefined) return able;
+  const name = choiceFlag(flags, 'world', '', Object.keys(WORLDS));
+  if (able.includes(name)) return [name];
+  throw new UsageError(
+    `--world is '${name}', which does not take this ${parts.join(' and ')}; choose ${able.join(' or ')}`,
+  );
+}
+
+const loaded = (names: readonly string[], code: Code): Promise<World[]> =>
+  Promise.all(names.map((name) => WORLDS[name]!.load(code)));
+
+function progress(print: ((line: string) => void) | undefined): (searched: readonly Searched[]) => Promise<void> {
+  let nextSeconds = usedSeconds() + PROGRESS_SECONDS;
+  return async (searched) => {
+    await setImmediate();
+    if (usedSeconds() < nextSeconds) return;
+    nextSeconds += PROGRESS_SECONDS;
+    print?.(
+      `  so far: ${searched.map(({ world, coverage, seconds }) => `${world.name} ${count(coverage.states)} states in ${seconds.toFixed(0)} s`).join(', ')}`,
+    );
+  };
+}
+
+const count = (value: number): string => Math.round(value).toLocaleString('en-US');
+
+function lineOf({ world, coverage, seconds, bounds }: Searched): string {
+  const { states, situations, setups, marksReached } = coverage;
+  const pace = `${count(states)} states in ${seconds.toFixed(1)} s (${count(states / Math.max(seconds, 0.001))} a second)`;
+  if (bounds !== undefined)
+    return `${world.name}: ${bounds.isComplete ? 'all' : 'only'} ${pace}: ${world.describe(bounds.setup)}`;
+  const marks = world.marks.length === 0 ? '' : `, ${marksReached.length} of ${world.marks.length} marked branches`;
+  return `${world.name}: ${pace}, ${count(situations)} situations in ${count(setups)} setups${marks}`;
+}
+
+function figuresOf({ world, coverage, seconds, bounds }: Searched): object {
+  const { states, situations, setups, marksMissed: missed } = coverage;
+  return { world: world.name, seconds, states, situations, setups, marksMissed: missed, bounds };
+}
+
+/** The marks that no world has reached. */
+function marksMissed(searched: readonly Searched[]): string[] {
+  const reached = new Set(searched.flatMap(({ coverage }) => coverage.marksReached));
+  return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
+}
+
+/** Shrinks and prints a finding. Returns what is to be saved. */
+async function tell(world: World, found: Finding, print: (line: string) => void): Promise<Finding> {
+  print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
+  const endSeconds = usedSeconds() + SHRINK_SECONDS;
+  const smaller = await shrunk(world, found, () => usedSeconds() > endSeconds);
+  if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
+  else print((await storyOf(world, smaller)).lines.join('\n'));
+  return smaller ?? found;
+}
+
+async function replayFile(path: string): Promise<number> {
+  let read: Partial<Case & { code: Code }> | null;
+  try {
+    read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
+  } catch (error) {
+    throw new UsageError(`--replay ${path} cannot be read: ${messageOf(error)}`);
+  }
+  const { world: name = '', setup, steps, code = {} } = read ?? {};
+  const wanted = `it needs 'setup', 'steps', and a 'world' of ${Object.keys(WORLDS).join(', ')} that takes its 'code'`;
+  if (typeof code !== 'object' || code === null || !worldsFor(code).includes(name) || !setup || !Array.isArray(steps))
+    throw new UsageError(`--replay ${path} is no case of --search: ${wanted}`);
+  const world = await WORLDS[name]!.load(code);
+  const { lines, broken } = await storyOf(world, { world: name, setup, steps }).catch((error: unknown) => {
+    throw new UsageError(
+      `--replay ${path} has a setup or step that the world '${name}' cannot play: ${messageOf(error)}`,
+    );
+  });
+  console.log(lines.join('\n'));
+  return broken === undefined ? 0 : 1;
+}
+
+/** Plants each mistake in turn, and searches the worlds in which it can be planted. */
+async function huntMutants(
+  names: readonly string[],
+  { seed, seconds, print, write }: { seed: number; seconds: number; print: (line: string) => void; write: Write },
+): Promise<number> {
+  const table = [];
+  for (const mutation of mutationsOf(names)) {
+    const worlds = await loaded(
+      worldsFor({ mutation }).filter((name) => names.includes(name)),
+      { mutation },
+    );
+    const beganSeconds = usedSeconds();
+    const { finding } = await search(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
+    const took = usedSeconds() - beganSeconds;
+    // A case that fails without the mistake, too, says nothing about it.
+    const plain = finding && (await storyOf(await WORLDS[finding.world]!.load({}), finding)).broken;
+    const found = finding !== undefined && plain === undefined;
+    const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
+    table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });
+    print(
+      `${found ? '✔' : '✘'} ${mutation.padEnd(34)} ${took.toFixed(1).padStart(6)} s  ${(finding?.world ?? '').padEnd(10)} ${what.split('\n')[0]!.slice(0, 90)}`,
+    );
+  }
+  const foundCount = table.filter(({ found }) => found).length;
+  print(`${foundCount} of ${table.length} mutants found`);
+  await write(table);
+  return foundCount < table.length ? 1 : 0;
+}

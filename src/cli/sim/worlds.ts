@@ -1,0 +1,75 @@
+/** The worlds that `kontiki sim --search` knows. A new world needs a line in `WORLDS`. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
+import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
+import { rulesFrom } from '#src/host/rules-module.ts';
+import type { CoreChoice } from '#src/lab/experiment.ts';
+import type { CoreCode } from '#src/lab/sim/search/core/blueprints.ts';
+import { coreWorld } from '#src/lab/sim/search/core/world.ts';
+import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
+import type { World } from '#src/lab/sim/search/world.ts';
+import { UsageError } from '../usage.ts';
+import { coreFrom } from './cores.ts';
+import { createSimHost } from './event-loop.ts';
+
+/** The code under test, as it is named on the command line and in a saved case. */
+export interface Code {
+  /** A planted mistake. */
+  mutation?: string | undefined;
+  /** The path of a module with rules. */
+  rules?: string | undefined;
+  core?: CoreChoice | undefined;
+  /** The folder of an older release. */
+  older?: string | undefined;
+}
+
+interface Known {
+  /** The mistakes that can be planted in this world. */
+  mutations: readonly string[];
+  /** What else of `Code` the world can use. */
+  takes: readonly (keyof Code)[];
+  load(code: Code): Promise<World>;
+}
+
+const planted = <Name extends string>(all: readonly Name[], { mutation }: Code): Name[] =>
+  all.filter((name) => name === mutation);
+
+export const WORLDS: Readonly<Record<string, Known>> = {
+  core: {
+    mutations: RAFT_MUTATIONS,
+    takes: ['rules', 'older'],
+    load: async (code) =>
+      coreWorld({
+        mutations: planted(RAFT_MUTATIONS, code),
+        rules: await rulesFrom(code.rules),
+        OlderRaft: await olderRaft(code.older),
+      }),
+  },
+  replicas: {
+    mutations: REPLICA_MUTATIONS,
+    takes: ['rules', 'core'],
+    async load(code) {
+      const rules = await rulesFrom(code.rules);
+      const core = await coreFrom(code.core, { rules });
+      return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
+    },
+  },
+};
+
+/** The names of the worlds that can run this code. */
+export function worldsFor(code: Code): string[] {
+  const given = (['rules', 'core', 'older'] as const).filter((part) => code[part] !== undefined);
+  const fits = ({ mutations, takes }: Known): boolean =>
+    (code.mutation === undefined || mutations.includes(code.mutation)) && given.every((part) => takes.includes(part));
+  return Object.keys(WORLDS).filter((name) => fits(WORLDS[name]!));
+}
+
+async function olderRaft(folder: string | undefined): Promise<CoreCode['OlderRaft']> {
+  if (folder === undefined) return undefined;
+  const path = join(folder, 'src/consensus/raft/raft.ts');
+  if (!existsSync(path))
+    throw new UsageError(`--older is '${folder}', and there is no ${path}; name a checkout of a release`);
+  return ((await import(pathToFileURL(path).href)) as { Raft: CoreCode['OlderRaft'] }).Raft;
+}

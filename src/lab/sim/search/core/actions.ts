@@ -1,0 +1,79 @@
+/** Says which actions a setup allows a member in its present state. */
+import type { History } from './history.ts';
+import type { View } from './member.ts';
+import type { Action, CoreSetup, Feature } from './setup.ts';
+
+export type Kind = Action['do'];
+
+/** The feature that each kind of action needs, and how often a walk takes it. Disks and snapshots go on like messages, and have no weight. */
+export const KINDS: Readonly<Record<Kind, { needs?: Feature; weight: number }>> = {
+  'time-out': { weight: 1 },
+  tick: { needs: 'heartbeats', weight: 2 },
+  'lose-leader': { weight: 0.3 },
+  'lose-link': { needs: 'heartbeats', weight: 0.3 },
+  'step-down': { weight: 0.2 },
+  propose: { needs: 'proposals', weight: 4 },
+  read: { needs: 'reads', weight: 1 },
+  snapshot: { needs: 'snapshots', weight: 1 },
+  transfer: { needs: 'transfers', weight: 1.5 },
+  change: { needs: 'changes', weight: 6 },
+  crash: { needs: 'crashes', weight: 0.4 },
+  'tear-write': { needs: 'torn writes', weight: 2 },
+  'lose-write': { needs: 'a lost write', weight: 1.5 },
+  damage: { needs: 'damage', weight: 0.3 },
+  sync: { weight: 0 },
+  'sync-all': { weight: 0 },
+  install: { weight: 0 },
+};
+
+export function kindsOf({ features }: CoreSetup): Kind[] {
+  const has = ({ needs }: { needs?: Feature }): boolean =>
+    needs === undefined || features.includes(needs) || (needs === 'heartbeats' && features.includes('one clock'));
+  return (Object.keys(KINDS) as Kind[]).filter((kind) => has(KINDS[kind]));
+}
+
+export function isPossible(kind: Kind, view: View, setup: CoreSetup, history: History): boolean {
+  const leads = view.role === 'leader';
+  const mayCrash = history.crashes < setup.crashesMax;
+  switch (kind) {
+    case 'time-out':
+      return !leads && (view.term < setup.termMax || view.doubt !== undefined);
+    case 'lose-leader':
+      return !leads && view.hearsLeader;
+    case 'propose':
+    case 'change':
+      return leads && view.log.length < setup.entriesMax;
+    case 'read':
+      return view.hearsLeader && view.reads < READS_MAX;
+    case 'snapshot':
+      return !view.isInstalling && view.commit > Math.max(1, view.disk.prefix.length);
+    case 'transfer':
+      return leads && view.term < setup.termMax;
+    case 'sync':
+    case 'sync-all':
+      return view.writes > 0;
+    case 'install':
+      return view.isInstalling;
+    case 'crash':
+      return mayCrash;
+    case 'tear-write':
+      return mayCrash && view.writes > 0;
+    case 'lose-write':
+      return mayCrash && view.mayLoseWrite && mayLoseWrite(view, setup, history);
+    case 'damage':
+      return mayCrash && view.disk.entries.length > 1;
+    default:
+      return leads;
+  }
+}
+
+/** The reads of one process. */
+const READS_MAX = 2;
+
+/** The losses that the manual excuses are left out (docs/repair.md): a second one, that of an only voter, and one on the older release. */
+function mayLoseWrite({ id, log }: View, { older }: CoreSetup, history: History): boolean {
+  return !history.hasLostWrite && !older.includes(id) && !log.some((name) => ONE_VOTER.test(name));
+}
+
+/** The name of a configuration in which one member decides alone. */
+const ONE_VOTER = /\{\d[+}]/;

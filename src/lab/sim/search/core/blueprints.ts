@@ -1,0 +1,83 @@
+/** Builds the members of a setup: their first disks, and the configuration of their cores. */
+import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
+import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
+import type { Message } from '#src/consensus/raft/types.ts';
+import { createPrng } from '../../random.ts';
+import type { Blueprint } from './member.ts';
+import { idsOf, type CoreSetup } from './setup.ts';
+
+/** The code under test. */
+export interface CoreCode {
+  mutations?: readonly RaftMutation[];
+  rules?: Partial<RaftRules> | undefined;
+  /** The core of an older release. Default: this core, with the behaviour of the last release. */
+  OlderRaft?: (new (options: RaftOptions) => Raft) | undefined;
+}
+
+/** How the last release differs. It also has the rule `completes`, and its answers to an inquiry name no voters. */
+const LAST_RELEASE: readonly RaftMutation[] = [
+  'cut-raises-term',
+  'candidate-takes-own-term',
+  'missing-repeats-batch',
+  'doubt-ends-with-last-entry',
+  'doubt-ends-in-one-round',
+  'doubt-ends-without-a-voter',
+  'doubt-asks-former-voters',
+];
+
+const ELECTION_TICKS = 6;
+/** Without a common clock a leader is heard until a step says otherwise, and each timer fires after one tick. */
+const NEVER_TICKS = 1_000_000;
+/** A core asks for larger random numbers only to tell its processes apart. */
+const WAIT_TICKS_MAX = 100_000;
+
+export function blueprintsOf(setup: CoreSetup, code: CoreCode, mark: (name: string) => void): Blueprint[] {
+  const ids = idsOf(setup);
+  const founders = setup.voters + setup.learners;
+  const [voters, learners] = [ids.slice(0, setup.voters), ids.slice(setup.voters, founders)];
+  const first = bootstrapState({ voters, votersOutgoing: [], learners, addresses: {} });
+  const hasClock = setup.features.includes('one clock');
+  return ids.map((id, at) => {
+    const isOlder = setup.older.includes(id);
+    const config = configOf(setup, code, isOlder);
+    const Core = (isOlder ? code.OlderRaft : undefined) ?? Raft;
+    return {
+      id,
+      disk: { snapshot: undefined, prefix: [], ...(at < founders ? first : { hardState: undefined, entries: [] }) },
+      hasSlowDisk: setup.features.includes('slow disks'),
+      sends: isOlder ? withoutVoters : undefined,
+      start(recovered, life) {
+        const prng = hasClock ? createPrng(life, id) : undefined;
+        const randomBelow = (bound: number): number =>
+          bound > WAIT_TICKS_MAX ? (life * 1000) % bound : (prng?.below(bound) ?? 0);
+        return new Core({ id, config, randomBelow, recovered, mark });
+      },
+    };
+  });
+}
+
+function configOf({ features }: CoreSetup, code: CoreCode, isOlder: boolean): RaftConfig {
+  const hasClock = features.includes('one clock');
+  const rules: Partial<RaftRules> = {
+    ...(features.includes('no pre-vote') ? { asksFirst: () => false } : {}),
+    ...(features.includes('missing') || isOlder ? { completes: () => true } : {}),
+    ...code.rules,
+    ...(hasClock ? {} : { electionWait: () => 1 }),
+  };
+  return {
+    ...RAFT_DEFAULTS,
+    electionTimeoutTicks: hasClock ? ELECTION_TICKS : NEVER_TICKS,
+    ...(hasClock ? { restingHeartbeatTicks: 2 } : {}),
+    ...(features.includes('leases') && hasClock ? { readMode: 'lease', leaseMs: ELECTION_TICKS - 1 } : {}),
+    // Even an empty entry is too much for a second one.
+    ...(features.includes('small messages') ? { appendBytesMax: -1, inflightMessagesMax: 2 } : {}),
+    rules,
+    mutations: new Set(isOlder ? (code.OlderRaft === undefined ? LAST_RELEASE : []) : code.mutations),
+  };
+}
+
+function withoutVoters(message: Message): Message {
+  if (message.type !== 'voteReply') return message;
+  const { voters: _voters, ...rest } = message;
+  return rest;
+}

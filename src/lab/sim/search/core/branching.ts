@@ -1,0 +1,195 @@
+/**
+ * The world `core` for the exhaustive search. A core cannot be copied, so each state of a member gets a fingerprint, and what it does on an
+ * input is computed once, by playing its inputs again. A state of the group then only combines numbers. A message stays under way for ever
+ * and may arrive at any time, often or never. There is no clock: any timer may fire at any moment.
+ */
+import type { Core } from '#src/consensus/raft/core.ts';
+import type { Entry } from '#src/consensus/raft/types.ts';
+import { deliveryOf } from '../mail.ts';
+import type { Branching, Broken } from '../world.ts';
+import { isPossible, kindsOf, type Kind } from './actions.ts';
+import { nameOf } from './disk.ts';
+import { History } from './history.ts';
+import type { CoreLetter } from './letters.ts';
+import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
+import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
+
+/** Bounds of a member besides those of the setup: writes that wait, times that a leader begins anew with a member, rounds of a doubt. */
+const [WRITES_MAX, GENERATION_MAX, INQUIRIES_MAX] = [2, 3, 2];
+
+/** An action, or the arrival of a message. */
+interface Event {
+  readonly step: CoreStep;
+  readonly input: Input;
+  /** The member, by its place. */
+  readonly at: number;
+  /** Of a message: its bit in `options`. */
+  readonly bit: bigint;
+}
+
+/** A state of one member. */
+interface Local {
+  readonly number: number;
+  readonly view: View;
+  readonly inputs: readonly Input[];
+  readonly isOutside: boolean;
+  readonly moves: Map<Event, { to: Local; effect: Effect; sent: Event[] }>;
+}
+
+const shown = (value: unknown): string =>
+  JSON.stringify(value, (key, one: unknown) => {
+    if (key === 'entries') return (one as Entry[]).map((entry) => `${entry.index} ${nameOf(entry)}`);
+    return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
+  });
+
+/** All states of members and all events that a search has met. */
+class Tables {
+  readonly setup: CoreSetup;
+  readonly actions: Event[];
+  readonly events = new Map<CoreStep, Event>();
+  readonly #blueprints: readonly Blueprint[];
+  readonly #locals = new Map<string, Local>();
+  readonly #letters = new Map<string, Event>();
+
+  constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
+    this.setup = setup;
+    this.#blueprints = blueprints;
+    const ids = idsOf(setup);
+    this.actions = ids.flatMap((id, at) =>
+      kindsOf(setup)
+        .flatMap((kind) => actionsOf(kind, id, ids))
+        .map((step) => ({ step, input: step, at, bit: 0n })),
+    );
+    for (const event of this.actions) this.events.set(event.step, event);
+  }
+
+  first(): Local[] {
+    return this.#blueprints.map((blueprint) => this.#localOf(new Member(blueprint), []));
+  }
+
+  move(from: Local, event: Event): { to: Local; effect: Effect; sent: Event[] } {
+    let move = from.moves.get(event);
+    if (move !== undefined) return move;
+    const member = new Member(this.#blueprints[event.at]!);
+    for (const input of from.inputs) member.take(input);
+    const effect = member.take(event.input);
+    const to = this.#localOf(member, [...from.inputs, event.input]);
+    move = { to, effect: { ...effect, view: to.view }, sent: effect.sent.map((letter) => this.#eventOf(letter)) };
+    from.moves.set(event, move);
+    return move;
+  }
+
+  #eventOf(letter: CoreLetter): Event {
+    const key = shown(letter);
+    let event = this.#letters.get(key);
+    if (event !== undefined) return event;
+    const at = this.#blueprints.findIndex(({ id }) => id === letter.to);
+    event = { step: deliveryOf(letter), input: { do: 'receive', letter }, at, bit: 1n << BigInt(this.#letters.size) };
+    this.#letters.set(key, event);
+    this.events.set(event.step, event);
+    return event;
+  }
+
+  #localOf(member: Member, inputs: readonly Input[]): Local {
+    const { view } = member;
+    const { raft, rest } = member.innards;
+    const { core } = raft as unknown as { core: Core };
+    const { features, termMax, entriesMax } = this.setup;
+    const losable = features.includes('a lost write') ? member.lastBatch : undefined;
+    const key = shown([view.id, view.log, view.hearsLeader, fingerprintOf(core), rest, losable]);
+    let local = this.#locals.get(key);
+    if (local !== undefined) return local;
+    const isOutside =
+      view.term > termMax ||
+      view.log.length > entriesMax ||
+      view.writes > WRITES_MAX ||
+      (core.doubt?.inquiry ?? 0) % 1000 > INQUIRIES_MAX ||
+      [...core.progress.values()].some(({ generation }) => generation > GENERATION_MAX);
+    local = { number: this.#locals.size, view, inputs, isOutside, moves: new Map() };
+    this.#locals.set(key, local);
+    return local;
+  }
+}
+
+/** Everything of a core but its clocks. The private lists of its reads are left out, so no small setup has reads. */
+function fingerprintOf(core: Core): unknown[] {
+  const { role, currentTerm, votedFor, leader, commitIndex, appliedIndex, transferee, log, tick } = core;
+  const election = role === 'candidate' || role === 'preCandidate' ? [core.votes, core.campaignTransfer] : undefined;
+  const progress = [...core.progress].map(([id, { sinceTick, askedTick, contactTick: _, ...rest }]) => [
+    ...[id, rest, sinceTick === tick, askedTick === tick],
+  ]);
+  return [
+    ...[role, currentTerm, votedFor, leader, commitIndex, appliedIndex, transferee, election, progress],
+    ...[log.firstIndex, log.persistedIndex, core.doubt, core.impaired && [core.repairTo, `${core.repairTerm}`]],
+  ];
+}
+
+function actionsOf(kind: Kind, on: string, ids: readonly string[]): Action[] {
+  const others = ids.filter((id) => id !== on);
+  if (kind === 'transfer' || kind === 'lose-link') return others.map((to) => ({ do: kind, on, to }));
+  if (kind === 'damage') return [{ do: kind, on, entries: 1 }];
+  if (kind !== 'change') return [{ do: kind, on }];
+  const sets = ids.reduce<string[][]>((all, id) => all.flatMap((set) => [set, [...set, id]]), [[]]);
+  return sets
+    .filter(({ length }) => length > 1)
+    .map((voters) => ({ do: kind, on, change: { type: 'setVoters', voters } }));
+}
+
+class GroupState implements Branching<CoreStep> {
+  broken: Broken | undefined;
+  readonly options: bigint;
+  readonly #tables: Tables;
+  readonly #locals: readonly Local[];
+  readonly #letters: readonly Event[];
+  readonly #history: History;
+  #key: string | undefined;
+
+  constructor(
+    tables: Tables,
+    locals: readonly Local[],
+    history: History,
+    mail: { letters: readonly Event[]; bits: bigint },
+  ) {
+    this.#tables = tables;
+    this.#locals = locals;
+    this.#history = history;
+    this.#letters = mail.letters;
+    this.options = mail.bits;
+  }
+
+  get key(): string {
+    const { leaders, committed, committedIn, crashes, hasLostWrite } = this.#history;
+    const numbers = this.#locals.map(({ number }) => number);
+    return (this.#key ??= `${numbers.join()} ${leaders.join()} ${committed.join()} ${committedIn.join()} ${crashes} ${hasLostWrite}`);
+  }
+
+  steps(): CoreStep[] {
+    const { actions, setup } = this.#tables;
+    const possible = actions.filter(({ input, at }) =>
+      isPossible(input.do as Kind, this.#locals[at]!.view, setup, this.#history),
+    );
+    return [...possible, ...this.#letters].map(({ step }) => step);
+  }
+
+  after(step: CoreStep): GroupState | undefined {
+    const event = this.#tables.events.get(step)!;
+    const from = this.#locals[event.at]!;
+    const { to, effect, sent } = this.#tables.move(from, event);
+    const fresh = sent.filter(({ bit }) => (this.options & bit) === 0n);
+    if (to === from && fresh.length === 0 && effect.broken === undefined) return undefined;
+    const locals = this.#locals.with(event.at, to);
+    const history = this.#history.copy();
+    const views = locals.map(({ view }) => view);
+    const broken = history.judge(event.input, from.view, effect, views);
+    // The step that leaves the bounds is judged, too: a second leader has one more entry.
+    if (to.isOutside && broken === undefined) return undefined;
+    const letters = fresh.length === 0 ? this.#letters : [...this.#letters, ...new Set(fresh)];
+    const bits = fresh.reduce((all, { bit }) => all | bit, this.options);
+    return Object.assign(new GroupState(this.#tables, locals, history, { letters, bits }), { broken });
+  }
+}
+
+export function firstState(setup: CoreSetup, blueprints: readonly Blueprint[]): Branching<CoreStep> {
+  const tables = new Tables(setup, blueprints);
+  return new GroupState(tables, tables.first(), new History(setup), { letters: [], bits: 0n });
+}

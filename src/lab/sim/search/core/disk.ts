@@ -1,0 +1,86 @@
+/**
+ * What a member of the world `core` has on its disk, as a value, and what the ways in which a disk fails leave of it. The bytes of the real
+ * log are in the world `replicas`.
+ */
+import { decodeConfiguration, isJoint } from '#src/consensus/raft/configuration.ts';
+import { endsBefore } from '#src/consensus/raft/doubt.ts';
+import type { Entry, HardState, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
+
+type EntryId = { index: number; term: number };
+export type Write = Pick<Ready, 'hardState' | 'entries'>;
+
+export interface Disk {
+  readonly hardState: HardState | undefined;
+  readonly snapshot: SnapshotMeta | undefined;
+  /** The names of the entries that the snapshot replaces. */
+  readonly prefix: readonly string[];
+  readonly entries: readonly Entry[];
+  readonly repairTo?: number | undefined;
+  readonly repairTerm?: number | undefined;
+  readonly doubt?: EntryId | undefined;
+}
+
+const names = new WeakMap<Entry, string>();
+const decoder = new TextDecoder();
+
+/** The term and the content of an entry: `2` is a no-op, `2a` a command, `2{123&124}` a joint configuration, `2{12+3}` one with a learner. */
+export function nameOf(entry: Entry): string {
+  let name = names.get(entry);
+  if (name === undefined) names.set(entry, (name = `${entry.term}${contentOf(entry)}`));
+  return name;
+}
+
+function contentOf({ type, data }: Entry): string {
+  if (type !== 'configuration') return data.length === 0 ? '' : decoder.decode(data);
+  const configuration = decodeConfiguration(data);
+  const { voters, votersOutgoing, learners } = configuration;
+  const short = (ids: readonly string[]): string => ids.toSorted().join('').replaceAll('n', '');
+  const outgoing = isJoint(configuration) ? `&${short(votersOutgoing)}` : '';
+  return `{${short(voters)}${outgoing}${learners.length > 0 ? `+${short(learners)}` : ''}}`;
+}
+
+export function nameAt({ prefix, entries }: Disk, index: number): string | undefined {
+  const entry = entries[index - prefix.length - 1];
+  return entry === undefined ? prefix[index - 1] : nameOf(entry);
+}
+
+export function written(disk: Disk, { hardState = disk.hardState, entries }: Write): Disk {
+  const fresh = entries.filter(({ index }) => index > disk.prefix.length);
+  if (fresh[0] === undefined) return { ...disk, hardState };
+  const kept = disk.entries.slice(0, fresh[0].index - disk.prefix.length - 1);
+  return { ...disk, hardState, entries: [...kept, ...fresh] };
+}
+
+export function withSnapshot(disk: Disk, snapshot: SnapshotMeta, prefix: readonly string[]): Disk {
+  if (snapshot.index <= disk.prefix.length) return disk;
+  const fits = disk.entries.some(({ index, term }) => index === snapshot.index && term === snapshot.term);
+  return { ...disk, snapshot, prefix, entries: fits ? disk.entries.filter(({ index }) => index > snapshot.index) : [] };
+}
+
+/** A batch up to this entry is not whole. Its front says how far it went. */
+export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
+  const isNews = (than: EntryId | undefined): boolean =>
+    than === undefined || endsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
+  return isNews(disk.entries.at(-1) ?? disk.snapshot) && isNews(disk.doubt)
+    ? { ...disk, doubt: { index, term } }
+    : disk;
+}
+
+/**
+ * Returns true if the front of this batch tells all that was promised with it. It does not if the batch has a term or a vote that is
+ * newer than its last entry: the loss of such a batch can go unnoticed (docs/repair.md).
+ */
+export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean {
+  const [old, now] = [before.hardState, after.hardState];
+  return now?.currentTerm === last.term || (old?.currentTerm === now?.currentTerm && old?.votedFor === now?.votedFor);
+}
+
+/** The last entries are damaged. Term and vote are kept twice, and stay. */
+export function damaged(disk: Disk, count: number): Disk {
+  return {
+    ...disk,
+    entries: disk.entries.slice(0, -count),
+    repairTo: Math.max(disk.repairTo ?? 0, disk.prefix.length + disk.entries.length),
+    repairTerm: Math.max(disk.repairTerm ?? 0, disk.hardState?.currentTerm ?? 0),
+  };
+}

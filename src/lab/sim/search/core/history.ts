@@ -1,0 +1,156 @@
+/** Remembers what the members of the world `core` have shown, and checks the guarantees of Raft (figure 3 of the paper) after each step. */
+import { hasQuorum } from '#src/consensus/raft/configuration.ts';
+import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { Broken } from '../world.ts';
+import { nameAt } from './disk.ts';
+import type { Effect, Input, View } from './member.ts';
+import type { CoreSetup } from './setup.ts';
+
+const broken = (rule: string, message: string): Broken => ({ rule, message });
+
+/** Its lists are replaced and never changed, so a copy is cheap. */
+export class History {
+  /** The leader of each term. */
+  leaders: readonly (NodeId | undefined)[] = [];
+  /** The names of the committed entries, and the terms in which they were committed. */
+  committed: readonly string[] = [];
+  committedIn: readonly number[] = [];
+  /** The reads that wait, each with the number of entries that were committed when it began. */
+  reads: readonly { on: NodeId; id: number; least: number }[] = [];
+  /** The votes that have left their voters. */
+  votes: readonly { voter: NodeId; term: number; candidate: NodeId }[] = [];
+  termMax = 1;
+  crashes = 0;
+  hasLostWrite = false;
+  readonly #setup: CoreSetup;
+
+  constructor(setup: CoreSetup) {
+    this.#setup = setup;
+  }
+
+  copy(): History {
+    return Object.assign(new History(this.#setup), this);
+  }
+
+  /** `views` has the member's new view already. */
+  judge(input: Input, before: View, effect: Effect, views: readonly View[]): Broken | undefined {
+    const { view } = effect;
+    this.#note(input, view);
+    return (
+      this.#oneLeader(view) ??
+      this.#newTerm(view) ??
+      this.#oneVote(effect) ??
+      this.#sameCommits(before, view, views) ??
+      this.#completeLeaders(views) ??
+      (view.log === before.log ? undefined : matchingLogs(view, views)) ??
+      this.#freshReads(effect) ??
+      soundDisk(view) ??
+      effect.broken
+    );
+  }
+
+  #note(input: Input, { id: on, reads }: View): void {
+    if (input.do === 'read') this.reads = [...this.reads, { on, id: reads, least: this.committed.length }];
+    if (input.do !== 'crash' && input.do !== 'tear-write' && input.do !== 'lose-write' && input.do !== 'damage') return;
+    this.crashes += 1;
+    this.hasLostWrite ||= input.do === 'lose-write';
+    this.reads = this.reads.filter((read) => read.on !== on);
+  }
+
+  #oneLeader({ id, role, term }: View): Broken | undefined {
+    const known = this.leaders[term];
+    if (role !== 'leader' || known === id) return undefined;
+    if (known !== undefined) return broken('Election Safety', `${known} and ${id} both lead term ${term}`);
+    this.leaders = Object.assign([...this.leaders], { [term]: id });
+    return undefined;
+  }
+
+  /** A new term deposes the leader, so only an election may begin one. Between two members of the last release `missing` does so, too. */
+  #newTerm({ id, term, votedFor }: View): Broken | undefined {
+    if (term <= this.termMax) return undefined;
+    this.termMax = term;
+    const { older } = this.#setup;
+    if (votedFor === id || (older.length > 1 && older.includes(id))) return undefined;
+    return broken('No disruption', `${id} begins term ${term} without standing in it, which deposes any leader`);
+  }
+
+  #oneVote({ sent }: Effect): Broken | undefined {
+    for (const { from: voter, to: candidate, message } of sent) {
+      if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
+      const { term } = message;
+      const known = this.votes.find((vote) => vote.voter === voter && vote.term === term);
+      if (known === undefined) this.votes = [...this.votes, { voter, term, candidate }];
+      else if (known.candidate !== candidate)
+        return broken('One vote', `${voter} votes for ${known.candidate} and for ${candidate} in term ${term}`);
+    }
+    return undefined;
+  }
+
+  #sameCommits(before: View, view: View, views: readonly View[]): Broken | undefined {
+    const { id, log, commit, term } = view;
+    if (commit === before.commit && log === before.log && this.committed.length > 0) return undefined;
+    const known = Math.min(commit, this.committed.length);
+    for (let at = 0; at < known; at += 1)
+      if (log[at] !== this.committed[at])
+        return broken(
+          'State Machine Safety',
+          `entry ${at + 1} is committed as ${this.committed[at]}, and on ${id} as ${log[at]}`,
+        );
+    if (commit === known) return undefined;
+    this.committed = log.slice(0, commit);
+    this.committedIn = this.committed.map((_, at) => this.committedIn[at] ?? (at === 0 ? 1 : term));
+    // A disk counts although it lacks the entry only if it had called this very entry durable.
+    const name = log[commit - 1];
+    const has = (member: NodeId): boolean =>
+      views.some(
+        (one) => one.id === member && (nameAt(one.disk, commit) === name || one.lost.includes(`${commit} ${name}`)),
+      );
+    if (hasQuorum(before.configuration, has) || hasQuorum(view.configuration, has)) return undefined;
+    return broken('Durability', `${id} commits entry ${commit} (${name}), and no quorum has it on disk`);
+  }
+
+  #completeLeaders(views: readonly View[]): Broken | undefined {
+    for (const { id, role, term, log } of views) {
+      if (role !== 'leader') continue;
+      const at = this.committed.findIndex((name, i) => this.committedIn[i]! < term && log[i] !== name);
+      if (at >= 0)
+        return broken(
+          'Leader Completeness',
+          `${id} leads term ${term} without the committed entry ${at + 1} (${this.committed[at]})`,
+        );
+    }
+    return undefined;
+  }
+
+  #freshReads({ view: { id: on }, confirmed }: Effect): Broken | undefined {
+    for (const { id, index } of confirmed) {
+      const read = this.reads.find((one) => one.on === on && one.id === id);
+      if (read === undefined) continue;
+      this.reads = this.reads.filter((one) => one !== read);
+      if (index < read.least)
+        return broken(
+          'Linearizable reads',
+          `${on} answers a read at entry ${index}; entry ${read.least} was committed when it began`,
+        );
+    }
+    return undefined;
+  }
+}
+
+function matchingLogs(view: View, views: readonly View[]): Broken | undefined {
+  for (const other of views) {
+    const differsAt = view.log.findIndex((name, at) => name !== other.log[at]);
+    for (let at = differsAt; at >= 0 && at < Math.min(view.log.length, other.log.length); at += 1)
+      if (Number.parseInt(view.log[at]!, 10) === Number.parseInt(other.log[at]!, 10))
+        return broken(
+          'Log Matching',
+          `${view.id} has ${view.log.join(' ')}, and ${other.id} has ${other.log.join(' ')}`,
+        );
+  }
+  return undefined;
+}
+
+function soundDisk({ id, impaired, lost }: View): Broken | undefined {
+  if (!impaired || lost.length > 0) return undefined;
+  return broken('Kept promises', `${id} lacks an entry that it had acknowledged, although its disk has lost nothing`);
+}

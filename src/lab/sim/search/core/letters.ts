@@ -1,0 +1,41 @@
+/** The messages of the world `core`, each with a hash of its content. */
+import type { Message, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { Letter } from '../mail.ts';
+
+/** A snapshot travels as one message, with the names of the entries that it replaces. */
+export type Offer = { type: 'snapshot'; term: number; meta: SnapshotMeta; prefix: readonly string[] };
+export type CoreLetter = Letter<Message | Offer>;
+
+export function letterOf(from: NodeId, to: NodeId, message: Message | Offer): CoreLetter {
+  let id = message.term;
+  for (const field of fieldsOf(message)) id = (Math.imul(id, 0x2c1b3c6d) + Number(field ?? -1) + (id >>> 17)) | 0;
+  return { from, to, type: message.type, id: id >>> 2, message };
+}
+
+/** A loop over the fields of any message would take a third of the search's time. */
+function fieldsOf(one: Message | Offer): (number | boolean | undefined)[] {
+  switch (one.type) {
+    case 'vote':
+      return [one.preVote, one.lastLogIndex, one.lastLogTerm, one.transfer, one.commitIndex, one.inquiry];
+    case 'voteReply':
+      return [one.preVote, one.granted, one.inquiry, one.lastLogIndex, one.lastLogTerm, one.voters?.length];
+    case 'missing':
+      return [one.prevIndex, one.prevTerm, one.entries.length, one.lastLogIndex, one.lastLogTerm];
+    case 'append':
+      return [one.prevIndex, one.prevTerm, one.entries.length, one.commitIndex, one.generation];
+    case 'appendReply':
+      return [one.rejected, one.index, one.hintIndex, one.hintTerm, one.generation, one.impaired];
+    case 'heartbeat':
+      return [one.commitIndex, one.commitTerm, one.context, one.restTicks];
+    case 'heartbeatReply':
+      return [one.context];
+    case 'readIndex':
+      return [one.id % 9973];
+    case 'readIndexReply':
+      return [one.id % 9973, one.index];
+    case 'snapshot':
+      return [one.meta.index];
+    case 'timeoutNow':
+      return [];
+  }
+}

@@ -1,0 +1,319 @@
+/** One member of the world `core`: the real Raft core, its disk, and the work that a replica does between them. */
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
+import type { Configuration, Entry, Message, NodeId, Ready, Role, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import { brokenRules } from '../../consensus/rules.ts';
+import type { Broken } from '../world.ts';
+import { cutOff, damaged, nameOf, showsItsLoss, withSnapshot, written, type Disk } from './disk.ts';
+import { letterOf, type CoreLetter, type Offer } from './letters.ts';
+import type { Action } from './setup.ts';
+
+export type Input = Action | { do: 'receive'; letter: CoreLetter };
+
+/** What the checks and the search see of a member. It never changes. */
+export interface View {
+  readonly id: NodeId;
+  readonly role: Role;
+  readonly term: number;
+  readonly votedFor: NodeId | undefined;
+  readonly hearsLeader: boolean;
+  /** The names of all entries, also of those in a snapshot. */
+  readonly log: readonly string[];
+  readonly commit: number;
+  readonly configuration: Configuration;
+  readonly disk: Disk;
+  /** The entries that the disk had called durable and has lost, as `index name`. */
+  readonly lost: readonly string[];
+  readonly writes: number;
+  readonly isInstalling: boolean;
+  readonly impaired: boolean;
+  readonly doubt: { index: number; term: number } | undefined;
+  readonly mayLoseWrite: boolean;
+  readonly isHandingOver: boolean;
+  /** The number of reads that this process has begun. */
+  readonly reads: number;
+}
+
+export interface Effect {
+  readonly view: View;
+  readonly sent: readonly CoreLetter[];
+  readonly confirmed: Ready['reads'];
+  readonly broken: Broken | undefined;
+}
+
+export interface Blueprint {
+  id: NodeId;
+  disk: Disk;
+  /** Starts a core. `life` counts the starts before. */
+  start(recovered: RaftOptions['recovered'], life: number): Raft;
+  hasSlowDisk: boolean;
+  /** Changes a message on its way out. */
+  sends?: ((message: Message) => Message) | undefined;
+}
+
+const encoder = new TextEncoder();
+
+export class Member {
+  view: View;
+  readonly #blueprint: Blueprint;
+  #raft: Raft;
+  #disk: Disk;
+  #life = 0;
+  /** Readies that wait for the disk, in order. */
+  #writes: Ready[] = [];
+  /** The disk before its last batch, and the entries of that batch. */
+  #lastBatch: { before: Disk; entries: Entry[] } | undefined;
+  #installing: { from: NodeId; offer: Offer } | undefined;
+  #lost: readonly string[] = [];
+  #reads = 0;
+  /** The tick of the common clock up to which the core was told the time. */
+  #tick = 0;
+  #sent: CoreLetter[] = [];
+  #confirmed: Ready['reads'] = [];
+
+  constructor(blueprint: Blueprint) {
+    this.#blueprint = blueprint;
+    this.#disk = blueprint.disk;
+    this.#raft = this.#started();
+    this.#pump();
+    this.view = this.#viewNow(undefined);
+  }
+
+  /** The tick of the common clock at which a timer of this member fires. */
+  get dueTick(): number {
+    return this.#tick + this.#raft.ticksUntilDue();
+  }
+
+  /** All that this member's future depends on, but for its timers. */
+  get innards(): { raft: Raft; rest: unknown[] } {
+    const writes = this.#writes.map(({ hardState, entries, messagesAfterPersist }) => [
+      hardState,
+      entries,
+      messagesAfterPersist,
+    ]);
+    return { raft: this.#raft, rest: [writes, this.#disk, this.#installing, this.#lost, this.#reads] };
+  }
+
+  get lastBatch(): unknown {
+    return this.#lastBatch;
+  }
+
+  /** `now`: the tick of the common clock, if there is one. */
+  take(input: Input, now?: number): Effect {
+    const [before, raft] = [this.view, this.#raft];
+    const { configurationIndex: configuration, lastTerm } = raft.log;
+    [this.#sent, this.#confirmed] = [[], []];
+    let broken: Broken | undefined;
+    try {
+      if (now !== undefined) this.#catchUp(now);
+      this.#act(input, now);
+      this.#pump();
+      this.view = this.#viewNow(raft === this.#raft ? before : undefined);
+      const seen = { role: before.role, term: before.term, commit: before.commit, configuration, lastTerm };
+      const [message] = brokenRules(this.#raft, raft === this.#raft ? seen : undefined, Infinity);
+      if (message !== undefined) broken = { rule: 'Rules of Raft', message };
+    } catch (error) {
+      if (isFault(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: messageOf(error) };
+      else broken = { rule: 'Assertion', message: `${before.id} ends: ${messageOf(error)}` };
+    }
+    return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
+  }
+
+  #catchUp(now: number): void {
+    this.#raft.passTime(now);
+    if (now > this.#tick) this.#raft.tick(now - this.#tick);
+    this.#tick = now;
+  }
+
+  #act(input: Input, now: number | undefined): void {
+    const raft = this.#raft;
+    switch (input.do) {
+      case 'receive':
+        return this.#receive(input.letter);
+      case 'time-out':
+      case 'tick':
+        return now === undefined ? raft.tick(raft.ticksUntilDue()) : undefined;
+      case 'lose-leader':
+        return raft.unreachable(raft.leader ?? '');
+      case 'lose-link':
+        raft.unreachable(input.to);
+        return raft.snapshotSent(input.to, false);
+      case 'step-down':
+        return raft.stepDown();
+      case 'propose':
+        return void raft.propose([encoder.encode(String.fromCharCode(97 + (this.#life % 26)))]);
+      case 'read':
+        return void raft.readIndex((this.#reads += 1));
+      case 'transfer':
+        return void raft.transferLeadership(input.to);
+      case 'change':
+        return this.#change(input);
+      case 'snapshot':
+        return this.#takeSnapshot();
+      case 'install':
+        return this.#install();
+      case 'sync':
+      case 'sync-all':
+        return this.#sync(input.do === 'sync' ? 1 : Infinity);
+      default:
+        this.#disk = this.#diskAfter(input);
+        this.#life += 1;
+        this.#raft = this.#started();
+    }
+  }
+
+  #change({ change }: Action & { do: 'change' }): void {
+    try {
+      this.#raft.proposeConfiguration(change);
+    } catch (error) {
+      // A change that makes no sense is refused, and nothing happens.
+      if (!isFault(error, 'RAFT_BAD_CHANGE')) throw error;
+    }
+  }
+
+  #diskAfter(crash: Action): Disk {
+    const disk = this.#disk;
+    const lose = (entries: readonly Entry[]): void => {
+      this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${nameOf(entry)}`)];
+    };
+    if (crash.do === 'damage') {
+      lose(disk.entries.slice(-crash.entries));
+      return damaged(disk, crash.entries);
+    }
+    if (crash.do === 'lose-write' && this.#lastBatch !== undefined) {
+      const { before, entries } = this.#lastBatch;
+      lose(entries);
+      // Notes are files of their own.
+      return cutOff({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
+    }
+    const last = crash.do === 'tear-write' ? this.#writes.flatMap(({ entries }) => entries).at(-1) : undefined;
+    return last === undefined ? disk : cutOff(disk, last);
+  }
+
+  #started(): Raft {
+    this.#writes = [];
+    this.#lastBatch = this.#installing = undefined;
+    this.#reads = 0;
+    return this.#blueprint.start({ ...this.#disk, entries: [...this.#disk.entries] }, this.#life);
+  }
+
+  #receive({ from, message }: CoreLetter): void {
+    if (message.type !== 'snapshot') {
+      if (this.#installing === undefined || !('entries' in message)) this.#raft.receive(from, message);
+    } else if (this.#installing === undefined && this.#raft.offersSnapshot(from, message.term, message.meta))
+      this.#installing = { from, offer: message };
+  }
+
+  #install(): void {
+    if (this.#installing === undefined) return;
+    const { from, offer } = this.#installing;
+    this.#installing = undefined;
+    this.#keepSnapshot(offer.meta, offer.prefix);
+    this.#raft.snapshotInstalled(from, offer.meta);
+  }
+
+  #takeSnapshot(): void {
+    const { appliedIndex: index, log } = this.#raft;
+    if (index <= this.#disk.prefix.length) return;
+    const { configuration, index: configurationIndex } = log.configurationAt(index);
+    const meta = { index, term: log.termAt(index) ?? 0, configuration, configurationIndex };
+    this.#keepSnapshot(meta, this.view.log.slice(0, index));
+    this.#raft.compact(index);
+  }
+
+  /** The record of a snapshot goes into the log behind the writes that wait. */
+  #keepSnapshot(meta: SnapshotMeta, prefix: readonly string[]): void {
+    this.#sync(Infinity);
+    this.#disk = withSnapshot(this.#disk, meta, prefix);
+    this.#lastBatch = undefined;
+  }
+
+  #pump(): void {
+    const raft = this.#raft;
+    for (let ready = raft.ready(); ready !== undefined; ready = raft.ready()) {
+      this.#send(ready.messages);
+      if (ready.hardState !== undefined || (this.#writes.length > 0 && ready.messagesAfterPersist.length > 0))
+        this.#writes.push(ready);
+      else this.#send(ready.messagesAfterPersist);
+      const last = ready.committed.at(-1);
+      if (last !== undefined) raft.applied(last.index);
+      this.#confirmed.push(...ready.reads);
+      const { snapshot: meta, prefix } = this.#disk;
+      for (const to of ready.snapshotsFor)
+        if (meta !== undefined)
+          this.#sent.push(letterOf(raft.id, to, { type: 'snapshot', term: raft.currentTerm, meta, prefix }));
+      if (!this.#blueprint.hasSlowDisk) this.#sync(Infinity);
+    }
+    this.#keepNotes();
+  }
+
+  /** Makes this many writes durable, as one batch. */
+  #sync(count: number): void {
+    const before = this.#disk;
+    const entries: Entry[] = [];
+    for (let left = count; this.#writes[0] !== undefined && (left > 0 || !this.#writes[0].hardState);) {
+      const ready = this.#writes.shift()!;
+      if (ready.hardState !== undefined) {
+        left -= 1;
+        this.#disk = written(this.#disk, ready);
+        entries.push(...ready.entries);
+        this.#raft.persisted(ready.id);
+      }
+      this.#send(ready.messagesAfterPersist);
+    }
+    if (this.#disk === before) return;
+    const last = entries.at(-1);
+    this.#lastBatch = last !== undefined && showsItsLoss(before, this.#disk, last) ? { before, entries } : undefined;
+  }
+
+  /** Writes and removes the notes of damage and doubt, when a replica does. */
+  #keepNotes(): void {
+    const { impaired, lostTo, log, doubt } = this.#raft;
+    const { repairTo = 0, doubt: noted } = this.#disk;
+    if (impaired && lostTo.index > repairTo)
+      this.#disk = { ...this.#disk, repairTo: lostTo.index, repairTerm: lostTo.term };
+    else if (repairTo > 0 && !impaired && log.persistedIndex >= repairTo)
+      this.#disk = { ...this.#disk, repairTo: undefined, repairTerm: undefined };
+    if (noted !== undefined && doubt === undefined && log.persistedIndex === log.lastIndex)
+      this.#disk = { ...this.#disk, doubt: undefined };
+  }
+
+  #send(messages: Ready['messages']): void {
+    const { id, sends } = this.#blueprint;
+    for (const { to, message } of messages) this.#sent.push(letterOf(id, to, sends?.(message) ?? message));
+  }
+
+  #viewNow(before: View | undefined): View {
+    const raft = this.#raft;
+    const { doubt } = raft;
+    return {
+      id: raft.id,
+      role: raft.role,
+      term: raft.currentTerm,
+      votedFor: raft.votedFor,
+      hearsLeader: raft.hearsLeader,
+      log: this.#namesOfLog(before?.log),
+      commit: raft.commitIndex,
+      configuration: raft.configuration,
+      disk: this.#disk,
+      lost: this.#lost,
+      writes: this.#writes.length,
+      isInstalling: this.#installing !== undefined,
+      impaired: raft.impaired,
+      doubt: doubt && { index: doubt.index, term: doubt.term },
+      mayLoseWrite: this.#lastBatch !== undefined,
+      isHandingOver: raft.transferee !== undefined,
+      reads: this.#reads,
+    };
+  }
+
+  /** Gives the same list as long as the log is the same, so that the checks can skip it. */
+  #namesOfLog(before: readonly string[] | undefined): readonly string[] {
+    const { log } = this.#raft;
+    const last = log.entryAt(log.lastIndex);
+    if (before?.length === log.lastIndex && last !== undefined && before.at(-1) === nameOf(last)) return before;
+    const names = this.#disk.prefix.slice(0, log.firstIndex - 1);
+    for (let index = log.firstIndex; index <= log.lastIndex; index += 1) names.push(nameOf(log.entryAt(index)!));
+    return names;
+  }
+}

@@ -1,0 +1,102 @@
+/** One run of the world `core`: members, the messages between them, and the checks after each step. */
+import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { Prng } from '../../random.ts';
+import { Mail } from '../mail.ts';
+import type { Broken, Run, Situation } from '../world.ts';
+import { isPossible, kindsOf, type Kind } from './actions.ts';
+import { heal } from './healing.ts';
+import { History } from './history.ts';
+import type { Offer } from './letters.ts';
+import { Member, type Blueprint, type Input, type View } from './member.ts';
+import type { CoreSetup, CoreStep } from './setup.ts';
+import { situationOf } from './sketch.ts';
+import { walk } from './walk.ts';
+import { inWords, stateOf } from './words.ts';
+
+export class CoreRun implements Run<CoreStep> {
+  broken: Broken | undefined;
+  readonly setup: CoreSetup;
+  readonly kinds: readonly Kind[];
+  readonly views: View[];
+  readonly history: History;
+  readonly mail = new Mail<Message | Offer>();
+  readonly #members: Member[];
+  /** The tick of the common clock; undefined: there is none. */
+  #now: number | undefined;
+  #isHealed = false;
+  #last: { input: Input; before: View } | undefined;
+  #situation: Situation | undefined;
+
+  constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
+    this.setup = setup;
+    this.kinds = kindsOf(setup);
+    this.history = new History(setup);
+    this.#members = blueprints.map((blueprint) => new Member(blueprint));
+    this.views = this.#members.map(({ view }) => view);
+    this.#now = setup.features.includes('one clock') ? 0 : undefined;
+  }
+
+  walk(prng: Prng): Iterable<CoreStep> {
+    return walk(this, prng);
+  }
+
+  take(step: CoreStep): boolean {
+    if (this.#isHealed) return false;
+    if (step.do === 'heal') {
+      this.#isHealed = true;
+      const stuck = heal(this, step.hub);
+      this.broken ??= stuck;
+      return true;
+    }
+    const view = this.views.find(({ id }) => id === step.on);
+    if (view === undefined) return false;
+    if (step.do === 'deliver') {
+      const letter = this.mail.take(step);
+      if (letter !== undefined) this.give(step.on, { do: 'receive', letter });
+      return letter !== undefined;
+    }
+    if (!this.kinds.includes(step.do) || !isPossible(step.do, view, this.setup, this.history)) return false;
+    if (this.#now !== undefined && (step.do === 'time-out' || step.do === 'tick'))
+      this.#now = Math.max(this.#now, this.#members[this.views.indexOf(view)]!.dueTick);
+    this.give(step.on, step);
+    return true;
+  }
+
+  /** Lets one tick of the common clock pass. False: there is none. */
+  passTick(): boolean {
+    if (this.#now !== undefined) this.#now += 1;
+    return this.#now !== undefined;
+  }
+
+  /** Gives a member an input, whatever the bounds of the setup say. */
+  give(on: NodeId, input: Input): void {
+    const at = this.views.findIndex(({ id }) => id === on);
+    const before = this.views[at];
+    if (before === undefined || this.broken !== undefined) return;
+    const effect = this.#members[at]!.take(input, this.#now);
+    this.views[at] = effect.view;
+    for (const letter of effect.sent) this.mail.post(letter);
+    this.broken = this.history.judge(input, before, effect, this.views);
+    this.#last = { input, before };
+    this.#situation = undefined;
+  }
+
+  situation(): Situation | undefined {
+    return this.#isHealed ? undefined : (this.#situation ??= situationOf(this));
+  }
+
+  tell(step: CoreStep): string {
+    if (step.do === 'heal') {
+      const links = step.hub === undefined ? 'all links work' : `only the links to ${step.hub} work`;
+      return [`nothing fails any more, and ${links}`, ...this.views.map((view) => `        ${stateOf(view)}`)].join(
+        '\n',
+      );
+    }
+    const { input, before } = this.#last!;
+    return inWords(
+      input,
+      before,
+      this.views.find(({ id }) => id === before.id)!,
+    );
+  }
+}

@@ -1,0 +1,125 @@
+/** The conditions and steps of the world `core`, as plain data, and how the conditions are drawn. */
+import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
+import type { Prng } from '../../random.ts';
+import type { Delivery } from '../mail.ts';
+
+/** What may happen besides elections and messages. */
+export const FEATURES = [
+  'proposals',
+  'heartbeats',
+  'changes',
+  'snapshots',
+  'transfers',
+  'reads',
+  'crashes',
+  /** A write is durable by a step of its own, alone or in a batch with others. */
+  'slow disks',
+  /** One entry a message. */
+  'small messages',
+  /** The power goes in the middle of a write. */
+  'torn writes',
+  /** One disk, once, loses the last batch that it had called durable. The front of the batch can be read. */
+  'a lost write',
+  /** Disks lose entries, and know it at the next start. */
+  'damage',
+  'no pre-vote',
+  /** The rule `completes`. */
+  'missing',
+  /** All members go by one clock. Otherwise any timer may fire at any moment. */
+  'one clock',
+  'leases',
+] as const;
+export type Feature = (typeof FEATURES)[number];
+
+export interface CoreSetup {
+  voters: number;
+  learners: number;
+  /** Members with an empty disk, which a leader may add. */
+  joiners: number;
+  /** The members that run the release before this one. */
+  older: NodeId[];
+  features: Feature[];
+  termMax: number;
+  entriesMax: number;
+  /** Crashes of all members together. */
+  crashesMax: number;
+}
+
+/** What happens to one member. */
+export type Action = { on: NodeId } & (
+  | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'read' | 'snapshot' }
+  | { do: 'sync' | 'sync-all' | 'install' | 'crash' | 'tear-write' | 'lose-write' }
+  | { do: 'damage'; entries: number }
+  | { do: 'transfer' | 'lose-link'; to: NodeId }
+  | { do: 'change'; change: ConfigurationChange }
+);
+
+/** `heal`: nothing fails any more, and the group has to commit. With a `hub` only the links to that member work. */
+export type CoreStep = Action | Delivery | { do: 'heal'; hub?: NodeId };
+
+export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
+  Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
+
+const CHANCES: Readonly<Record<Feature, number>> = {
+  proposals: 0.6,
+  heartbeats: 0.5,
+  changes: 0.45,
+  snapshots: 0.25,
+  transfers: 0.25,
+  reads: 0.25,
+  crashes: 0.4,
+  'slow disks': 0.4,
+  'small messages': 0.35,
+  'torn writes': 0.15,
+  'a lost write': 0.3,
+  damage: 0.12,
+  'no pre-vote': 0.4,
+  missing: 0.4,
+  'one clock': 0.15,
+  leases: 0.6,
+};
+
+/** Each setup has only some features: a fault that needs three of them is rarely met among all (Groce et al., "Swarm testing", 2012). */
+export function drawSetup(prng: Prng): CoreSetup {
+  const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
+  const features = new Set(FEATURES.filter((feature) => prng.chance(CHANCES[feature])));
+  features.delete(features.has('one clock') ? 'no pre-vote' : 'leases');
+  if (features.has('leases')) features.add('reads');
+  if (features.has('torn writes')) features.add('slow disks');
+  const hasChanges = features.has('changes');
+  const voters = pick([3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
+  const learners = hasChanges ? Math.min(7 - voters, pick(voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 1])) : 0;
+  const joiners = hasChanges && voters + learners < 7 && prng.chance(0.15) ? 1 : 0;
+  // Two members of the older release can elect a second leader while the voters change (docs/LIMITS.md).
+  const olderCount = prng.chance(0.2) && !features.has('missing') ? 1 + prng.below(hasChanges ? 1 : voters - 1) : 0;
+  return {
+    ...{ voters, learners, joiners },
+    older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
+    features: FEATURES.filter((feature) => features.has(feature)),
+    termMax: pick([2, 3, 3, 4, 5, 6]),
+    entriesMax: pick(hasChanges ? [5, 6, 8] : [3, 4, 5, 6]),
+    crashesMax: pick([2, 4, 8]),
+  };
+}
+
+export function describe({ voters, learners, joiners, older, features, termMax, entriesMax }: CoreSetup): string {
+  return [
+    `${voters} voters`,
+    ...(learners > 0 ? [`${learners} learners`] : []),
+    ...(joiners > 0 ? [`${joiners} to join`] : []),
+    ...(older.length > 0 ? [`${older.join(' and ')} of the older release`] : []),
+    `terms up to ${termMax}, logs up to ${entriesMax} entries`,
+    ...features,
+  ].join(', ');
+}
+
+export function simpler(setup: CoreSetup): CoreSetup[] {
+  const { voters, learners, joiners, older, features } = setup;
+  return [
+    ...features.map((feature) => ({ ...setup, features: features.filter((other) => other !== feature) })),
+    ...(older.length > 0 ? [{ ...setup, older: older.slice(0, -1) }] : []),
+    ...(joiners > 0 ? [{ ...setup, joiners: joiners - 1 }] : []),
+    ...(learners > 0 ? [{ ...setup, learners: learners - 1 }] : []),
+    ...(voters > 3 ? [{ ...setup, voters: voters - 1 }] : []),
+  ];
+}

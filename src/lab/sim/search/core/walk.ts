@@ -1,0 +1,86 @@
+/** Draws the steps of a walk in the world `core`. Most steps deliver a message. Which members and links work changes a few times. */
+import { membersOf } from '#src/consensus/raft/configuration.ts';
+import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
+import type { Prng } from '../../random.ts';
+import { Weather } from '../mail.ts';
+import { isPossible, KINDS, type Kind } from './actions.ts';
+import type { Group } from './group.ts';
+import type { View } from './member.ts';
+import type { Action, CoreStep } from './setup.ts';
+
+const HEAL_CHANCE = 0.08;
+
+const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
+
+export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void> {
+  const ids = group.views.map(({ id }) => id);
+  const actChance = pick([0.03, 0.1, 0.25], prng);
+  for (let spells = 1 + prng.below(5); spells > 0; spells -= 1) {
+    const weather = new Weather(ids, prng);
+    const busyDisks = weather.awake.filter(() => prng.chance(0.8));
+    for (let steps = 1 + prng.below(6 * ids.length); steps > 0; steps -= 1) {
+      const next = prng.chance(actChance)
+        ? undefined
+        : ((prng.chance(0.6) ? diskStep(group, busyDisks, prng) : undefined) ??
+          group.mail.draw(weather, prng) ??
+          diskStep(group, busyDisks, prng));
+      if (next !== undefined) yield next;
+      else yield* act(group, weather.awake, prng);
+    }
+  }
+  if (!prng.chance(HEAL_CHANCE)) return;
+  const hasHub = group.setup.features.includes('missing') && prng.chance(0.6);
+  yield hasHub ? { do: 'heal', hub: pick(ids, prng) } : { do: 'heal' };
+}
+
+function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {
+  const waiting = views.filter(({ id, writes, isInstalling }) => (writes > 0 || isInstalling) && working.includes(id));
+  if (waiting.length === 0) return undefined;
+  const { id: on, writes } = pick(waiting, prng);
+  return { do: writes === 0 ? 'install' : writes > 1 && prng.chance(0.5) ? 'sync-all' : 'sync', on };
+}
+
+function* act(
+  { views, kinds, setup, history }: Group,
+  awake: readonly NodeId[],
+  prng: Prng,
+): Generator<Action, void, void> {
+  const present = views.filter(({ id }) => awake.includes(id));
+  const isLed = present.some(({ role }) => role === 'leader');
+  let chosen: { kind: Kind; view: View } | undefined;
+  let sum = 0;
+  for (const view of present)
+    for (const kind of kinds) {
+      if (KINDS[kind].weight === 0 || !isPossible(kind, view, setup, history)) continue;
+      // A leader gets some time to work.
+      const weight = KINDS[kind].weight * (kind === 'time-out' && isLed ? 0.3 : 1);
+      if (prng.chance(weight / (sum += weight))) chosen = { kind, view };
+    }
+  if (chosen === undefined) return;
+  const { kind, view } = chosen;
+  yield actionOf(kind, view, views, prng);
+  // Members that hear a leader answer no candidate.
+  if (kind !== 'time-out' || !prng.chance(0.7)) return;
+  for (const { id, hearsLeader, role } of present)
+    if (hearsLeader && role !== 'leader' && id !== view.id) yield { do: 'lose-leader', on: id };
+}
+
+function actionOf(kind: Kind, view: View, views: readonly View[], prng: Prng): Action {
+  const { id: on } = view;
+  const others = views.map(({ id }) => id).filter((id) => id !== on);
+  if (kind === 'transfer' || kind === 'lose-link') return { do: kind, on, to: pick(others, prng) };
+  if (kind === 'damage') return { do: kind, on, entries: 1 + prng.below(view.disk.entries.length - 1) };
+  if (kind === 'change') return { do: kind, on, change: changeOf(view, others, prng) };
+  return { do: kind, on };
+}
+
+function changeOf({ configuration }: View, others: readonly NodeId[], prng: Prng): ConfigurationChange {
+  const members = membersOf(configuration);
+  const joiner = others.find((id) => !members.includes(id) && configuration.removed?.includes(id) !== true);
+  if (joiner !== undefined && prng.chance(0.5)) return { type: 'addLearner', id: joiner, address: joiner };
+  if (prng.chance(0.1)) return { type: 'remove', id: pick(members, prng) };
+  const voters = members.toSorted();
+  const count = pick([1, 2, 3, 3, 3, 3, 4, 5], prng);
+  while (voters.length > count) voters.splice(prng.below(voters.length), 1);
+  return { type: 'setVoters', voters };
+}

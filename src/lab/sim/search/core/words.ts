@@ -1,0 +1,80 @@
+/** Tells the steps of the world `core` in words. Entries appear by their names (disk.ts). */
+import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
+import { nameOf } from './disk.ts';
+import type { Offer } from './letters.ts';
+import type { Input, View } from './member.ts';
+import type { Action } from './setup.ts';
+
+const ROLES = { follower: 'follows', preCandidate: 'asks for pre-votes', candidate: 'stands', leader: 'leads' };
+
+const ACTIONS: Readonly<Record<Action['do'], string>> = {
+  'time-out': 'times out',
+  tick: 'sends heartbeats',
+  'lose-leader': 'loses its link to the leader',
+  'lose-link': 'loses its link to',
+  'step-down': 'steps down',
+  propose: 'proposes a command',
+  read: 'begins a read',
+  snapshot: 'takes a snapshot',
+  transfer: 'hands over to',
+  change: 'proposes',
+  sync: 'finishes a write',
+  'sync-all': 'finishes its writes in one batch',
+  install: 'installs the snapshot',
+  crash: 'crashes and starts',
+  'tear-write': 'crashes in the middle of a write, and starts',
+  'lose-write': 'starts without its last write, which the disk had called durable',
+  damage: 'starts with damage at the end of its log',
+};
+
+export function inWords(input: Input, before: View, after: View): string {
+  const changes = factsOf(after).filter((fact, at) => fact !== factsOf(before)[at]);
+  return `${after.id} ${eventOf(input)}${changes.length === 0 ? '' : ` → ${changes.join(', ')}`}`;
+}
+
+export const stateOf = (view: View): string => `${view.id} ${factsOf(view).join(', ')}`;
+
+function factsOf({ role, term, log, commit, doubt, impaired }: View): string[] {
+  const whole = impaired
+    ? 'knows that it lost entries'
+    : doubt
+      ? `in doubt up to ${doubt.index}/${doubt.term}`
+      : 'whole';
+  return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, whole];
+}
+
+function eventOf(input: Input): string {
+  if (input.do === 'receive') return `gets from ${input.letter.from} ${messageOf(input.letter.message)}`;
+  const object = 'to' in input ? ` ${input.to}` : 'change' in input ? ` ${changeOf(input.change)}` : '';
+  return ACTIONS[input.do] + object;
+}
+
+const changeOf = (change: ConfigurationChange): string =>
+  change.type === 'setVoters' ? `the voters ${change.voters.join(', ')}` : `${change.type} ${change.id}`;
+
+const entriesOf = ({ prevIndex, entries }: { prevIndex: number; entries: Entry[] }): string =>
+  `[${entries.map(nameOf).join(' ')}] after entry ${prevIndex}`;
+
+function messageOf(message: Message | Offer): string {
+  const { term } = message;
+  switch (message.type) {
+    case 'vote':
+      if (message.inquiry !== undefined) return 'the question where its log ends';
+      return `a request for a ${message.preVote ? 'pre-vote' : 'vote'} in term ${term}`;
+    case 'voteReply':
+      if (message.inquiry !== undefined) return `the end of its log, ${message.lastLogIndex}/${message.lastLogTerm}`;
+      return `a ${message.granted ? '' : 'refused '}${message.preVote ? 'pre-vote' : 'vote'} in term ${term}`;
+    case 'missing':
+      return `the missing entries ${entriesOf(message)}`;
+    case 'append':
+      return `the entries ${entriesOf(message)} in term ${term}`;
+    case 'appendReply':
+      return `${message.rejected ? 'a refusal at' : 'an acknowledgement of'} entry ${message.index} in term ${term}`;
+    case 'heartbeat':
+      return `a heartbeat of term ${term} with commit ${message.commitIndex}`;
+    case 'snapshot':
+      return `a snapshot up to entry ${message.meta.index}`;
+    default:
+      return `${message.type} in term ${term}`;
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The world `core`: the real Raft cores of 3 to 7 members, without replica, log files and store. Each message, timer and finished write is
+ * a step of its own, so the search can bring about any order of them.
+ * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts and healing.ts (the checks), walk.ts and
+ * sketch.ts (the guidance), branching.ts (all states).
+ */
+import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/options.ts';
+import type { World } from '../world.ts';
+import { blueprintsOf, type CoreCode } from './blueprints.ts';
+import { firstState } from './branching.ts';
+import type { Blueprint } from './member.ts';
+import { CoreRun } from './run.ts';
+import { describe, drawSetup, simpler, type CoreSetup, type CoreStep, type Feature } from './setup.ts';
+
+const small = (termMax: number, entriesMax: number, crashesMax: number, ...features: Feature[]): CoreSetup => ({
+  ...{ voters: 3, learners: 0, joiners: 0, older: [] },
+  ...{ features, termMax, entriesMax, crashesMax },
+});
+
+const SMALL: readonly CoreSetup[] = [
+  small(2, 2, 0, 'no pre-vote'),
+  small(2, 2, 0),
+  small(2, 3, 0, 'no pre-vote', 'proposals'),
+  small(2, 2, 1, 'no pre-vote', 'crashes', 'slow disks'),
+  small(3, 2, 0, 'no pre-vote'),
+  small(3, 2, 0, 'no pre-vote', 'missing'),
+  small(2, 4, 0, 'no pre-vote', 'changes'),
+  small(2, 2, 1, 'no pre-vote', 'a lost write'),
+];
+
+export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
+  let built: { setup: CoreSetup; mark: unknown; blueprints: Blueprint[] } | undefined;
+  return {
+    name: 'core',
+    marks: [...RAFT_MARKS, ...COMPLETES_MARKS],
+    stepsPerSetup: 150_000,
+    drawSetup,
+    describe,
+    simpler,
+    begin(setup, mark) {
+      if (built?.setup !== setup || built.mark !== mark)
+        built = { setup, mark, blueprints: blueprintsOf(setup, code, mark) };
+      return new CoreRun(setup, built.blueprints);
+    },
+    small: { setups: SMALL, begin: (setup, mark) => firstState(setup, blueprintsOf(setup, code, mark)) },
+  };
+}

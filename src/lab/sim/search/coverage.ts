@@ -1,0 +1,36 @@
+/** Counts what a search has covered in one world. */
+import { hash } from '../random.ts';
+
+/** Different situations are counted up to this number. */
+export const SITUATIONS_MAX = 4_000_000;
+
+export class Coverage {
+  /** States that were reached and judged. Those that were only replayed do not count. */
+  states = 0;
+  setups = 0;
+  readonly #known: readonly string[];
+  readonly #marks = new Set<string>();
+  readonly #situations = new Set<number>();
+
+  constructor(known: readonly string[]) {
+    this.#known = known;
+  }
+
+  readonly mark = (name: string): void => void this.#marks.add(name);
+
+  met(situation: string): void {
+    if (this.#situations.size < SITUATIONS_MAX) this.#situations.add(hash(situation));
+  }
+
+  get situations(): number {
+    return this.#situations.size;
+  }
+
+  get marksReached(): string[] {
+    return this.#known.filter((name) => this.#marks.has(name));
+  }
+
+  get marksMissed(): string[] {
+    return this.#known.filter((name) => !this.#marks.has(name));
+  }
+}

@@ -1,0 +1,77 @@
+/** Visits every state of a small setup. Of states that differ only in their options, those with the most stand for the others. */
+import type { Coverage } from './coverage.ts';
+import { extended, stepsOf, type Path } from './path.ts';
+import type { Branching, Broken } from './world.ts';
+
+/** More states than this do not fit into memory. The search then says that it is not complete. */
+const STATES_MAX = 3_000_000;
+const STATES_PER_LOOK = 256;
+
+interface Reached<Step> {
+  state: Branching<Step>;
+  path: Path<Step>;
+}
+
+interface Kept<Step> {
+  readonly options: bigint;
+  /** Undefined once it is expanded, or another state stands for it. */
+  open: Reached<Step> | undefined;
+}
+
+export interface Exhausted<Step> {
+  /** True if every state within the bounds was visited. */
+  isComplete: boolean;
+  found?: { steps: Step[]; broken: Broken };
+}
+
+export function visitAll<Step>(
+  first: Branching<Step>,
+  { coverage, isOver }: { coverage: Coverage; isOver: () => boolean },
+): Exhausted<Step> {
+  const seen = new Map<string, Kept<Step>[]>();
+  const stack: Kept<Step>[] = [];
+  const keep = (open: Reached<Step>): void => {
+    const { key, options } = open.state;
+    const others = seen.get(key) ?? [];
+    if (others.some((other) => (other.options & options) === options)) return;
+    const kept: Kept<Step> = { options, open };
+    const staying = [kept];
+    for (const other of others) {
+      if ((other.options & options) === other.options) other.open = undefined;
+      else staying.push(other);
+    }
+    seen.set(key, staying);
+    stack.push(kept);
+  };
+  coverage.setups += 1;
+  keep({ state: first, path: undefined });
+  let count = 0;
+  for (let kept = stack.pop(); kept !== undefined; kept = stack.pop()) {
+    const { open } = kept;
+    if (open === undefined) continue;
+    kept.open = undefined;
+    count += 1;
+    coverage.states += 1;
+    if (count > STATES_MAX || (count % STATES_PER_LOOK === 0 && isOver())) return { isComplete: false };
+    for (const next of successors(open)) {
+      const { broken } = next.state;
+      if (broken !== undefined) return { isComplete: false, found: { steps: stepsOf(next.path), broken } };
+      keep(next);
+    }
+  }
+  return { isComplete: true };
+}
+
+/** A step that only adds options takes no future away. All such steps are taken at once, and the others from there. */
+function successors<Step>(from: Reached<Step>): Reached<Step>[] {
+  let { state, path } = from;
+  const branches: Reached<Step>[] = [];
+  for (const step of state.steps()) {
+    const next = state.after(step);
+    if (next === undefined) continue;
+    if (next.broken !== undefined) return [{ state: next, path: extended(path, step) }];
+    if (next.key === state.key) [state, path] = [next, extended(path, step)];
+    else branches.push({ state: next, path: extended(path, step) });
+  }
+  return state === from.state ? branches : [{ state, path }];
+}

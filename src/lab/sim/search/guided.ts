@@ -1,0 +1,103 @@
+/**
+ * The guided search in one setup. It keeps a few ways to each situation that it has met, returns to a situation that it has rarely tried,
+ * and walks on from there at random (Ecoffet et al., "First return, then explore", 2021). A fault that needs five unlikely things in a row
+ * then costs about their sum, where a random run pays their product.
+ */
+import type { Prng } from '../random.ts';
+import type { Coverage } from './coverage.ts';
+import { extended, lengthOf, stepsOf, type Path } from './path.ts';
+import type { Finding, Situation, World } from './world.ts';
+
+/** The number of ways that are kept to one situation. They differ in what its sketch leaves out. */
+const PATHS_MAX = 4;
+/** The next situation is the best of this many that are drawn. */
+const TOURNAMENT = 12;
+
+interface Cell<Step> {
+  readonly paths: Path<Step>[];
+  readonly worth: number;
+  tried: number;
+}
+
+export interface Guidance {
+  prng: Prng;
+  coverage: Coverage;
+  /** Asked before each walk. */
+  isOver: () => boolean;
+}
+
+/** Returns the first finding, not shrunk; undefined when the steps for this setup are used up, or the time. */
+export async function searchSetup<Setup, Step>(
+  world: World<Setup, Step>,
+  setup: Setup,
+  { prng, coverage, isOver }: Guidance,
+): Promise<Finding<Setup, Step> | undefined> {
+  const archive = new Archive<Step>(prng, coverage);
+  coverage.setups += 1;
+  for (let spent = 0; spent < world.stepsPerSetup && !isOver();) {
+    let path = archive.next();
+    const run = await world.begin(setup, coverage.mark);
+    try {
+      for (const step of stepsOf(path)) {
+        // A world without promises is many times faster when nothing is awaited.
+        const taking = run.take(step);
+        if (taking instanceof Promise) await taking;
+      }
+      let last = run.situation()?.name;
+      for (const step of run.broken === undefined ? run.walk(prng) : []) {
+        const taking = run.take(step);
+        if (!(taking instanceof Promise ? await taking : taking)) continue;
+        path = extended(path, step);
+        coverage.states += 1;
+        if (run.broken !== undefined) break;
+        const situation = run.situation();
+        if (situation !== undefined && situation.name !== last) archive.add(situation, path);
+        last = situation?.name;
+      }
+      if (run.broken !== undefined) return { world: world.name, setup, steps: stepsOf(path), broken: run.broken };
+    } finally {
+      run.close?.();
+    }
+    spent += lengthOf(path) + 1;
+  }
+  return undefined;
+}
+
+class Archive<Step> {
+  readonly #prng: Prng;
+  readonly #coverage: Coverage;
+  readonly #cells: Cell<Step>[] = [{ paths: [undefined], worth: 1, tried: 0 }];
+  readonly #byName = new Map<string, Cell<Step>>();
+
+  constructor(prng: Prng, coverage: Coverage) {
+    this.#prng = prng;
+    this.#coverage = coverage;
+  }
+
+  add({ name, worth = 1 }: Situation, path: Path<Step>): void {
+    const cell = this.#byName.get(name);
+    if (cell === undefined) {
+      const fresh = { paths: [path], worth, tried: 0 };
+      this.#byName.set(name, fresh);
+      this.#cells.push(fresh);
+      this.#coverage.met(name);
+    } else if (cell.paths.length < PATHS_MAX) cell.paths.push(path);
+    else {
+      // Short ways are cheaper to replay. A longer one gets in now and then, so that the ways do not become all alike.
+      const at = this.#prng.below(PATHS_MAX);
+      if (lengthOf(path) <= lengthOf(cell.paths[at]) || this.#prng.chance(0.05)) cell.paths[at] = path;
+    }
+  }
+
+  /** The way to the situation from which the next walk begins. */
+  next(): Path<Step> {
+    const draw = (): Cell<Step> => this.#cells[this.#prng.below(this.#cells.length)]!;
+    let best = draw();
+    for (let i = 1; i < TOURNAMENT; i += 1) {
+      const other = draw();
+      if ((other.tried + 1) / other.worth < (best.tried + 1) / best.worth) best = other;
+    }
+    best.tried += 1;
+    return best.paths[this.#prng.below(best.paths.length)];
+  }
+}

@@ -1,0 +1,98 @@
+/** The messages of a world in which the search decides which arrives next. Each may arrive late, twice, out of order, or never. */
+import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { Prng } from '../random.ts';
+
+export interface Letter<Message = unknown> {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly type: string;
+  /** A hash of the content. */
+  readonly id: number;
+  readonly message: Message;
+}
+
+/** The step by which a message arrives. It names the message by its content, so that it keeps its meaning when other steps are left out. */
+export interface Delivery {
+  do: 'deliver';
+  on: NodeId;
+  from: NodeId;
+  type: string;
+  id: number;
+}
+
+/** Beyond this number the oldest messages are lost. */
+const LETTERS_MAX = 96;
+
+export const deliveryOf = ({ from, to, type, id }: Letter): Delivery => ({ do: 'deliver', on: to, from, type, id });
+
+export class Mail<Message> {
+  /** Messages that have not arrived yet, the oldest first. */
+  readonly pending: Letter<Message>[] = [];
+  /** Messages that have arrived, and may do so again. */
+  readonly #arrived: Letter<Message>[] = [];
+
+  post(letter: Letter<Message>): void {
+    const { id, from, to, type } = letter;
+    if (this.pending.some((other) => other.id === id && other.to === to && other.from === from && other.type === type))
+      return;
+    if (this.pending.push(letter) > LETTERS_MAX) this.pending.shift();
+  }
+
+  /** The message that the step names. If steps were left out and it is gone, the newest of its type on that link. */
+  take({ on, from, type, id }: Delivery): Letter<Message> | undefined {
+    const isAlike = (letter: Letter): boolean => letter.to === on && letter.from === from && letter.type === type;
+    const isSame = (letter: Letter): boolean => letter.id === id && isAlike(letter);
+    let at = this.pending.findIndex(isSame);
+    const again = at < 0 ? this.#arrived.find(isSame) : undefined;
+    if (again !== undefined) return again;
+    if (at < 0) at = this.pending.findLastIndex(isAlike);
+    if (at < 0) return undefined;
+    const [letter] = this.pending.splice(at, 1) as [Letter<Message>];
+    if (this.#arrived.push(letter) > LETTERS_MAX) this.#arrived.shift();
+    return letter;
+  }
+
+  /** Draws a message that the weather lets through. */
+  draw(weather: Weather, prng: Prng): Delivery | undefined {
+    const isAgain = prng.chance(weather.repeats);
+    const passing = (isAgain ? this.#arrived : this.pending).filter((letter) => weather.passes(letter));
+    if (passing.length === 0) return undefined;
+    const reach = isAgain || prng.chance(0.1) ? passing.length : Math.min(passing.length, weather.reach);
+    const at = prng.below(reach);
+    return deliveryOf(passing[weather.isNewestFirst ? passing.length - 1 - at : at]!);
+  }
+}
+
+/** Which members and links work for a part of a walk. Messages that cannot pass wait. */
+export class Weather {
+  /** The members that take steps. */
+  readonly awake: NodeId[];
+  /** The chance that a message arrives once more. */
+  readonly repeats: number;
+  /** The next message is mostly one of this many at one end of the queue. */
+  readonly reach: number;
+  readonly isNewestFirst: boolean;
+  /** By sender: the members that it reaches. */
+  readonly #links = new Map<NodeId, NodeId[]>();
+
+  constructor(ids: readonly NodeId[], prng: Prng) {
+    const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
+    const majority = (ids.length >> 1) + 1;
+    const count = pick([2, majority, majority, majority, ids.length - 1, ids.length]);
+    this.awake = [...ids];
+    while (this.awake.length > Math.max(1, count)) this.awake.splice(prng.below(this.awake.length), 1);
+    const [cutChance, hearsSleepers] = [pick([0, 0, 0.25]), prng.chance(0.4)];
+    for (const from of hearsSleepers ? ids : this.awake)
+      this.#links.set(
+        from,
+        this.awake.filter(() => !prng.chance(cutChance)),
+      );
+    this.repeats = pick([0, 0.02, 0.1]);
+    this.reach = pick([1, 3, 8]);
+    this.isNewestFirst = prng.chance(0.6);
+  }
+
+  passes({ from, to }: Letter): boolean {
+    return this.#links.get(from)?.includes(to) === true;
+  }
+}

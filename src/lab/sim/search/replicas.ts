@@ -1,0 +1,237 @@
+/**
+ * The world `replicas`: whole replicas with log files, store and clients, on the simulated machines of the consensus tier and with its
+ * checks. A step is a fault, or time that passes until the situation changes. So faults hit the short moments that a random time seldom
+ * does: a snapshot half installed, a batch not yet synced, a member in doubt.
+ */
+import { isJoint } from '#src/consensus/raft/configuration.ts';
+import { COMPLETES_MARKS } from '#src/consensus/raft/options.ts';
+import type { RaftRules } from '#src/consensus/raft/raft.ts';
+import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { FAULTS } from '#src/lab/faults.ts';
+import { FaultDraw } from '../consensus/fault-draw.ts';
+import { GroupFaults } from '../consensus/faults.ts';
+import type { SimGroup } from '../consensus/group.ts';
+import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
+import type { GroupNode } from '../consensus/rules.ts';
+import { form, groupOf, recover, shapeOf, simplerKnobs } from '../consensus/run.ts';
+import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
+import type { CoreMaker } from '../cores/core.ts';
+import type { FaultRecord, SimHost } from '../engine.ts';
+import type { Prng } from '../random.ts';
+import { knownMarks } from '../state-checks.ts';
+import type { Broken, Run, Situation, World } from './world.ts';
+
+export interface ReplicasSetup {
+  seed: number;
+  knobs: Knobs;
+  /** The members have the rule `completes`. */
+  completes: boolean;
+}
+
+export type ReplicasStep =
+  /** Time passes until the situation has changed this often, at most `ms`. */
+  | { do: 'pass'; changes: number; ms: number }
+  | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
+  /** All faults end, the group has to recover, and the answers that clients got are judged. */
+  | { do: 'heal' };
+
+export interface ReplicasCode {
+  /** Each run gets a host of its own. */
+  createHost: () => SimHost & { close(): void };
+  mutations?: readonly ReplicaMutation[];
+  rules?: Partial<RaftRules> | undefined;
+  core?: CoreMaker | undefined;
+}
+
+/** The search does not return to a situation behind this number of events: to replay them would take most of its time. */
+const EVENTS_MAX = 12_000;
+const HEAL_CHANCE = 0.25;
+
+export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
+  return {
+    name: 'replicas',
+    marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
+    stepsPerSetup: 400,
+    drawSetup,
+    describe: ({ knobs: { voters, replica }, completes }) =>
+      `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
+      `${replica.reads === 'lease' ? ', leases' : ''}${completes ? ', missing' : ''}`,
+    simpler: (setup) => [
+      ...(setup.completes ? [{ ...setup, completes: false }] : []),
+      ...simplerKnobs
+        .slice(1)
+        .flatMap((simpler) => simpler(setup.knobs, []) ?? [])
+        .map((knobs) => ({ ...setup, knobs })),
+    ],
+    begin: (setup, mark) => new ReplicasRun(setup, code, mark).formed(),
+  };
+}
+
+function drawSetup(prng: Prng): ReplicasSetup {
+  const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
+  const seed = prng.uint32();
+  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5]) });
+  // Runs are short, so snapshots have to come early.
+  const early = prng.chance(0.6) ? { snapshotEntries: pick([10, 25, 60]), trailingEntries: pick([1, 5, 20]) } : {};
+  // Of the common faults only a few are kept, so that they meet each other.
+  const weights = Object.entries(knobs.weights).filter(
+    ([kind, weight]) => weight >= 4 || kind === 'kill' || prng.chance(0.4),
+  );
+  return {
+    seed,
+    knobs: {
+      ...knobs,
+      replica: { ...knobs.replica, ...early },
+      weights: { isolate: 2, ...Object.fromEntries(weights) },
+    },
+    completes: prng.chance(0.35),
+  };
+}
+
+class ReplicasRun implements Run<ReplicasStep> {
+  readonly #host: SimHost & { close(): void };
+  readonly #group: SimGroup;
+  readonly #faults: GroupFaults;
+  readonly #workload: GroupWorkload;
+  readonly #mark: (name: string) => void;
+  #isHealed = false;
+
+  constructor({ seed, knobs, completes }: ReplicasSetup, code: ReplicasCode, mark: (name: string) => void) {
+    const rules = completes ? { completes: () => true, ...code.rules } : code.rules;
+    this.#host = code.createHost();
+    this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
+      rules,
+      core: code.core,
+    });
+    this.#faults = new GroupFaults(this.#group, []);
+    this.#workload = createGroupWorkload(this.#group);
+    this.#mark = mark;
+  }
+
+  async formed(): Promise<this> {
+    await this.#group.play(() => form(this.#group, this.#faults, this.#workload));
+    return this;
+  }
+
+  get broken(): Broken | undefined {
+    const [first] = this.#group.violations;
+    return first && { rule: `${first.kind} (${shapeOf(first.message).slice(0, 60)})`, message: first.message };
+  }
+
+  *walk(prng: Prng): Generator<ReplicasStep, void, void> {
+    const faults = new FaultDraw(this.#group, prng);
+    const untilEvents = this.#group.steps + EVENTS_MAX / 2;
+    for (let count = 4 + prng.below(16); count > 0 && this.#group.steps < untilEvents; count -= 1) {
+      const fault = prng.chance(0.55) ? faults.draw(0) : undefined;
+      if (fault !== undefined) {
+        const { kind, nodes, lastsMs, amount } = fault;
+        yield { do: 'fault', kind, nodes, lastsMs, amount };
+      }
+      yield { do: 'pass', changes: 1 + prng.below(prng.chance(0.7) ? 2 : 8), ms: 5 * 4 ** prng.below(5) };
+    }
+    if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
+  }
+
+  async take(step: ReplicasStep): Promise<boolean> {
+    const group = this.#group;
+    if (this.#isHealed) return false;
+    if (step.do === 'fault') {
+      if (step.kind !== 'join' && !step.nodes.every((id) => group.nodes.has(id))) return false;
+      const { do: _do, ...fault } = step;
+      // As an event, so that its consequences are settled and checked like those of any other.
+      let hasHappened = false;
+      group.world.after(0, () => {
+        hasHappened = true;
+        this.#faults.happen({ ...fault, atMs: group.world.nowMs() });
+      });
+      await group.until(() => hasHappened, 1);
+    } else if (step.do === 'pass') await this.#pass(step);
+    else {
+      this.#isHealed = true;
+      await group.play(() => recover(group, this.#faults, this.#workload));
+    }
+    return true;
+  }
+
+  async #pass({ changes, ms }: { changes: number; ms: number }): Promise<void> {
+    const group = this.#group;
+    const untilEvents = group.steps + EVENTS_MAX / 4;
+    let [last, left] = [this.#code(), changes];
+    await group.until(() => {
+      const now = this.#code();
+      if (now !== last) [last, left] = [now, left - 1];
+      return left === 0 || group.violations.length > 0 || group.steps > untilEvents;
+    }, ms);
+  }
+
+  /** A number that changes with the situation, or with the first use of a marked branch. It is computed after every event. */
+  #code(): number {
+    let code = this.#group.marks.size;
+    for (const node of this.#group.nodes.values()) code = (Math.imul(code, 8191) + traitsOf(node)) | 0;
+    return code;
+  }
+
+  situation(): Situation | undefined {
+    const { nodes, steps } = this.#group;
+    if (this.#isHealed || steps > EVENTS_MAX) return undefined;
+    const all = [...nodes.values()].map(traitsOf);
+    const rare = all.reduce((sum, traits) => sum | traits, 0);
+    const worth = RARE.reduce((product, trait) => product * (rare & trait ? 4 : 1), 1);
+    return { name: all.toSorted((a, b) => a - b).join(), worth };
+  }
+
+  tell(step: ReplicasStep): string {
+    const { world, nodes } = this.#group;
+    const at = `${world.nowMs().toFixed(1)} ms:`;
+    if (step.do === 'fault')
+      return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULTS[step.kind]})`;
+    if (step.do === 'heal') return `${at} all faults have ended\n${this.#group.describe()}`;
+    return `${at} ${[...nodes.values()].map(inWords).join('; ')}`;
+  }
+
+  close(): void {
+    for (const name of this.#group.marks.keys()) this.#mark(name);
+    this.#host.close();
+  }
+}
+
+const TRAITS = {
+  'is down': 1,
+  starts: 2,
+  leads: 4,
+  stands: 8,
+  'knows no leader': 16,
+  'has several writes under way': 32,
+  'installs a snapshot': 64,
+  'is in doubt': 128,
+  'is damaged': 256,
+  'changes the voters': 512,
+  'hands over': 1024,
+} as const;
+const RARE = [TRAITS['installs a snapshot'], TRAITS['is in doubt'], TRAITS['is damaged'], TRAITS['changes the voters']];
+
+function traitsOf({ process }: GroupNode): number {
+  if (process?.replica === undefined) return process === undefined ? TRAITS['is down'] : TRAITS.starts;
+  const { raft, state } = process.replica;
+  const { role, log } = raft;
+  return (
+    (role === 'leader' ? TRAITS.leads : role === 'follower' ? 0 : TRAITS.stands) |
+    (raft.leader === undefined ? TRAITS['knows no leader'] : 0) |
+    (log.lastIndex - log.persistedIndex > 1 ? TRAITS['has several writes under way'] : 0) |
+    // A core of one's own has no snapshots.
+    (state?.snapshotReceiver.installing === undefined ? 0 : TRAITS['installs a snapshot']) |
+    (raft.doubt === undefined ? 0 : TRAITS['is in doubt']) |
+    (raft.impaired ? TRAITS['is damaged'] : 0) |
+    (isJoint(raft.configuration) ? TRAITS['changes the voters'] : 0) |
+    (raft.transferee === undefined ? 0 : TRAITS['hands over'])
+  );
+}
+
+function inWords(node: GroupNode): string {
+  const traits = traitsOf(node);
+  const words = Object.entries(TRAITS).flatMap(([name, bit]) => (traits & bit ? [name] : []));
+  const raft = node.process?.replica?.raft;
+  const where =
+    raft === undefined ? '' : ` (term ${raft.currentTerm}, log to ${raft.log.lastIndex}, commit ${raft.commitIndex})`;
+  return `${node.id} ${words.join(', ') || 'follows'}${where}`;
+}

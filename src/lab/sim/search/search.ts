@@ -1,0 +1,77 @@
+/**
+ * `kontiki sim --search`: looks for a run of the real code that breaks a guarantee, and prefers situations that it has rarely seen.
+ * Owns: the choice of steps, and the count of what was covered. It knows nothing of what a world contains.
+ * Read next: world.ts (the interface), guided.ts, exhaustive.ts, finding.ts; the worlds: core/world.ts, replicas.ts.
+ */
+import { createPrng } from '../random.ts';
+import { Coverage } from './coverage.ts';
+import { visitAll } from './exhaustive.ts';
+import { searchSetup } from './guided.ts';
+import type { Finding, World } from './world.ts';
+
+export interface SearchOptions {
+  seed: number;
+  /** The processor time for all worlds together. */
+  seconds: number;
+  /** The processor time that this process has used. */
+  usedSeconds: () => number;
+  /** The number of setups for each world. A search that ends by it, and not by time, is the same on every machine. */
+  setups?: number;
+  /** Awaited after each setup, so that the caller can print and take signals. */
+  between?: (searched: readonly Searched[]) => Promise<void>;
+}
+
+/** The work in one world. */
+export interface Searched {
+  readonly world: World;
+  readonly coverage: Coverage;
+  seconds: number;
+  /** Of an exhaustive search: the setup, and whether all of its states were visited. */
+  bounds?: { setup: unknown; isComplete: boolean };
+}
+
+export interface Outcome {
+  searched: Searched[];
+  /** Not shrunk. */
+  finding: Finding | undefined;
+}
+
+/** Gives each world an equal share of the time, until the first finding. The setups of a world follow from the seed and its name. */
+export async function search(worlds: readonly World[], options: SearchOptions): Promise<Outcome> {
+  const { seed, seconds, usedSeconds, setups = Infinity, between } = options;
+  const endSeconds = usedSeconds() + seconds;
+  const isOver = (): boolean => usedSeconds() >= endSeconds;
+  const searched: Searched[] = worlds.map((world) => ({ world, coverage: new Coverage(world.marks), seconds: 0 }));
+  while (!isOver()) {
+    const [next] = searched.filter(({ coverage }) => coverage.setups < setups).sort((a, b) => a.seconds - b.seconds);
+    if (next === undefined) break;
+    const { world, coverage } = next;
+    const prng = createPrng(seed, `${world.name}/${coverage.setups}`);
+    const beganSeconds = usedSeconds();
+    const finding = await searchSetup(world, world.drawSetup(prng), { prng, coverage, isOver });
+    next.seconds += usedSeconds() - beganSeconds;
+    if (finding !== undefined) return { searched, finding };
+    await between?.(searched);
+  }
+  return { searched, finding: undefined };
+}
+
+/** Visits all states of each small setup of these worlds, until the first finding or the end of the time. */
+export function searchAll(worlds: readonly World[], options: Pick<SearchOptions, 'seconds' | 'usedSeconds'>): Outcome {
+  const { seconds, usedSeconds } = options;
+  const endSeconds = usedSeconds() + seconds;
+  const isOver = (): boolean => usedSeconds() >= endSeconds;
+  const searched: Searched[] = [];
+  for (const world of worlds) {
+    const { small } = world;
+    if (small === undefined) continue;
+    for (const setup of small.setups) {
+      const coverage = new Coverage(world.marks);
+      const beganSeconds = usedSeconds();
+      const { isComplete, found } = visitAll(small.begin(setup, coverage.mark), { coverage, isOver });
+      searched.push({ world, coverage, seconds: usedSeconds() - beganSeconds, bounds: { setup, isComplete } });
+      if (found !== undefined) return { searched, finding: { world: world.name, setup, ...found } };
+    }
+  }
+  return { searched, finding: undefined };
+}
