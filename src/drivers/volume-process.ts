@@ -1,6 +1,16 @@
 /** Starts `kontiki volumes DIR` detached from the node, and speaks with it over its socket: one JSON object a line. */
 import { spawn } from 'node:child_process';
-import { closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  statfsSync,
+  statSync,
+} from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,6 +22,7 @@ import { ask } from './pieces.ts';
 import { shortPath } from './plugins/folder.ts';
 
 const START_MS = 20_000;
+const KILLED_MS = 10_000;
 const POLL_MS = 100;
 /** The most that is kept of its log from before. */
 const LOG_BYTES_MAX = 4 * 1024 * 1024;
@@ -67,7 +78,7 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
       let socket = await dial(socketPath);
       // One that takes over from another has all volumes, and does not listen yet. A second one would unmount them.
       for (const endMs = performance.now() + START_MS; socket === undefined; socket = await dial(socketPath)) {
-        const pid = pidOf(directory);
+        const [pid] = pidsOf(directory);
         if (pid === undefined) break;
         if (performance.now() > endMs)
           throw new Fault('VOLUME_PROCESS', `the process ${pid}, which carries volumes, does not answer`, 'later');
@@ -133,27 +144,48 @@ function linkOf(
   };
 }
 
-/** Ends the process of a node that is taken down for good, and waits for that: it unmounts its volumes. */
-export async function endVolumeProcess(directory: string): Promise<void> {
-  const pid = pidOf(directory);
-  if (pid === undefined) return;
-  process.kill(pid, 'SIGTERM');
-  for (const endMs = performance.now() + START_MS; pidOf(directory) === pid; await sleep(POLL_MS))
-    if (performance.now() > endMs)
-      throw new Fault('VOLUME_PROCESS', `the process ${pid}, which carries volumes, does not end`, 'later');
+/**
+ * Ends the processes of a node that is taken down for good, and waits for that: they unmount their volumes. During an upgrade there are two,
+ * and the second may appear while the first ends. One that does not end in time is killed; the caller then removes its mounts.
+ */
+export async function endVolumeProcess(directory: string, graceMs = START_MS): Promise<void> {
+  const asked = new Set<number>();
+  const killMs = performance.now() + graceMs;
+  for (let pids = pidsOf(directory); pids.length > 0; pids = pidsOf(directory)) {
+    if (performance.now() > killMs + KILLED_MS)
+      throw new Fault('VOLUME_PROCESS', `the process ${pids[0]}, which carries volumes, does not end`, 'later');
+    for (const pid of pids) {
+      if (performance.now() > killMs) signal(pid, 'SIGKILL');
+      else if (!asked.has(pid)) signal(pid, 'SIGTERM');
+      asked.add(pid);
+    }
+    await sleep(POLL_MS);
+  }
+}
+
+function signal(pid: number, name: NodeJS.Signals): void {
+  try {
+    process.kill(pid, name);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
 }
 
 /** A process that has taken over from another one has a number of its own, so it is found by its command. */
-function pidOf(directory: string): number | undefined {
+function pidsOf(directory: string): number[] {
+  const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
+  const own = real(directory);
+  const pids: number[] = [];
   for (const name of existsSync('/proc') ? readdirSync('/proc') : []) {
     if (!/^\d+$/.test(name)) continue;
     try {
       const words = readFileSync(`/proc/${name}/cmdline`, 'utf8').split('\0');
       const at = words.indexOf('volumes');
-      if (at > 0 && words[at + 1] === directory) return Number(name);
+      // The directory may have been named through a link.
+      if (at > 0 && words[at + 1]?.startsWith('/') === true && real(words[at + 1]!) === own) pids.push(Number(name));
     } catch {
       // It has ended meanwhile.
     }
   }
-  return undefined;
+  return pids;
 }

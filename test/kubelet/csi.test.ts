@@ -271,3 +271,42 @@ test('a volume for one Pod is for one Pod, also where no scheduler was asked', a
   await l.pass(60_000);
   t.is((await l.pod('second')).status?.phase, 'Running');
 });
+
+test('a container whose volume is unmounted is stopped, and starts only when the volume is mounted again', async (t) => {
+  const l = await lab(t);
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await l.pass(3_000);
+  const status = async () => (await l.pod('db')).status?.containerStatuses?.[0];
+  l.driver.hangs = (method) => method === 'NodeStageVolume';
+  l.driver.fileSystems.clear();
+  await l.pass(60_000);
+  t.like(await status(), { ready: false, state: { running: undefined } });
+  t.true((await l.told()).some((line) => line.includes('VolumeFailed')));
+  l.driver.hangs = () => false;
+  await l.pass(150_000);
+  t.like(await status(), { ready: true, restartCount: 1 });
+  t.is(l.driver.fileSystems.size, 1);
+});
+
+test('a container is restarted when another file system has taken the place of its own, also while its node was away', async (t) => {
+  const l = await lab(t);
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  await l.pass(3_000);
+  const restarts = async () => (await l.pod('db')).status?.containerStatuses?.[0]?.restartCount;
+  const [target = ''] = l.driver.fileSystems.keys();
+  l.driver.fileSystems.set(target, '7:100');
+  await l.pass(30_000);
+  t.is(await restarts(), 1);
+  for (const [fileSystem, count] of [
+    ['7:100', 1],
+    ['7:101', 2],
+  ] as const) {
+    l.bench.crash();
+    l.driver.fileSystems.set(target, fileSystem);
+    l.bench.boot();
+    await l.pass(30_000);
+    t.is(await restarts(), count);
+  }
+});

@@ -49,6 +49,9 @@ export class TestDriver {
   readonly staged = new Set<string>();
   /** Volume by target path. */
   readonly published = new Map<string, string>();
+  /** What is mounted at each target path. */
+  readonly fileSystems = new Map<string, string>();
+  #mounts = 0;
   readonly calls: string[] = [];
   /** By call: those that came with the last one. */
   readonly secrets = new Map<string, unknown>();
@@ -142,9 +145,11 @@ export class TestDriver {
         if (this.directory !== undefined && !this.published.has(request.targetPath))
           symlinkSync(join(this.directory, volumeId), request.targetPath);
         this.published.set(request.targetPath, volumeId);
+        if (!this.fileSystems.has(request.targetPath)) this.fileSystems.set(request.targetPath, `7:${this.#mounts++}`);
         return {};
       case 'NodeUnpublishVolume':
         this.published.delete(request.targetPath);
+        this.fileSystems.delete(request.targetPath);
         if (this.directory !== undefined) rmSync(request.targetPath, { force: true });
         return {};
       case 'NodeUnstageVolume':
@@ -210,6 +215,8 @@ export function memoryPlugins(drivers: readonly TestDriver[]): (clock: NodeClock
       pathFor: (_plugin, path) => `/node/${path}`,
       make: () => Promise.resolve(),
       removeEmpty: () => Promise.resolve(),
+      fileSystemAt: (path) =>
+        drivers.map((one) => one.fileSystems.get(`/node/${path}`)).find((name) => name !== undefined),
       giveToGroup: () => Promise.resolve(),
       save: (name, note) => Promise.resolve(void notes.set(name, JSON.stringify(note))),
       forget: (name) => Promise.resolve(void notes.delete(name)),

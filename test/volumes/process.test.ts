@@ -3,6 +3,7 @@ import { execFile, execFileSync, spawn } from 'node:child_process';
 import {
   closeSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   openSync,
   readFileSync,
@@ -10,6 +11,7 @@ import {
   rmSync,
   statSync,
   statfsSync,
+  symlinkSync,
   writeFileSync,
   writeSync,
 } from 'node:fs';
@@ -18,6 +20,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { promisify } from 'node:util';
+import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
 import { CopyFiles, reuse } from '#src/volumes/process/copy-files.ts';
 import { RequestMemory } from '#src/volumes/process/fuse.ts';
@@ -209,6 +212,68 @@ real(
       await node!.withdraw('killed');
       t.regex((await t.throwsAsync(node!.publish('gone'))).message, /gone had data, and its files on n1 are gone/);
     }),
+);
+
+real('a volume that fails is unmounted, nothing can be written in its place, and it is mounted again on request', (t) =>
+  inWorld(t, ['n1'], async (node) => {
+    await create(node!, 'failed', 1);
+    const path = await node!.publish('failed');
+    writeFileSync(join(path, 'a'), 'synced');
+    await sync(join(path, 'a'));
+    const record = node!.world.records.get('failed')!;
+    node!.world.answer({ change: { id: 'failed', revision: record.revision, to: { ...record, generation: 9 } } });
+    await until('the unmount', () => node!.world.left().length === 0);
+    t.throws(() => mkdirSync(join(path, 'database'), { recursive: true }), { code: 'ENOTDIR' });
+    t.is(readFileSync(join(await node!.publish('failed'), 'a'), 'utf8'), 'synced');
+
+    // What an earlier release has let a container write below the mount point.
+    execFileSync('umount', [path]);
+    writeFileSync(join(path, 'astray'), 'kept');
+    await node!.withdraw('failed');
+    const [kept = ''] = readdirSync(node!.path('volumes/left-over/failed'));
+    t.is(readFileSync(node!.path('volumes/left-over/failed', kept, 'astray'), 'utf8'), 'kept');
+  }),
+);
+
+real('a file system that a full disk has made read-only is given up, and works again when there is room', async (t) => {
+  const world = await VolumeWorld.start('n1');
+  const [node] = world.nodes as [VolumeNode];
+  const disk = node.path('volumes/copies');
+  mkdirSync(disk, { recursive: true });
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'small', disk]);
+  t.teardown(async () => {
+    execFileSync('umount', ['-l', disk]);
+    await world.end();
+  });
+  await create(node, 'full', 1, 256 * MB);
+  const path = await node.publish('full');
+  writeFileSync(join(path, 'a'), 'synced');
+  await sync(join(path, 'a'));
+  t.throws(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(40 * MB)), { code: 'ENOSPC' });
+  // Until the journal needs a block that the disk does not have.
+  const fill = 'for i in $(seq 2000); do mkdir $(seq -f "$i-%g" 50) && sync -f . || exit 0; done';
+  await promisify(execFile)('sh', ['-c', fill], { cwd: path, timeout: 60_000 });
+  await until('the unmount', () => !world.left().includes(path));
+  rmSync(join(disk, 'filler'));
+  await node.publish('full');
+  writeFileSync(join(path, 'b'), 'again');
+  await sync(join(path, 'b'));
+  t.is(readFileSync(join(path, 'a'), 'utf8'), 'synced');
+  await node.withdraw('full');
+});
+
+real(
+  'a process that does not end when the node is taken down is killed, also under another name of its folder',
+  async (t) => {
+    const world = await VolumeWorld.start('n1');
+    t.teardown(() => world.end());
+    const [node] = world.nodes as [VolumeNode];
+    const ended = new Promise((resolve) => node.process.once('exit', (_code, signal) => resolve(signal)));
+    node.process.kill('SIGSTOP');
+    symlinkSync(node.directory, join(world.directory, 'link'));
+    await endVolumeProcess(join(world.directory, 'link'), 200);
+    t.is(await ended, 'SIGKILL');
+  },
 );
 
 real('a volume with two copies moves to another node, also when the first one is gone', (t) =>

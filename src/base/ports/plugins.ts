@@ -54,6 +54,11 @@ export interface PluginFolder {
   mount?(hostPath: string, path: string): Promise<void>;
   /** Takes back what `mount` did. Idempotent. */
   unmount?(path: string): Promise<void>;
+  /**
+   * Names the file system that is mounted at a path, so that another one in its place has another name; undefined: none is. Absent: mounts
+   * cannot be seen here.
+   */
+  fileSystemAt?(path: string): string | undefined;
   /** Gives all files of a folder to a group, unless the folder itself belongs to the group already. */
   giveToGroup(path: string, gid: number): Promise<void>;
   /** Saves a small note under a name. Notes outlive the process. */

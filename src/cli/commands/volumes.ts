@@ -55,7 +55,8 @@ export async function volumesCommand(args: string[]): Promise<number> {
       `volumes may stop when ${Math.round(limit / 2 ** 20)} MiB of memory are used up: give this node the capability SYS_RESOURCE, or no limit`,
     );
   spareMemory();
-  if ((await finished.promise) === 'stopped') await volumes.stop();
+  // It ends also if a volume cannot be unmounted: its sockets would keep it running.
+  if ((await finished.promise) === 'stopped') await volumes.stop().catch((error: unknown) => log(messageOf(error)));
   process.exit(0);
 }
 

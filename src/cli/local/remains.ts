@@ -46,21 +46,28 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
     isClean = false;
     console.error(`  ! ${what}: ${messageOf(error)}`);
   };
+  const endVolumes = async ({ directory }: EndedNode): Promise<void> => {
+    if (!existsSync(join(directory, 'volumes'))) return;
+    const failed = (error: unknown): void => tell(`replicated volumes below ${directory} are still mounted`, error);
+    await endVolumeProcess(resolve(directory)).catch(failed);
+    // A process that was killed has left its mounts and loop devices.
+    await cleanUp(resolve(directory, 'volumes/files')).catch(failed);
+  };
   const clean = async (node: EndedNode): Promise<void> => {
     const identity = identityIn(node.directory);
-    if (identity === undefined) return; // The node has never joined a cluster.
+    // The node is in no cluster. It may have been in one, and be about to join anew.
+    if (identity === undefined) return await endVolumes(node);
     const { clusterId, nodeName, podCidr } = identity;
     const left = remains.get(clusterId) ?? { podUids: [], podCidrs: [] };
     remains.set(clusterId, left);
     const alone = isHeld ? async (_: string, work: () => Promise<void>) => await work() : whileLocked;
     await alone(node.directory, async () => {
-      left.podUids.push(...(await removeContainers(node, nodeName)));
+      try {
+        left.podUids.push(...(await removeContainers(node, nodeName)));
+      } finally {
+        await endVolumes(node);
+      }
       left.podCidrs.push(podCidr);
-      await endVolumeProcess(resolve(node.directory));
-      // A process that was killed has left its mounts and loop devices.
-      await cleanUp(resolve(node.directory, 'volumes/files')).catch((error: unknown) =>
-        tell(`replicated volumes below ${node.directory} are still mounted`, error),
-      );
       endRelay(node.directory);
       hideFromHost(resolve(node.directory));
       await removeSecretMemory(resolve(node.directory, 'runtime/volumes')).catch((error: unknown) =>

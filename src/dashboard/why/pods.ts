@@ -7,6 +7,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { explainHeldClaim } from './held-claims.ts';
 import type { ActorSaid, Finding, Placement, Sources, Look } from './finding.ts';
 import { readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
 
@@ -22,6 +23,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
   CreateContainerError: "correct the container's `command` or mounts",
   RunContainerError: "correct the container's `command`; the image may not have such a program",
 };
+
+const NO_VOLUME = 'the Event FailedMount says why; the container starts as soon as the volume is mounted';
 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
@@ -46,6 +49,8 @@ export async function explainPod(
   if (isConditionTrue(status?.conditions, 'Ready')) return { state: 'ready' };
   const silent = await silentNode(spec.nodeName, look);
   if (silent !== undefined) return { state: phase, waitsFor: `node ${spec.nodeName}`, next: silent };
+  const held = await explainHeldClaim(pod, look);
+  if (held !== undefined) return { state: phase, ...held };
   const trouble = troubleOf(pod);
   if (trouble !== undefined) return { state: phase, ...trouble, ...(await pullSecretTrouble(pod, trouble, look)) };
   const containers = said?.waitsFor ? `its containers on ${spec.nodeName} (${said.waitsFor})` : undefined;
@@ -63,6 +68,8 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
   const finalizers = metadata.finalizers ?? [];
   if (said === undefined && finalizers.length > 0)
     return { state, waitsFor: `whoever set the finalizers ${finalizers.join(', ')}` };
+  if (said?.state.startsWith('cleaning') === true)
+    return { state, waitsFor: `node ${node} to remove its sandbox and unmount its volumes; its containers have ended` };
   const grace = metadata.deletionGracePeriodSeconds ?? 0;
   return { state, waitsFor: `its containers to end, for ${grace} s at most${said ? ` (${said.state})` : ''}` };
 }
@@ -194,7 +201,10 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
       waitsFor: `container ${container.name}: ${waiting.reason}${message}${ended}`,
       remedy: WITHOUT_IMAGE.has(waiting.reason)
         ? imageRemedy(waiting.message ?? '', { image: container.image, node: spec?.nodeName ?? '' })
-        : REMEDIES[waiting.reason]?.replace('PLACE', placeOf(metadata, container.name)),
+        : (waiting.message?.startsWith('volume "') === true ? NO_VOLUME : REMEDIES[waiting.reason])?.replace(
+            'PLACE',
+            placeOf(metadata, container.name),
+          ),
     };
   }
   if (running !== undefined) return { waitsFor: `init container ${running.name} to end` };

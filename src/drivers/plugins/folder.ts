@@ -3,6 +3,7 @@ import { chmod, lchown, mkdir, readdir, readFile, rename, rm, rmdir, stat, write
 import { dirname, join, basename } from 'node:path';
 import type { PluginFolder, PluginInfo } from '#src/base/ports/plugins.ts';
 import { findProgram, run } from '../system/commands.ts';
+import { createFileSystems } from './file-systems.ts';
 import { mountsBelow } from '../volumes/tmpfs.ts';
 import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import type { Log } from '#src/base/ports/clock.ts';
@@ -45,6 +46,7 @@ export function createPluginFolder(directory: string): PluginFolder {
       // Only empty folders are removed: a volume that is still mounted keeps its data.
       for (let folder = path; folder.startsWith('pods/'); folder = dirname(folder)) await removeEmpty(folder);
     },
+    ...(process.platform === 'linux' && { fileSystemAt: createFileSystems(directory) }),
     async giveToGroup(path, gid) {
       const root = await stat(at(path));
       if (root.gid === gid && (root.mode & SET_GROUP) !== 0) return;

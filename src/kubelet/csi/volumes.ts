@@ -2,7 +2,7 @@
  * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is noted first, in a file beside the mounts: the next
  * process of the node goes on with it, and unmounts what belongs to no Pod any more.
  */
-import { isForOnePod, volumeInUse, toldTo, type VolumeCapability } from '#src/api/volume-binding.ts';
+import { isForOnePod, REPLICATED, volumeInUse, toldTo, type VolumeCapability } from '#src/api/volume-binding.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -50,6 +50,14 @@ export interface CsiVolumes {
    * mounted stays as it is.
    */
   publish(volume: CsiVolume, options: { isRunning: boolean }): Promise<string>;
+  /** True if `publish` has returned this path, and a file system must be mounted there. Some drivers only fill a folder. */
+  isWatched(hostPath: string): boolean;
+  /** Names the file system that is mounted there now; undefined: none is. */
+  mountedAt(hostPath: string): string | undefined;
+  /** The same as it was when a container was started last. */
+  notedAt(hostPath: string): string | undefined;
+  /** A container is about to start. Returns the name of the file system. Faults: KUBELET_VOLUME if there is none, PLUGIN_*. */
+  confirm(hostPath: string): Promise<string>;
   /** The Pod needs its volumes no more. */
   unpublish(podUid: string): Promise<void>;
   expand(volume: GrownVolume, bytes: number): Promise<void>;
@@ -95,7 +103,28 @@ export function createCsiVolumes(options: {
   const othersOf = (note: MountNote): MountNote[] =>
     [...notes.values()].filter((other) => other !== note && other.staging !== '' && keyOf(other) === keyOf(note));
 
-  const mount = async (volume: CsiVolume): Promise<string> => {
+  const fileSystemOf = (note: MountNote): string | undefined => folder.fileSystemAt?.(note.target);
+  const isWatched = (note: MountNote): boolean =>
+    note.fileSystem !== undefined || (note.driver === REPLICATED && folder.fileSystemAt !== undefined);
+  const isLost = (note: MountNote): boolean => isWatched(note) && fileSystemOf(note) === undefined;
+  /** By their paths on this host, as `publish` has returned them. */
+  const published = new Map<string, MountNote>();
+
+  async function confirm(hostPath: string): Promise<string> {
+    const note = published.get(hostPath);
+    // Its file systems look mounted after its process has died. A process that answers has unmounted them.
+    if (note?.driver === REPLICATED) await drivers.driver(REPLICATED).call('csi.v1.Node/NodeGetInfo', {}, ALIVE_MS);
+    const fileSystem = note && fileSystemOf(note);
+    if (note === undefined || fileSystem === undefined) throw new Fault('KUBELET_VOLUME', 'it is not mounted', 'later');
+    if (note.fileSystem !== fileSystem)
+      await inSequence(keyOf(note), async () => {
+        note.fileSystem = fileSystem;
+        if (notes.get(idOf(note)) === note) await folder.save(idOf(note), note);
+      });
+    return fileSystem;
+  }
+
+  const mount = async (volume: CsiVolume): Promise<MountNote> => {
     const driver = drivers.driver(volume.driver);
     const note = noteOf(volume, driver, nodeName);
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
@@ -105,18 +134,20 @@ export function createCsiVolumes(options: {
       throw new Fault('KUBELET_VOLUME', why, 'later');
     }
     const at = { note, driver, folder };
+    note.fileSystem = notes.get(idOf(note))?.fileSystem;
     await folder.save(idOf(note), note);
     notes.set(idOf(note), note);
     changed();
-    const isStaged = staged.has(keyOf(note)) && othersOf(note).some(({ isMounted }) => isMounted);
+    const isStaged = staged.has(keyOf(note)) && othersOf(note).some((other) => other.isMounted && !isLost(other));
     if (note.staging !== '' && !isStaged) {
       await stage(at, volume);
       staged.add(keyOf(note));
     }
     await publish(at, volume);
     note.isMounted = true;
+    note.fileSystem = fileSystemOf(note);
     await folder.save(idOf(note), note);
-    return folder.hostPath(note.target);
+    return note;
   };
 
   const unmount = async (note: MountNote): Promise<void> => {
@@ -129,6 +160,7 @@ export function createCsiVolumes(options: {
       await unstage(at);
     }
     notes.delete(idOf(note));
+    published.delete(folder.hostPath(note.target));
     await folder.forget(idOf(note));
     changed();
   };
@@ -155,8 +187,17 @@ export function createCsiVolumes(options: {
     publish: (volume, { isRunning }) =>
       inSequence(keyOf(volume), async () => {
         const known = notes.get(idOf(volume));
-        return isRunning && known?.isMounted === true ? folder.hostPath(known.target) : await mount(volume);
+        const note = isRunning && known?.isMounted === true ? known : await mount(volume);
+        // Earlier releases have not noted it.
+        note.fileSystem ??= fileSystemOf(note);
+        const hostPath = folder.hostPath(note.target);
+        published.set(hostPath, note);
+        return hostPath;
       }),
+    isWatched: (hostPath) => published.has(hostPath) && isWatched(published.get(hostPath)!),
+    mountedAt: (hostPath) => (published.has(hostPath) ? fileSystemOf(published.get(hostPath)!) : undefined),
+    notedAt: (hostPath) => published.get(hostPath)?.fileSystem,
+    confirm,
     unpublish: unmountAll,
     async expand(volume, bytes) {
       const note = notes.get(idOf(volume));
@@ -179,6 +220,7 @@ export function createCsiVolumes(options: {
 
 /** The time that Kubernetes, too, waits for one call. A driver that hangs holds up the Pods that use it for so long at a time. */
 export const CALL_MS = 120_000;
+const ALIVE_MS = 10_000;
 
 /** A mount as the file beside the mounts keeps it. */
 interface MountNote {
@@ -193,6 +235,8 @@ interface MountNote {
   staging: string;
   /** The driver has confirmed the mount. */
   isMounted: boolean;
+  /** What was mounted there when a container was started last; absent: the driver mounts nothing. */
+  fileSystem?: string | undefined;
 }
 
 /** One mount with what is needed to call its driver. */

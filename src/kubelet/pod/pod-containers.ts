@@ -7,6 +7,7 @@ import { goDuration } from '#src/api/usage.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { MountWatch } from './mount-watch.ts';
 import { runContainer } from './start-container.ts';
 import { runHook, endBegunBefore, Stop } from './stop-container.ts';
 import type { KubeletParts, RuntimeView } from '../parts.ts';
@@ -23,6 +24,7 @@ export class PodContainers {
   readonly #kubelet: KubeletParts;
   readonly #pod: PodSide;
   readonly #sandbox: PodSandbox;
+  readonly #mounts: MountWatch;
   /** Wall ms. */
   readonly #dueMs: number | undefined;
 
@@ -30,6 +32,7 @@ export class PodContainers {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.#sandbox = sandbox;
+    this.#mounts = new MountWatch(kubelet, pod, sandbox);
     this.#dueMs = endBegunBefore(pod.pod);
   }
 
@@ -37,6 +40,7 @@ export class PodContainers {
   resume(tracked: Tracked): void {
     const { state, current } = tracked;
     if (state.value === 'running' && current) {
+      this.#mounts.adopt(tracked);
       this.#probe(tracked, current);
       this.#replaceIfChanged(tracked);
     }
@@ -151,7 +155,8 @@ export class PodContainers {
       sandboxId: sandbox.id,
       facts: this.#pod.reports.facts(),
       references: this.#pod.reports.references(),
-      volumes: this.#sandbox.volumes,
+      volumes: () => this.#sandbox.volumes,
+      checkVolumes: () => this.#mounts.beforeStart(tracked),
       devices: () => this.#sandbox.devices(),
       labels: labelsOf(this.#kubelet, this.#pod.pod),
       wasPulling:
@@ -185,6 +190,8 @@ export class PodContainers {
     if (hasEnded) this.exited(tracked, result.state);
     else if (tracked.state.value === 'stopping') this.#stop(tracked, '');
     else if (tracked.state.value === 'running') this.#pod.tasks.run(() => this.#begin(tracked, result.state));
+    // A volume may have failed between its check and the start.
+    this.#mounts.check(tracked);
   }
 
   /** A new attempt, known to the runtime. */

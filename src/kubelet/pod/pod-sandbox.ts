@@ -169,6 +169,17 @@ export class PodSandbox {
     for (const failure of await this.#mount(options)) this.#pod.reports.event('Warning', 'FailedMount', failure);
   }
 
+  /** A volume could not be mounted for a Pod that has its sandbox. */
+  get lacksVolumes(): boolean {
+    return (this.#pod.pod.spec?.volumes ?? []).some(({ name }) => !this.#mounted.paths.has(name));
+  }
+
+  /** These volumes have lost their mounts. Those that cannot be mounted again are reported, and missing from `volumes`. */
+  async mountAgain(names: readonly string[]): Promise<void> {
+    for (const name of names) this.#mounted.paths.delete(name);
+    await this.#mountEach({ anew: false });
+  }
+
   /** ConfigMaps, Secrets and the like change while the Pod runs; and what could not be made before may be now. */
   refreshVolumes(): void {
     const { clock, log } = this.#kubelet;

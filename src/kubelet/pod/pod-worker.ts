@@ -387,6 +387,7 @@ export class PodWorker implements PodSide {
         { pod, error: messageOf(error) },
         NOT_CLEANED,
       );
+      this.reports.event('Warning', 'FailedCleanUp', `Failed to remove the Pod from its node: ${messageOf(error)}`);
       this.tell({ type: 'FAILED' });
     }
   }

@@ -28,6 +28,8 @@ interface RunOptions extends SpecSources {
   leftover: string | undefined;
   /** Connects the Pod's network, for a container that brings it. */
   connect: (netnsPath: string) => Promise<void>;
+  /** Throws if a volume of the container is not mounted. */
+  checkVolumes: () => Promise<void>;
 }
 
 /** `leftover`: the id of one that was made and could not be removed; the next try has to begin with that. */
@@ -79,6 +81,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
       );
     };
     step = 'config';
+    await options.checkVolumes();
     const wanted = await containerSpec(options, {
       imageUser: user,
       memoryBytes: kubelet.config.memoryBytes,
@@ -188,7 +191,7 @@ interface SpecSources {
   attempt: number;
   facts: PodFacts;
   references: References;
-  volumes: Map<string, string>;
+  volumes: () => Map<string, string>;
   devices: () => Promise<PodDevices>;
   labels: Record<string, string>;
   /** The container whose processes it sees; undefined: its own. */
@@ -207,7 +210,8 @@ async function containerSpec(
     grant: () => Promise<Granted | undefined>;
   },
 ): Promise<ContainerSpec> {
-  const { pod, spec, facts, references, volumes, target } = sources;
+  const { pod, spec, facts, references, target } = sources;
+  const volumes = sources.volumes();
   const granted = await from.grant();
   const hasClaims = (spec.resources?.claims ?? []).length > 0;
   const claimed = hasClaims ? devicesFor(spec, await sources.devices()) : [];

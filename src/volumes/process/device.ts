@@ -4,8 +4,8 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { mkdir, rm, rmdir, stat, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { mkdir, rmdir, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { FILE_NAME } from './fuse.ts';
 
@@ -199,26 +199,6 @@ export async function unmountUnused(path: string): Promise<void> {
 
 export async function unmount(path: string, ...how: string[]): Promise<void> {
   if (mountPoints().some((point) => point.path === path)) await command('umount', [...how, path]);
-}
-
-/** Shows a folder, or the device itself as a file, at a second place. */
-export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
-  if (mountPoints().some((point) => point.path === path)) return;
-  if (how.isFile) {
-    await mkdir(dirname(path), { recursive: true, mode: 0o750 });
-    await writeFile(path, '', { mode: 0o600 });
-  } else await mkdir(path, { recursive: true, mode: 0o750 });
-  await command('mount', ['--bind', source, path]);
-  if (how.isReadOnly) await command('mount', ['-o', 'remount,bind,ro', path]);
-}
-
-/** Removes also the empty file or folder below the mount. */
-export async function unbind(path: string): Promise<void> {
-  await unmount(path);
-  await rmdir(path).catch(async (error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOTDIR') await rm(path);
-    else if (error.code !== 'ENOENT') throw error;
-  });
 }
 
 /** Whoever waits for the server of this folder gets an error. */

@@ -2,11 +2,11 @@
  * The process that carries the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
  * Owns: control.ts (the node asks and answers), csi.ts (the kubelet's calls), served-volume.ts (a volume that is written here) with fuse.ts and
  * device.ts, own-copies.ts (the copies that lie here) with local-copy.ts and copy-files.ts, idle-repair.ts (copies of volumes that nobody uses), links.ts (to the processes of other nodes), succession.ts (an upgrade without a gap),
- * cuts.ts (snapshots, and volumes that are filled) with cut-files.ts.
+ * mount-points.ts (where Pods see a volume), cuts.ts (snapshots, and volumes that are filled) with cut-files.ts.
  * Imports: std, the protocol in ../replication, the schema of CSI. A program of its own: sockets, files and mounts are its work.
  *
  * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/files/ID/disk (the file that the kernel sees),
- * volumes/mounts.json, kubelet/plugins/replicated.kontiki/csi.sock.
+ * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
  */
 import { closeSync } from 'node:fs';
 import { chmod, mkdir, rm, rmdir } from 'node:fs/promises';
@@ -23,6 +23,7 @@ import * as device from './device.ts';
 import { openFuse } from './fuse.ts';
 import { IdleRepair } from './idle-repair.ts';
 import { Links } from './links.ts';
+import { bind, seal, takesWrites, unbind } from './mount-points.ts';
 import { Mounts, type StagedVolume } from './mounts.ts';
 import type { LocalCopy } from './local-copy.ts';
 import { OwnCopies } from './own-copies.ts';
@@ -37,6 +38,8 @@ const STATE_MS = 1000;
 const GENERATIONS_MAX = 50;
 /** How often the room of deleted files is given back. */
 const TRIM_MS = 60 * 60 * 1000;
+/** How often file systems that have had errors are tried. */
+const PROBE_MS = 3000;
 /** A writer that is closed waits for its copies; they notice by themselves that it is gone. */
 const CLOSE_MS = 5000;
 /** A file system begins within it. */
@@ -106,6 +109,7 @@ export class VolumesProcess {
   #ticking: NodeJS.Timeout | undefined;
   #telling: NodeJS.Timeout | undefined;
   #trimming: NodeJS.Timeout | undefined;
+  #probing: NodeJS.Timeout | undefined;
   #told = '';
   #doing = '';
   #hasStarted = false;
@@ -135,6 +139,8 @@ export class VolumesProcess {
       newest: async (id) => (await this.ask({ record: id })) ?? (await this.record(id)),
       stage: (volume) => this.#stageDisk(volume),
       unstage: (id, path) => this.#unstageDisk(id, path),
+      unbind: (id, path) => this.#unbind(id, path),
+      inTurn: (id, work) => this.#inTurn(`${id}/files`, work),
       isWriter: (id) => this.#served.get(id)?.volume.hasEnded === false,
       wantLinks: () => this.#wantLinks(),
       isLinked: (name) => this.#links.isOpen(name),
@@ -179,7 +185,11 @@ export class VolumesProcess {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
     this.#mounts = await Mounts.open(join(this.#folder, 'mounts.json'));
     await this.#shares.open();
-    if (inherited === undefined) await device.cleanUp(join(this.#folder, 'files'));
+    if (inherited === undefined) {
+      for (const { published } of this.#mounts.all) for (const { path } of published) await seal(path);
+      await this.#shares.sealAll();
+      await device.cleanUp(join(this.#folder, 'files'));
+    }
     this.#inherited = inherited ?? [];
     const pieces = join(this.#folder, 'pieces.sock');
     await rm(pieces, { force: true });
@@ -189,6 +199,7 @@ export class VolumesProcess {
     await this.#control.listen(join(this.#folder, 'control.sock'));
     this.#copies.start();
     this.#trimming = setInterval(() => void this.#trim(), TRIM_MS).unref();
+    this.#probeLater();
   }
 
   /** Unmounts all and forgets nothing: the next process mounts them again. */
@@ -205,6 +216,7 @@ export class VolumesProcess {
     clearInterval(this.#ticking);
     clearTimeout(this.#telling);
     clearInterval(this.#trimming);
+    clearTimeout(this.#probing);
     this.#links.close();
     this.#control.close();
     this.#pieces.close();
@@ -266,7 +278,7 @@ export class VolumesProcess {
   }
 
   async ask(question: Question): Promise<VolumeRecord | undefined> {
-    const value = (await this.#control.ask(question)) as VolumeRecord | undefined;
+    const value = ((await this.#control.ask(question)) ?? undefined) as VolumeRecord | undefined;
     if (typeof value?.id === 'string') this.#learn(value);
     return value;
   }
@@ -330,7 +342,7 @@ export class VolumesProcess {
     await this.#inTurn(id, async () => {
       const staged = this.#mounts.of(id);
       const served = this.#served.get(id);
-      if (staged === undefined || served?.device === undefined)
+      if (staged === undefined || served?.device === undefined || served.volume.hasEnded)
         throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
       await this.#bind(staged, served.device, path, isReadOnly);
       const others = staged.published.filter((other) => other.path !== path);
@@ -344,11 +356,19 @@ export class VolumesProcess {
       return;
     }
     await this.#inTurn(id, async () => {
-      await device.unbind(path);
+      await this.#unbind(id, path);
       const staged = this.#mounts.of(id);
       if (staged !== undefined)
         await this.#mounts.set({ ...staged, published: staged.published.filter((other) => other.path !== path) });
     });
+  }
+
+  async #unbind(id: string, path: string): Promise<void> {
+    const kept = await unbind(path, join(this.#folder, 'left-over', id));
+    if (kept === undefined) return;
+    const log = `files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`;
+    this.#log(log);
+    this.#control.tell({ log });
   }
 
   async unstage(id: string, path: string): Promise<void> {
@@ -400,6 +420,33 @@ export class VolumesProcess {
     for (const { id, path, type } of this.#mounts.all)
       if (type !== '' && this.#served.get(id)?.device !== undefined && !hasSnapshot(id))
         await device.trim(path).catch((error: unknown) => this.#log(messageOf(error)));
+  }
+
+  #probeLater(): void {
+    this.#probing = setTimeout(() => void this.#probe().finally(() => this.#probeLater()), PROBE_MS).unref();
+  }
+
+  /** Gives up file systems that refuse writes since their disks have failed or were full. */
+  async #probe(): Promise<void> {
+    for (const { id, path, type, flags } of this.#mounts.all) {
+      const served = this.#served.get(id);
+      if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
+      if (!(await takesWrites(path))) this.#giveUp(served.volume, 'its file system refuses writes');
+    }
+  }
+
+  /**
+   * Unmounts a volume that no longer works. The kubelet notices that, stops the containers, and asks for the volume again if it is still
+   * attached to this node (src/kubelet/pod/mount-watch.ts).
+   */
+  #giveUp(volume: ServedVolume, why: string): void {
+    const { id } = volume;
+    this.#log(`${id} can no longer be written here: ${why}`);
+    this.#shares.diskEnded(id);
+    if (this.#records.get(id)?.shared === true) return;
+    this.#inTurn(id, async () => {
+      if (this.#served.get(id)?.volume === volume) await this.#withdraw(id, true);
+    }).catch((error: unknown) => this.#log(`${id} is still mounted here: ${messageOf(error)}`));
   }
 
   // ── the content of whole volumes ────────────────────────────────────────────────────────────
@@ -519,9 +566,7 @@ export class VolumesProcess {
         this.ask({ change: { id, revision, to } }).catch((error: unknown) => this.#log(`${id}: ${messageOf(error)}`));
       },
       ended: (reason) => {
-        if (reason === 'closed') return;
-        this.#log(`${id} can no longer be written here: ${reason}`);
-        this.#shares.diskEnded(id);
+        if (reason !== 'closed') this.#giveUp(volume, reason);
       },
     });
     this.#served.set(id, { volume });
@@ -557,6 +602,7 @@ export class VolumesProcess {
     if (isDead) served?.volume.file.close();
     // An unmount writes nothing while others still have the file system (device.ts).
     else if (!isForced) await this.syncFiles(id);
+    if (isForced || isDead) for (const { path } of staged?.published ?? []) await seal(path);
     if (staged !== undefined) await device.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
     if (isForced || isDead) await device.cleanUp(folder);
     else await device.detach(folder);
@@ -568,6 +614,7 @@ export class VolumesProcess {
       await new Promise((resolve) => setTimeout(resolve, 10));
     served.volume.file.close();
     this.#served.delete(id);
+    this.#tellState();
     this.#wantLinks();
     if (this.#served.size > 0) return;
     clearInterval(this.#ticking);
@@ -575,7 +622,7 @@ export class VolumesProcess {
   }
 
   async #bind({ path, type }: StagedVolume, loop: string, target: string, isReadOnly: boolean): Promise<void> {
-    await device.bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
+    await bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
   }
 
   /** What was asked meanwhile waits in the kernel. */
@@ -597,19 +644,21 @@ export class VolumesProcess {
     );
   }
 
-  /** A process before this one was killed: its volumes are mounted again. Containers see them after their own restart. */
+  /** A process before this one was killed: its volumes are mounted again. The kubelet restarts their containers. */
   async #mountAgain(): Promise<void> {
     // The homes of shared volumes begin again when somebody asks for their files.
-    for (const staged of this.#mounts.all.filter(({ path }) => !this.#shares.isHomePath(path)))
-      await this.#inTurn(staged.id, async () => {
-        if (this.#served.has(staged.id)) return;
+    for (const { id } of this.#mounts.all.filter(({ path }) => !this.#shares.isHomePath(path)))
+      await this.#inTurn(id, async () => {
+        // The kubelet may have unstaged it meanwhile.
+        const staged = this.#mounts.of(id);
+        if (staged === undefined || this.#served.has(id)) return;
         await this.#serve(staged, true);
         const loop = this.#served.get(staged.id)!.device!;
         for (const { path, isReadOnly } of staged.published) {
-          await device.unmount(path, '-l');
+          await seal(path);
           await this.#bind(staged, loop, path, isReadOnly);
         }
-      }).catch((error: unknown) => this.#log(`${staged.id} is not mounted again: ${messageOf(error)}`));
+      }).catch((error: unknown) => this.#log(`${id} is not mounted again: ${messageOf(error)}`));
   }
 
   async #inTurn<T>(id: string, work: () => Promise<T>): Promise<T> {

@@ -36,6 +36,7 @@ export class ServedVolume {
   #isPaused = false;
   #isLettingGo = false;
   #toldEnd = false;
+  #hasFailed = false;
   /** Requests of this process itself have odd numbers, those of the kernel even ones. */
   readonly #own = new Map<number, { resolve: (answer: Answer) => void; reject: (error: Error) => void }>();
   #nextOwn = 1;
@@ -76,6 +77,10 @@ export class ServedVolume {
   }
   get hasEnded(): boolean {
     return this.#writer.state === 'ended';
+  }
+  /** The kernel was answered with an error, after which a file system may refuse all writes. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
   }
   get missing(): Record<string, number> {
     return Object.fromEntries(Object.entries(this.#writer.missing).map(([node, regions]) => [node, regions ?? 0]));
@@ -199,6 +204,9 @@ export class ServedVolume {
       this.file.answer(request, data);
       // The kernel has taken it.
       if (data !== undefined) reuse(data);
-    } else this.file.fail(request, ERRORS[error]);
+    } else {
+      this.#hasFailed = true;
+      this.file.fail(request, ERRORS[error]);
+    }
   }
 }

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import * as device from '#src/volumes/process/device.ts';
 import { openFuse } from '#src/volumes/process/fuse.ts';
+import { bind, seal } from '#src/volumes/process/mount-points.ts';
 import { Mounts, type StagedVolume } from '#src/volumes/process/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { Files } from './files.ts';
@@ -54,6 +55,10 @@ export interface SharesHost {
   /** Becomes the writer, and mounts the file system. */
   stage(volume: Omit<StagedVolume, 'published'>): Promise<void>;
   unstage(id: string, path: string): Promise<void>;
+  /** Takes back the mount of a Pod. */
+  unbind(id: string, path: string): Promise<void>;
+  /** After the calls of CSI for this volume that have begun. */
+  inTurn(id: string, work: () => Promise<void>): Promise<void>;
   /** No other node has taken its place. */
   isWriter(id: string): boolean;
   /** Links to these nodes are wanted. */
@@ -150,6 +155,7 @@ export class Shares {
   async stage({ id, path, flags }: Pick<StagedVolume, 'id' | 'path' | 'flags'>): Promise<void> {
     let used = this.#used.get(id);
     if (used === undefined || used.hasEnded) {
+      await this.#seal(id);
       await device.unmount(path, '-l');
       const descriptor = openFuse();
       // Each Pod's own mount is read-only, so that this one can be taken back in order.
@@ -174,13 +180,13 @@ export class Shares {
     const staged = this.#mounts.of(id);
     if (staged === undefined || !this.#used.has(id))
       throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
-    await device.bind(staged.path, path, { isReadOnly, isFile: false });
+    await bind(staged.path, path, { isReadOnly, isFile: false });
     const others = staged.published.filter((other) => other.path !== path);
     await this.#mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });
   }
 
   async unpublish(id: string, path: string): Promise<void> {
-    await device.unbind(path);
+    await this.#host.unbind(id, path);
     const staged = this.#mounts.of(id);
     if (staged !== undefined)
       await this.#mounts.set({ ...staged, published: staged.published.filter((other) => other.path !== path) });
@@ -198,20 +204,27 @@ export class Shares {
 
   // ── this process begins and ends ────────────────────────────────────────────────────────────
 
-  /** A process before this one was killed: its folders are mounted again, and containers see them after their own restart. */
+  async #seal(id: string): Promise<void> {
+    for (const { path } of this.#mounts.of(id)?.published ?? []) await seal(path);
+  }
+
+  /** No Pod may start on the mounts of a process that has ended. */
+  async sealAll(): Promise<void> {
+    for (const { id } of this.#mounts.all) await this.#seal(id);
+  }
+
+  /** A process before this one was killed: its folders are mounted again. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
     const mount = async ({ id, path, flags, published }: StagedVolume): Promise<void> => {
-      if (this.#used.has(id)) return;
+      if (this.#used.has(id) || !this.has(id)) return;
       try {
-        for (const { path: target } of published) await device.unmount(target, '-l');
         await this.stage({ id, path, flags });
-        for (const { path: target, isReadOnly } of published)
-          await device.bind(path, target, { isReadOnly, isFile: false });
+        for (const { path: target, isReadOnly } of published) await bind(path, target, { isReadOnly, isFile: false });
       } catch (error) {
         this.#host.log(`${id} is not mounted again: ${messageOf(error)}`);
       }
     };
-    await Promise.all(this.#mounts.all.map(mount));
+    await Promise.all(this.#mounts.all.map((staged) => this.#host.inTurn(staged.id, () => mount(staged))));
   }
 
   get held(): Held[] {
@@ -261,7 +274,7 @@ export class Shares {
     this.#isStopped = true;
     clearInterval(this.#ticking);
     for (const { path, published } of this.#mounts.all) {
-      for (const { path: target } of published) await device.unmount(target, '-l').catch(() => undefined);
+      for (const { path: target } of published) await seal(target).catch(() => undefined);
       await device.unmount(path, '-l').catch(() => undefined);
     }
     // What programs have written here may be on its way to a home here.

@@ -553,3 +553,30 @@ test('a failed pull names the pull Secret that is missing, or that holds no logi
   await c.run(c.admin.create(SECRETS, { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'lgoin', namespace } }));
   t.regex((await c.why('pod/p')).chain[0]?.waitsFor ?? '', /its pull Secret lgoin has no key \.dockerconfigjson$/);
 });
+
+test('a rolling update that waits for a ReadWriteOnce claim names the old Pod and the strategy Recreate', async (t) => {
+  const l = await lab();
+  const claim = { accessModes: ['ReadWriteOnce'], storageClassName: '', resources: { requests: { storage: '1Gi' } } };
+  const metadata = { name: 'data', namespace };
+  await l.run(l.admin.create(VOLUME_CLAIMS, { apiVersion: 'v1', metadata, spec: claim } as KubeObject));
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+  const template = { metadata: { labels: { app: 'web' } }, spec: { ...spec, volumes } };
+  await l.run(l.admin.create(DEPLOYMENTS, { ...web, spec: { ...web.spec, replicas: 1, template } } as KubeObject));
+  await l.pass(1000);
+  const pods = async () => (await l.run(l.admin.list<Pod>(PODS, { namespace }))).items;
+  const [old] = await pods();
+  await l.bind(old!, 'n1');
+  const running = { name: 'c', image: 'nginx', imageID: '', ready: true, restartCount: 0, state: { running: {} } };
+  const conditions = [{ type: 'Ready', status: 'True' }];
+  await l.status(old!.metadata.name!, { phase: 'Running', conditions, containerStatuses: [running] });
+  const body = { spec: { template: { metadata: { annotations: { restarted: 'now' } } } } };
+  await l.run(l.admin.patch(DEPLOYMENTS, 'web', { type: 'merge', body }, { namespace }));
+  await l.pass(1000);
+  await l.bind(
+    (await pods()).find((pod) => !pod.spec?.nodeName)!,
+    'n2',
+  );
+  const text = explanationText(await l.why('deploy/web'));
+  t.true(text.includes(`claim data, which is ReadWriteOnce and used by Pod ${old!.metadata.name} on node n1`), text);
+  t.regex(text, /What helps: .*Recreate/);
+});

@@ -1,0 +1,57 @@
+/** Explains a Pod that cannot start because a Pod of another node has its volume, as in a rolling update with a ReadWriteOnce claim. */
+import { isApiError } from '#src/api/api-error.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { claimsOf } from '#src/api/volume-binding.ts';
+import type { Finding, Look } from './finding.ts';
+
+/** Undefined: no other Pod holds it up, or the user may not see that. */
+export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
+  if (hasStarted(pod)) return undefined;
+  try {
+    for (const name of claimsOf(pod)) {
+      const holder = await holderOf(name, pod, look);
+      if (holder === undefined) continue;
+      const waitsFor = `claim ${name}, which is ReadWriteOnce and used by Pod ${holder.metadata.name} on node ${holder.spec?.nodeName}`;
+      if (holder.metadata.deletionTimestamp !== undefined) return { waitsFor, next: look.named('pods', holder) };
+      return { waitsFor, remedy: isSuccessor(pod, holder) ? RECREATE : SHARE };
+    }
+  } catch (error) {
+    if (!isApiError(error, 'Forbidden')) throw error;
+  }
+  return undefined;
+}
+
+const RECREATE =
+  'a rolling update ends the old Pod only when the new one is ready: give the Deployment `strategy: { type: Recreate, rollingUpdate: null }`';
+const SHARE = 'delete that Pod, run both on one node, or use a claim with `ReadWriteMany`';
+
+const hasStarted = ({ status }: Pod): boolean =>
+  [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].some(
+    ({ state, lastState }) => (state?.running ?? state?.terminated ?? lastState?.terminated) !== undefined,
+  );
+
+async function holderOf(name: string, pod: Pod, look: Look): Promise<Pod | undefined> {
+  const { namespace = '' } = pod.metadata;
+  const claim = (await look.find('persistentvolumeclaims', name, namespace))?.object as
+    | PersistentVolumeClaim
+    | undefined;
+  if (claim?.spec?.accessModes?.every((mode) => mode === 'ReadWriteOnce') !== true) return undefined;
+  return (await look.list<Pod>('pods', namespace)).find(
+    (other) =>
+      other.spec?.nodeName !== pod.spec?.nodeName &&
+      hasStarted(other) &&
+      !hasEnded(other) &&
+      claimsOf(other).includes(name),
+  );
+}
+
+/** ReplicaSets of one Deployment are named after it, with the hash of their template. */
+function isSuccessor(pod: Pod, other: Pod): boolean {
+  const [own, others] = [pod, other].map(
+    ({ metadata }) => metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.name ?? '',
+  ) as [string, string];
+  const deploymentOf = (set: string): string => set.slice(0, set.lastIndexOf('-') + 1);
+  return own !== others && deploymentOf(own) !== '' && deploymentOf(own) === deploymentOf(others);
+}

@@ -1,0 +1,120 @@
+/**
+ * A container runs on its volumes or not at all. The mounts of CSI drivers are checked before each start of a container and while it runs:
+ * a container keeps the file system that it started with, also when that has failed and the volume was mounted again.
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Timer } from '#src/base/ports/clock.ts';
+import type { KubeletParts } from '../parts.ts';
+import type { PodSandbox } from './pod-sandbox.ts';
+import type { PodSide } from './pod-side.ts';
+import type { Tracked } from './tracked.ts';
+
+const LOOK_MS = 2000;
+/** A container without its volume can save nothing, so it gets little time to end. */
+const GRACE_SECONDS_MAX = 5;
+
+/** The file system of each volume, by the volume's name in the Pod. */
+type FileSystems = ReadonlyMap<string, string | undefined>;
+
+export class MountWatch {
+  readonly #kubelet: KubeletParts;
+  readonly #pod: PodSide;
+  readonly #sandbox: PodSandbox;
+  /** What each container had when it was started last. */
+  readonly #startedOn = new Map<Tracked, FileSystems>();
+  /** Adopted while no server answered, so that their volumes are not known yet. */
+  readonly #unknown = new Set<Tracked>();
+  #timer: Timer | undefined;
+
+  constructor(kubelet: KubeletParts, pod: PodSide, sandbox: PodSandbox) {
+    this.#kubelet = kubelet;
+    this.#pod = pod;
+    this.#sandbox = sandbox;
+  }
+
+  /** The container runs on from an earlier process of this node. */
+  adopt(tracked: Tracked): void {
+    const { csi } = this.#kubelet;
+    if (csi !== undefined && this.#sandbox.lacksVolumes) {
+      this.#unknown.add(tracked);
+      this.#lookLater();
+    } else this.#unknown.delete(tracked);
+    const noted = this.#volumesOf(tracked).map(([name, path]) => [name, csi?.notedAt(path)] as const);
+    this.#watch(tracked, new Map(noted));
+  }
+
+  /** Mounts again what is missing. Faults: KUBELET_VOLUME if the container must not start. */
+  async beforeStart(tracked: Tracked): Promise<void> {
+    const { csi } = this.#kubelet;
+    if (csi === undefined) return;
+    this.#unknown.delete(tracked);
+    const failed = this.#failedVolume(tracked);
+    if (failed !== undefined) this.#report(tracked, `${failed}; the container starts when it is mounted again`);
+    const missing = this.#volumesOf(tracked).filter(([, path]) => csi.mountedAt(path) === undefined);
+    if (missing.length > 0 || this.#sandbox.lacksVolumes) await this.#sandbox.mountAgain(missing.map(([name]) => name));
+    const found = new Map<string, string>();
+    for (const [name, path] of this.#volumesOf(tracked))
+      try {
+        found.set(name, await csi.confirm(path));
+      } catch (error) {
+        throw new Fault('KUBELET_VOLUME', `volume "${name}" cannot be used: ${messageOf(error)}`, 'later', error);
+      }
+    this.#watch(tracked, found);
+  }
+
+  /** Restarts the container if one of its volumes is not the file system that it started with. */
+  check(tracked: Tracked): void {
+    const { value: state, context } = tracked.state;
+    // A container that has exited, probably for this reason, need not wait for its back-off.
+    const failed = ['running', 'backoff'].includes(state) ? this.#failedVolume(tracked) : undefined;
+    if (failed === undefined) return;
+    const isRestarted = state === 'backoff' || context.restartPolicy !== 'Never';
+    const message = `${failed}; the container will be ${isRestarted ? 'restarted' : 'stopped'}`;
+    this.#report(tracked, message);
+    if (state === 'running') {
+      const grace = Number(this.#pod.pod.spec?.terminationGracePeriodSeconds ?? GRACE_SECONDS_MAX);
+      tracked.probeGraceSeconds = Math.min(grace, GRACE_SECONDS_MAX);
+      tracked.ready = false;
+    } else tracked.timer?.cancel();
+    this.#pod.send(tracked, { type: isRestarted ? 'CHANGED' : 'UNHEALTHY', message });
+  }
+
+  /** A sentence about the first volume that is not what the container started with. */
+  #failedVolume(tracked: Tracked): string | undefined {
+    for (const [name, before] of this.#startedOn.get(tracked) ?? []) {
+      const path = this.#sandbox.volumes.get(name);
+      const now = path === undefined ? undefined : this.#kubelet.csi?.mountedAt(path);
+      if (now === undefined || now !== before) return `Volume "${name}" of container ${tracked.spec.name} has failed`;
+    }
+    return undefined;
+  }
+
+  /** Once for each failure. */
+  #report(tracked: Tracked, message: string): void {
+    this.#startedOn.delete(tracked);
+    this.#pod.reports.event('Warning', 'VolumeFailed', message, tracked);
+  }
+
+  /** The container's volumes that a driver has mounted, with their paths on this host. */
+  #volumesOf({ spec }: Tracked): [name: string, path: string][] {
+    const used = new Set([...(spec.volumeMounts ?? []), ...(spec.volumeDevices ?? [])].map(({ name }) => name));
+    return [...this.#sandbox.volumes].filter(([name, path]) => used.has(name) && this.#kubelet.csi?.isWatched(path));
+  }
+
+  #watch(tracked: Tracked, fileSystems: FileSystems): void {
+    if (fileSystems.size === 0) return;
+    this.#startedOn.set(tracked, fileSystems);
+    this.#lookLater();
+  }
+
+  #lookLater(): void {
+    if (this.#timer !== undefined) return;
+    this.#timer = this.#kubelet.clock.after(LOOK_MS, () => {
+      this.#timer = undefined;
+      if (this.#pod.closed || !['initializing', 'running'].includes(this.#pod.phase)) return;
+      for (const tracked of [...this.#unknown]) this.adopt(tracked);
+      for (const tracked of [...this.#startedOn.keys()]) this.check(tracked);
+      this.#lookLater();
+    });
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The mount points through which Pods see a volume. A container must never find a writable folder of the machine there: while the volume is
+ * not mounted, an empty file stands in the folder's place.
+ */
+import { mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { command, mountPoints, unmount } from './device.ts';
+
+/**
+ * Removing a path that is a mount point only in other mount namespaces detaches those mounts (Linux 3.18, mount_namespaces(7)). So mount and
+ * folder go in one step, and the folder below is never visible.
+ */
+const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
+
+const isMounted = (path: string): boolean => mountPoints().some((point) => point.path === path);
+
+/** Shows a mounted file system, or the device itself as a file, at a second place. Faults: VOLUME_UNSTAGED. */
+export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
+  if (!how.isFile && !isMounted(source)) throw new Fault('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
+  if (isMounted(path)) return;
+  await mkdir(dirname(path), { recursive: true, mode: 0o750 });
+  if (how.isFile) await writeFile(path, '', { mode: 0o600 });
+  else {
+    // Fails for a folder, which is used as it is.
+    await rm(path, { force: true }).catch(() => undefined);
+    await mkdir(path, { recursive: true, mode: 0o750 });
+  }
+  await command('mount', ['--bind', source, path]);
+  if (how.isReadOnly) await command('mount', ['-o', 'remount,bind,ro', path]);
+}
+
+/** Unmounts a volume that Pods still want, and blocks the path until `bind`. Whoever has the volume open keeps the old file system. */
+export async function seal(path: string): Promise<void> {
+  if (isMounted(path))
+    await command('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', UNMOUNT_AND_REMOVE, path]).catch(() =>
+      unmount(path, '-l'),
+    );
+  // The path may be gone, or be the file already. A folder with content stays until `unbind`.
+  await rmdir(path).catch(() => undefined);
+  await writeFile(path, '', { mode: 0o000, flag: 'wx' }).catch(() => undefined);
+}
+
+/**
+ * Unmounts, and removes the file or folder below the mount. Files in that folder were meant for the volume, so they are moved into
+ * `leftOver`. Returns where they are now; undefined: there were none.
+ */
+export async function unbind(path: string, leftOver: string): Promise<string | undefined> {
+  await unmount(path);
+  try {
+    await rmdir(path);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOTDIR') await rm(path);
+    else if (code === 'ENOTEMPTY') return await moveInto(leftOver, path);
+    else if (code !== 'ENOENT') throw error;
+  }
+  return undefined;
+}
+
+async function moveInto(folder: string, path: string): Promise<string> {
+  const kept = join(folder, new Date().toISOString());
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  try {
+    await rename(path, kept);
+  } catch (error) {
+    // The volumes may have a disk of their own.
+    if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
+    await command('mv', [path, kept]);
+  }
+  return kept;
+}
+
+/** False if the file system refuses changes, as ext4 and XFS do for good once a write to their journal has failed. Changes no content. */
+export async function takesWrites(path: string): Promise<boolean> {
+  return await command('touch', ['--no-create', '--reference', path, path]).then(
+    () => true,
+    // A file system that is only slow is not given up.
+    (error: Error) => !/Read-only file system|Input\/output error/.test(error.message),
+  );
+}
