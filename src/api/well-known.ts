@@ -10,6 +10,8 @@ export const BETA_REGION_LABEL = 'failure-domain.beta.kubernetes.io/region';
 export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
 /** On the nodes that are servers. */
 export const SERVER_LABEL = 'node-role.kubernetes.io/control-plane';
+/** On the Node of a server: where Pods find its API. */
+export const API_ADDRESS_ANNOTATION = 'kontiki/api-address';
 export const NAMESPACE_NAME_LABEL = 'kubernetes.io/metadata.name';
 /** On Endpoints and EndpointSlices of a Service without an address. */
 export const HEADLESS_LABEL = 'service.kubernetes.io/headless';
@@ -75,3 +77,18 @@ export function isAnsweredByNodes(service: Service, slices: readonly EndpointSli
 }
 
 export const SERVICE_LABEL = 'multicluster.kubernetes.io/service-name';
+
+const RESERVED_LABEL = /^(?:[^/]+\.)?(?:kubernetes|k8s)\.io\//;
+const KUBELET_LABEL = /^(?:[^/]+\.)?(?:kubelet|node)\.kubernetes\.io\//;
+const KUBELET_LABELS = [
+  ...['hostname', 'os', 'arch'].map((name) => `kubernetes.io/${name}`),
+  ...['os', 'arch', 'instance-type'].map((name) => `beta.kubernetes.io/${name}`),
+  ...['zone', 'region'].flatMap((name) => [
+    `topology.kubernetes.io/${name}`,
+    `failure-domain.beta.kubernetes.io/${name}`,
+  ]),
+];
+
+/** Whether a node may give itself this label. The others under kubernetes.io and k8s.io, such as roles, are for administrators. */
+export const isNodesOwnLabel = (label: string): boolean =>
+  !RESERVED_LABEL.test(label) || KUBELET_LABEL.test(label) || KUBELET_LABELS.includes(label);

@@ -67,7 +67,7 @@ const SHARED = {
 /**
  * The copies that every node has, agents too. Each method names its scope: an object that is missing in `podsOf` may run elsewhere,
  * and what `networkPods` gives of it is all that this node may see. The API itself tells the two apart: 404 for an object that is
- * not there, 403 for one that is not for this node (registry/registry.ts).
+ * not there, 403 for one that is not for this node (registry/node-view.ts).
  */
 export interface NodeCache {
   shared<T extends KubeObject>(name: keyof typeof SHARED, options?: ViewOptions<T>): Informer<T>;

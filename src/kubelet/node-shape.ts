@@ -1,7 +1,7 @@
 /** The Node object as its kubelet wants it: from the settings and what was found out about the machine. Pure. */
 import type { Node, NodeStatus, NodeCondition, ContainerImage } from '#src/api/objects/node.ts';
 import { secondRange } from '#src/api/cidr.ts';
-import { HOSTNAME_LABEL, SERVER_LABEL } from '#src/api/well-known.ts';
+import { HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import { diskBytesMin } from './eviction/evictor.ts';
 import { allocatableOf, type KubeletConfig } from './parts.ts';
@@ -32,6 +32,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
   // The name may have been that of a server before.
   const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_LABEL);
   const annotations = { ...before?.metadata.annotations, ...facts.annotations };
+  const limits = [...facts.health.limits, ...labelLimits(config, before)];
   return {
     apiVersion: 'v1',
     kind: 'Node',
@@ -46,13 +47,25 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
         [HOSTNAME_LABEL]: config.nodeName,
         'kubernetes.io/os': system.os,
         ...(config.isAgent ? {} : { [SERVER_LABEL]: '' }),
-        ...config.labels,
+        ...Object.fromEntries(Object.entries(config.labels).filter(([label]) => maySet(config, label))),
       },
       ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
     },
     spec: { ...before?.spec, podCIDR: podCidr, podCIDRs },
-    status: statusOf(config, facts, before?.status),
+    status: statusOf(config, { ...facts, health: { ...facts.health, limits } }, before?.status),
   };
+}
+
+const maySet = ({ isAgent }: KubeletConfig, label: string): boolean => !isAgent || isNodesOwnLabel(label);
+
+/** The API would refuse the whole Node for one such label, so it is left out, and the condition KontikiLimited says so. */
+function labelLimits(config: KubeletConfig, before: Node | undefined): string[] {
+  return Object.entries(config.labels)
+    .filter(([label, value]) => !maySet(config, label) && before?.metadata.labels?.[label] !== value)
+    .map(
+      ([label, value]) =>
+        `an agent may not give itself the label ${label} of its setting 'labels'; an administrator does: kubectl label node ${config.nodeName} --overwrite ${label}=${value}`,
+    );
 }
 
 function statusOf(config: KubeletConfig, facts: NodeFacts, before: NodeStatus | undefined): NodeStatus {

@@ -2,7 +2,7 @@
 import { isWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { ZONE_LABEL } from '#src/api/well-known.ts';
+import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { HostNode } from './service-rules.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -14,7 +14,6 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 export const SUBNETS = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const MACHINE = 'kontiki/machine-address';
-const API = 'kontiki/api-address';
 /** A condition of nodes that answer nobody, long before they count as not ready. */
 export const UNANSWERED = 'KontikiUnanswered';
 
@@ -42,7 +41,7 @@ export const addressAnnotations = (
 ): Record<string, string> => ({
   [MACHINE]: machine,
   // The name may have been that of a server before.
-  [API]: api === undefined ? '' : `${api.ip}:${api.port}`,
+  [API_ADDRESS_ANNOTATION]: api === undefined ? '' : `${api.ip}:${api.port}`,
 });
 
 /** Where the machine of a node is reached by others: nodes that share one have it in common. */
@@ -57,7 +56,8 @@ export function addressOf(node: Node | undefined): string | undefined {
 
 /** Undefined for a node of an earlier release. */
 export function apiOf({ metadata }: Node): { ip: string; port: number } | undefined {
-  const [, ip, port] = /^(\d+\.\d+\.\d+\.\d+):(\d{1,5})$/.exec(metadata.annotations?.[API] ?? '') ?? [];
+  const [, ip, port] =
+    /^(\d+\.\d+\.\d+\.\d+):(\d{1,5})$/.exec(metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '') ?? [];
   return ip === undefined ? undefined : { ip, port: Number(port) };
 }
 

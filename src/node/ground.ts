@@ -1,7 +1,8 @@
 /** The things that all parts of a node share: the API's registry, clients, the cache, metrics. Read next: parts.ts. */
 import { createRecords, type Records } from '#src/cluster/records.ts';
 import type { Start, Identity, Keys } from '#src/cluster/identity.ts';
-import { presentMember, listNodes } from '#src/cluster/record-data.ts';
+import { podCidrOf } from '#src/cluster/cluster.ts';
+import { getRecord, listNodes, NODES, presentMember, type NodeRecord } from '#src/cluster/record-data.ts';
 import { createAccountKeys, allKeys, keysAt } from '#src/cluster/own-key.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { createCache, type Cache } from '#src/client/cache.ts';
@@ -120,7 +121,8 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   });
   const clientOf = (user: string, ...groups: string[]): Client =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
-  const nodeClient = clientOf(`system:node:${config.name}`, 'system:nodes');
+  // The limits of nodes would protect nothing inside a server, which holds the whole state.
+  const nodeClient = clientOf(`system:node:${config.name}`, 'system:nodes', 'system:masters');
   const cache = createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log });
   const made = { records, registry, sealing, clientOf, nodeClient, cache, metrics: createMetrics(), peers };
   return { ...beginning, ...made, certificates, access };
@@ -150,6 +152,10 @@ export function registryOf({
     reader: sealing.reader,
     tokens: createAccountKeys({ crypto, keys, records }),
     isFederated: (view) => isFederated(view, identity.clusterId),
+    podCidrOf(view, node) {
+      const record = getRecord<NodeRecord>(view, NODES + node);
+      return record && podCidrOf(identity.ranges.pods, record.podIndex);
+    },
     settingsChecks: SETTINGS_CHECKS,
     config: {
       serviceCidr: identity.ranges.services,

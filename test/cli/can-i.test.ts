@@ -16,7 +16,7 @@ const questions: [args: string[], code: number, says: RegExp][] = [
   [['list', 'namespaces', ...JANE], 1, /kubectl create clusterrole jane-list-namespaces/],
   [['get', 'pods', '--as', 'Łukasz'], 0, /to User "Łukasz"/],
   [['get', 'pods', '--as', 'constructor'], 1, /no role that "constructor" has/],
-  [['get', 'nodes', ...NODE], 0, /fixed rules for nodes/],
+  [['list', 'nodes', ...NODE], 0, /fixed rules for nodes/],
   [['delete', 'everything', ...JANE], 1, /the cluster has no resource 'everything'/],
 ];
 

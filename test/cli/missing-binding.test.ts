@@ -36,9 +36,3 @@ test('without a fitting role the remedy is a new one, also for accounts, paths a
   const odd = remedyFor({ user: "o'neil; id", groups: [] }, { verb: 'get', path: '/metrics' }, []);
   t.regex(odd.at(-1) ?? '', /--user='o'\\''neil; id'$/);
 });
-
-test('no binding adds to the rights of a node', (t) => {
-  const [only, ...more] = remedyFor({ user: 'system:node:n1', groups: ['system:nodes'] }, pods, []);
-  t.regex(only ?? '', /rights of nodes are fixed/);
-  t.deepEqual(more, []);
-});

@@ -101,6 +101,7 @@ export async function bench(
         config: {
           clusterId: 'c',
           nodeName: 'n1',
+          isAgent: true,
           podCidr,
           hostIp: '10.0.0.1',
           labels: {},

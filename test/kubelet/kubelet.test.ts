@@ -3,6 +3,8 @@
  * life, what a restart of the node changes (nothing), and what may be removed (only what is proven to be over).
  */
 import test from 'ava';
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
 import { formatTime } from '#src/api/object.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -723,4 +725,16 @@ test('a list of the engine that was begun before a container ran does not count 
   }
   t.false((await b.reasons()).includes('SandboxChanged'));
   t.is(b.host.sandboxes.size, 4, 'no sandbox was made twice');
+});
+
+test('an agent registers without a label that is for administrators, and says how to set it', async (t) => {
+  const { admin, run, crash, boot, pass, settings } = await bench(t);
+  crash();
+  settings.labels = { 'node-role.kubernetes.io/db': '', team: 'shop' };
+  boot();
+  await pass(1000);
+  const { metadata, status } = await run(admin.get<Node>(NODES, 'n1'));
+  t.deepEqual([metadata.labels?.['team'], metadata.labels?.['node-role.kubernetes.io/db']], ['shop', undefined]);
+  const limited = status?.conditions?.find(({ type }) => type === 'KontikiLimited');
+  t.regex(limited?.message ?? '', /kubectl label node n1 --overwrite node-role\.kubernetes\.io\/db=/);
 });

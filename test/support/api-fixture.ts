@@ -27,7 +27,10 @@ export interface ApiFixture {
   run: <T>(promise: Promise<T>) => Promise<T>;
 }
 
-type Options = Pick<RegistryPorts, 'http' | 'tokens' | 'measureNode' | 'webKeys' | 'isFederated' | 'settingsChecks'>;
+type Options = Pick<
+  RegistryPorts,
+  'http' | 'tokens' | 'measureNode' | 'webKeys' | 'isFederated' | 'settingsChecks' | 'podCidrOf'
+>;
 
 export async function apiFixture(options: Options = {}, config: Partial<RegistryConfig> = {}): Promise<ApiFixture> {
   const fixture = emptyFixture(options, config, 2);

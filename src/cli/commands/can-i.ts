@@ -181,13 +181,11 @@ const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 /** Lines for people; the commands among them can be typed as they stand. */
 export function remedyFor(
-  { user, groups }: { user: string; groups: readonly string[] },
+  { user }: { user: string; groups: readonly string[] },
   asked: Asked,
   roles: readonly NamedRole[],
 ): string[] {
   const what = 'path' in asked ? `${asked.verb} ${asked.path}` : `${asked.verb} ${fullNameOf(asked)}`;
-  if (user.startsWith('system:node:') && groups.includes('system:nodes'))
-    return [`the rights of nodes are fixed, and ${what} is not among them here; no binding adds to them`];
   const namespace = 'path' in asked ? undefined : asked.namespace;
   const place = namespace === undefined ? '' : ` --namespace=${quoted(namespace)}`;
   const binding = namespace === undefined ? 'clusterrolebinding' : 'rolebinding';

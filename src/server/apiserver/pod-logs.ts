@@ -4,8 +4,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { nodeNameOf } from '#src/server/registry/authorize.ts';
-import { badRequest, forbidden } from '#src/server/registry/refusals.ts';
+import { badRequest } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { openKubeletStream, refusalOf } from './kubelet-stream.ts';
@@ -43,9 +42,6 @@ export async function sendPodLogs(
   const pod = (await at.own.get(kind, { namespace: route.namespace, name })).object() as Pod;
   const request = logRequestOf(exchange.query, pod);
   const node = pod.spec?.nodeName ?? '';
-  const asking = nodeNameOf(exchange.identity);
-  if (asking !== undefined && asking !== node)
-    throw forbidden(kind, name, `node "${asking}" can only read logs of its own pods`);
   if (node === '') throw badRequest(`pod ${name} does not have a host assigned`);
   await relayPodLogs(exchange, { pod, request, streams, clock: at.clock });
 }

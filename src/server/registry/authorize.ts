@@ -1,151 +1,33 @@
 /**
- * The permissions of users. The group system:masters may do everything. Nodes and components have fixed permissions. Everybody
- * else may ask about their own permissions, and has those of roles and bindings (rbac.ts).
+ * The authorizer, one chain for requests and reviews alike: the group system:masters, the fixed rules of nodes
+ * (node-authorizer.ts) and components (fixed-rules.ts), roles and bindings (rbac.ts), and the webhook. Each link may allow; none
+ * forbids.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
 import { qualified } from './refusals.ts';
 import { findKind } from '#src/api/kinds.ts';
 import type { Reader } from '#src/base/store/command.ts';
+import { COMPONENTS, fits } from './fixed-rules.ts';
+import { nodeRuleOf, type IsRelated, type NodeQuestion } from './node-authorizer.ts';
 import { objectKey } from './keys.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { PolicyRule, Subject } from '#src/api/objects/access.ts';
 
-export interface Attributes {
+export interface Attributes extends NodeQuestion {
   identity: Identity;
-  verb: string;
-  resource: ResourceRef;
-  subresource?: string | undefined;
-  namespace?: string | undefined;
-  name?: string | undefined;
   /** Roles and bindings; without them only the fixed identities have permissions. */
   rbac?: Rbac | undefined;
-}
-
-const READ = ['get', 'list', 'watch'];
-const WRITE = ['create', 'update', 'patch', 'delete'];
-const EVENTS = rule(['events'], ['create', 'update', 'patch']);
-
-interface Rule {
-  /** `resource` or `resource/subresource`. */
-  resources: string[];
-  verbs: string[];
 }
 
 /** system:kube-controller-manager stands for the controllers of the leader, which may do everything. */
 export const UNLIMITED_USERS: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
 
-const COMPONENTS: Record<string, Rule[]> = {
-  'system:kube-scheduler': [
-    rule(
-      [
-        'pods',
-        'nodes',
-        'namespaces',
-        'services',
-        'replicasets',
-        'replicationcontrollers',
-        'statefulsets',
-        'persistentvolumes',
-        'persistentvolumeclaims',
-        'storageclasses',
-        'csinodes',
-        'volumeattachments',
-        'resourceclaims',
-        'resourceslices',
-        'deviceclasses',
-        'priorityclasses',
-        'poddisruptionbudgets',
-        'podgroups',
-      ],
-      READ,
-    ),
-    rule(['pods'], ['delete']),
-    rule(['pods/binding', 'bindings'], ['create']),
-    rule(['pods/status'], ['update', 'patch']),
-    rule(['persistentvolumeclaims', 'resourceclaims', 'resourceclaims/status'], ['update', 'patch']),
-    rule(['leases'], [...READ, ...WRITE]),
-    EVENTS,
-  ],
-  'system:kube-proxy': [rule(['services', 'endpoints', 'endpointslices', 'nodes'], READ), EVENTS],
-  'system:ingress': [
-    rule(['secrets', 'configmaps', 'ingresses', 'customresourcedefinitions'], ['get']),
-    rule(['nodes', 'gatewayclasses'], ['patch']),
-    rule(
-      [
-        'ingresses/status',
-        'gatewayclasses/status',
-        'gateways/status',
-        'httproutes/status',
-        'grpcroutes/status',
-        'tlsroutes/status',
-        'tcproutes/status',
-        'udproutes/status',
-        'listenersets/status',
-        'backendtlspolicies/status',
-      ],
-      ['update'],
-    ),
-    // A Gateway with an address of its own has a Service, which leads to the proxies.
-    rule(['services', 'endpointslices'], ['create', 'update', 'delete']),
-    EVENTS,
-  ],
-  /** It puts certificates into Secrets of any namespace. */
-  'system:ingress-certificates': [
-    rule(['secrets'], ['get', 'create', 'update', 'delete']),
-    rule(['configmaps', 'settings'], ['get']),
-    EVENTS,
-  ],
-  'system:telemetry': [
-    rule(['servicemonitors', 'podmonitors', 'probes', 'scrapeconfigs', 'prometheusrules', 'alertmanagerconfigs'], READ),
-    rule(['configmaps', 'settings', 'secrets', 'services'], ['get']),
-    EVENTS,
-  ],
-  'system:coredns': [rule(['services', 'endpoints', 'endpointslices', 'pods', 'namespaces', 'nodes'], READ)],
-};
-
-/** The permissions of every node. What belongs to others is refused by registry.ts and admission/node-restriction.ts. */
-const NODE_RULES: Rule[] = [
-  rule(
-    [
-      ...['nodes', 'services', 'endpoints', 'endpointslices', 'pods', 'runtimeclasses', 'csidrivers', 'namespaces'],
-      // The packet rules of an agent follow from them.
-      'networkpolicies',
-    ],
-    READ,
-  ),
-  rule(['secrets', 'configmaps', 'serviceaccounts', 'persistentvolumes', 'persistentvolumeclaims'], READ),
-  rule(['resourceclaims', 'volumeattachments'], READ),
-  // The kubelet reports that a file system has grown with its volume (node-restriction.ts).
-  rule(['persistentvolumeclaims/status'], ['update', 'patch']),
-  rule(['nodes'], ['create', 'update', 'patch']),
-  // The kubelet reports whether the directory of a volume is in use or gone (node-restriction.ts).
-  rule(['persistentvolumes'], ['patch']),
-  rule(['nodes/status'], ['update', 'patch']),
-  rule(['pods'], ['create', 'delete']),
-  rule(['pods/status'], ['update', 'patch']),
-  rule(['pods/eviction'], ['create']),
-  rule(['leases', 'csinodes'], [...READ, ...WRITE]),
-  // Each node writes its own slice of the `kubernetes` Service.
-  rule(['endpointslices'], WRITE),
-  rule(['serviceaccounts/token'], ['create']),
-  rule(['certificatesigningrequests'], ['create', ...READ]),
-  // The signing controller approves a node's request for its own certificate.
-  rule(['certificatesigningrequests/selfnodeclient'], ['create']),
-  EVENTS,
-];
-
 /** Questions about the caller need no permission, only an authenticated user. */
-const SELF_REVIEWS = ['selfsubjectreviews', 'selfsubjectaccessreviews', 'selfsubjectrulesreviews'];
-
-function rule(resources: string[], verbs: string[]): Rule {
-  return { resources, verbs };
-}
-
-/** The position of the rule that allows it, -1 for none. */
-function ruleOf(rules: Rule[], resource: string, verb: string): number {
-  return rules.findIndex((r) => r.resources.includes(resource) && r.verbs.includes(verb));
-}
+const SELF_REVIEWS: Record<string, readonly string[]> = {
+  'authentication.k8s.io': ['selfsubjectreviews'],
+  'authorization.k8s.io': ['selfsubjectaccessreviews', 'selfsubjectrulesreviews'],
+};
 
 /** The name of the node that this identity belongs to; undefined for other identities. */
 export function nodeNameOf(identity: Identity): string | undefined {
@@ -155,19 +37,13 @@ export function nodeNameOf(identity: Identity): string | undefined {
     : undefined;
 }
 
-/** Whether a rule for nodes holds for this object, too. */
-function nodeMay(node: string, asked: Attributes, resource: string): boolean {
-  const writes = !READ.includes(asked.verb);
-  if (!writes) return true;
-  if (asked.resource.resource === 'nodes') return asked.name === undefined || asked.name === node;
-  if (resource === 'endpointslices') {
-    return asked.namespace === 'default' && (asked.name === undefined || asked.name === `kubernetes-${node}`);
-  }
-  if (resource === 'csinodes') return asked.name === undefined || asked.name === node;
-  if (resource === 'leases') {
-    return asked.namespace === 'kube-node-lease' && (asked.name === undefined || asked.name === node);
-  }
-  return true;
+/**
+ * The node whose limits apply to this identity. The kubelet inside a server has none: its process holds the whole state and all
+ * keys.
+ */
+export function limitedNodeOf(identity: Identity): string | undefined {
+  const node = nodeNameOf(identity);
+  return node === undefined || isUnlimited(identity) ? undefined : node;
 }
 
 /** Returns true if the fixed permissions allow it, without roles and bindings. */
@@ -184,27 +60,36 @@ export function isAllowed(asked: Attributes): boolean {
   return grantOf(asked) !== undefined;
 }
 
-/** The rule that allows the request; undefined: nothing does. */
+/** The first rule that allows the request; undefined: nothing does. */
 export function grantOf(asked: Attributes): Grant | undefined {
-  return ownGrantOf(asked) ?? asked.rbac?.webhook?.grantOf(asked);
+  if (isUnlimited(asked.identity)) return { by: 'unlimited' };
+  const { rbac } = asked;
+  return (
+    reviewGrantOf(asked) ??
+    nodeGrantOf(asked) ??
+    componentGrantOf(asked) ??
+    rbac?.grantOf(asked) ??
+    rbac?.webhook?.grantOf(asked)
+  );
 }
 
-function ownGrantOf(asked: Attributes): Grant | undefined {
-  const { identity, verb } = asked;
-  if (isUnlimited(identity)) return { by: 'unlimited' };
-  if (SELF_REVIEWS.includes(asked.resource.resource))
-    return identity.groups.includes('system:authenticated') ? { by: 'review' } : undefined;
-  const resource =
-    asked.subresource === undefined ? asked.resource.resource : `${asked.resource.resource}/${asked.subresource}`;
-  const node = nodeNameOf(identity);
-  if (node !== undefined) {
-    const rule = ruleOf(NODE_RULES, resource, verb);
-    return rule >= 0 && nodeMay(node, asked, resource) ? { by: 'node', rule: rule + 1 } : undefined;
-  }
+function reviewGrantOf({ identity, verb, resource: { group, resource } }: Attributes): Grant | undefined {
+  const isReview =
+    verb === 'create' && Object.hasOwn(SELF_REVIEWS, group) && SELF_REVIEWS[group]?.includes(resource) === true;
+  return isReview && identity.groups.includes('system:authenticated') ? { by: 'review' } : undefined;
+}
+
+function nodeGrantOf(asked: Attributes): Grant | undefined {
+  const node = nodeNameOf(asked.identity);
+  const rule = node === undefined ? undefined : nodeRuleOf(node, asked, asked.rbac?.isRelated);
+  return rule === undefined ? undefined : { by: 'node', rule };
+}
+
+function componentGrantOf(asked: Attributes): Grant | undefined {
+  const { user } = asked.identity;
   // Users choose their names: one may be called `constructor`.
-  const fixed = Object.hasOwn(COMPONENTS, identity.user) ? (COMPONENTS[identity.user] ?? []) : [];
-  const rule = ruleOf(fixed, resource, verb);
-  return rule >= 0 ? { by: 'component', rule: rule + 1 } : asked.rbac?.grantOf(asked);
+  const at = Object.hasOwn(COMPONENTS, user) ? (COMPONENTS[user]?.findIndex((rule) => fits(rule, asked)) ?? -1) : -1;
+  return at === -1 ? undefined : { by: 'component', rule: at + 1 };
 }
 
 /** @throws ApiError 403 in the words of Kubernetes. */
@@ -231,7 +116,7 @@ export function requireAllowed(asked: Attributes): void {
 
 // Permission for paths that are no resources: roles with nonResourceURLs, and health checks for everybody.
 
-/** The default of --authorization-always-allow-paths in kube-apiserver. */
+/** Load balancers read these, whatever has become of the roles. */
 const ALWAYS_ALLOWED = ['/healthz', '/readyz', '/livez'];
 /** The rules of system:discovery and system:public-info-viewer, which apply until the first leader has written its roles. */
 const PUBLIC = ['/healthz', '/livez', '/readyz', '/version', '/version/'];
@@ -245,7 +130,7 @@ export function isPathAllowed(question: PathQuestion, rbac: Rbac | undefined): b
 export function pathGrantOf(question: PathQuestion, rbac: Rbac | undefined): Grant | undefined {
   const { identity, verb, path } = question;
   if (isUnlimited(identity)) return { by: 'unlimited' };
-  if (ALWAYS_ALLOWED.includes(path)) return { by: 'path' };
+  if (ALWAYS_ALLOWED.includes(path) && (verb === 'get' || verb === 'head')) return { by: 'path' };
   const held = rbac?.pathGrantOf(question);
   if (held !== undefined) return held;
   if (verb === 'get' && rbac?.isSeeded() === false && isFirst(question)) return { by: 'first' };
@@ -335,6 +220,8 @@ export interface Rbac {
   /** The first rule of a role that allows it; undefined: none does. */
   grantOf(question: Question): RoleGrant | undefined;
   pathGrantOf(question: PathQuestion): RoleGrant | undefined;
+  /** For the Node authorizer; absent: no object is related to any node. */
+  isRelated?: IsRelated;
   /** Judges what nothing else allows; absent: nobody does. */
   webhook?: AccessWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
@@ -357,7 +244,7 @@ export interface RoleGrant {
 
 export type Grant =
   | { by: 'unlimited' | 'review' | 'path' | 'first' }
-  /** The position of a fixed rule (authorize.ts), from 1. */
+  /** The position of a fixed rule, from 1. */
   | { by: 'node' | 'component'; rule: number }
   | { by: 'webhook'; reason: string }
   | RoleGrant;

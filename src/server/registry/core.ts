@@ -107,6 +107,8 @@ export interface RegistryPorts {
   measureNode?: MeasureNode;
   /** Returns true while the cluster takes part in a federation. */
   isFederated?: (view: StoreView) => boolean;
+  /** The Pod range that the cluster has given a node; undefined: it has no record of that node. */
+  podCidrOf?: (view: StoreView, node: string) => string | undefined;
   /** Judges the settings of Kontiki that people write. */
   settingsChecks?: SettingsChecks;
   /** The certificate that this server shows to aggregated API servers. */

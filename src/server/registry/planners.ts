@@ -25,7 +25,12 @@ import { withManagedFields, writerOf } from './metadata.ts';
 export type RequirePermission = (
   kind: Kind,
   verb: string,
-  place: { namespace?: string | undefined; name?: string | undefined; subresource?: string | undefined },
+  place: {
+    namespace?: string | undefined;
+    name?: string | undefined;
+    subresource?: string | undefined;
+    selectedNode?: string | undefined;
+  },
 ) => void;
 
 /** Checks the permission and says how the write is planned. @throws ApiError. */

@@ -156,6 +156,7 @@ async function verdict(
           namespace: resource.namespace || undefined,
           name: resource.name || undefined,
           subresource: resource.subresource || undefined,
+          selectedNode: selectedNodeIn(resource),
         };
   const grant = 'path' in question ? pathGrantOf(question, rbac) : grantOf({ ...question, rbac });
   if (grant !== undefined) return { allowed: true, reason: reasonOf(grant, identity) };
@@ -163,6 +164,14 @@ async function verdict(
   if (asked?.allowed === true)
     return { allowed: true, reason: reasonOf({ by: 'webhook', reason: asked.reason }, identity) };
   return { allowed: false, ...(asked === undefined || asked.reason === '' ? {} : { reason: asked.reason }) };
+}
+
+function selectedNodeIn({ fieldSelector }: ResourceAttributes): string | undefined {
+  const { rawSelector = '', requirements = [] } = fieldSelector ?? {};
+  const found = requirements.find(
+    ({ key, operator, values }) => key === 'spec.nodeName' && operator === 'In' && values?.length === 1,
+  );
+  return found?.values?.[0] ?? /(?:^|,)spec\.nodeName==?([^,\\]+)(?:,|$)/.exec(rawSelector)?.[1];
 }
 
 /** A webhook says only whether it allows one request, so nobody can list what it allows. */

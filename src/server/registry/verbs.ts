@@ -65,7 +65,7 @@ function homeOf(kind: Kind, verb: string, place: { namespace?: string | undefine
 }
 
 export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
-  const require: RequirePermission = (kind, verb, { namespace, name: given, subresource }) => {
+  const require: RequirePermission = (kind, verb, { namespace, name: given, subresource, selectedNode }) => {
     // A new object may have no name yet.
     const name = given === '' ? undefined : given;
     requireAllowed({
@@ -75,6 +75,7 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
       namespace: homeOf(kind, verb, { namespace, name }),
       name,
       subresource: subresource === '' ? undefined : subresource,
+      selectedNode,
       rbac: core.rbac,
     });
   };
@@ -105,14 +106,14 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
     },
     async list(kind, options) {
       requireVerb(kind, 'list');
-      require(kind, 'list', { namespace: options.namespace, name: onlyName(kind, options) });
+      require(kind, 'list', selectedBy(kind, options));
       if (isComponentStatus(kind)) return await listComponentStatuses(core, kind, options);
       if (isMetrics(kind)) return await listMetrics(core, kind, options);
       return await listConverted(core, kind, options);
     },
     async watch(kind, options) {
       requireVerb(kind, 'watch');
-      require(kind, 'watch', { namespace: options.namespace, name: onlyName(kind, options) });
+      require(kind, 'watch', selectedBy(kind, options));
       return await watchConverted(core, kind, options);
     },
     async write(write, options = {}) {
@@ -143,16 +144,17 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
 }
 
 /**
- * The name that the field selector of a list or watch requires, if there is one: a role for that object is then enough.
- * `kubectl wait`, `rollout status` and informers for one Secret depend on this.
+ * The name and the node that the field selector of a list or watch requires: a permission for that object, or that of that node, is
+ * then enough. `kubectl wait`, `rollout status` and informers for one Secret depend on this.
  */
-function onlyName(kind: Kind, { fieldSelector }: ListOptions): string | undefined {
-  if (fieldSelector?.includes('metadata.name') !== true) return undefined;
+function selectedBy(kind: Kind, { namespace, fieldSelector = '' }: ListOptions): Parameters<RequirePermission>[2] {
+  if (!fieldSelector.includes('metadata.name') && !fieldSelector.includes('spec.nodeName')) return { namespace };
   try {
-    return parseFieldSelector(kind, fieldSelector).exact('metadata.name');
+    const fields = parseFieldSelector(kind, fieldSelector);
+    return { namespace, name: fields.exact('metadata.name'), selectedNode: fields.exact('spec.nodeName') };
   } catch (error) {
     // Only a caller with permission learns what is wrong with the selector.
-    if (error instanceof ApiError) return undefined;
+    if (error instanceof ApiError) return { namespace };
     throw error;
   }
 }

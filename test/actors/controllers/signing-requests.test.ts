@@ -139,9 +139,7 @@ test('a node that asks for itself is approved by itself if it may, and not other
   t.like((await l.get('node')).status?.conditions, [{ type: 'Approved', reason: 'AutoApproved' }]);
   t.is(l.crypto.describeCertificate(textOf((await l.get('node')).status?.certificate)).commonName, 'system:node:n1');
   await l.run(l.admin.delete(SIGNING_REQUESTS, 'node'));
-  t.is(await l.ask('node', KUBELET, {}, { ...NODE, user: 'system:node:n2' }), 'asked');
-  await l.pass(60_000);
-  t.deepEqual((await l.get('node')).status?.conditions ?? [], [], 'somebody else asks for a node');
+  t.regex(await l.ask('node', KUBELET, {}, { ...NODE, user: 'system:node:n2' }), /can only create a node CSR with CN=/);
 });
 
 test('what a signer does not sign fails with its reason, once', async (t) => {

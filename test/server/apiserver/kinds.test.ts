@@ -277,7 +277,7 @@ const questions: [string, FakeRequest, number, RegExp][] = [
     {
       url: 'selfsubjectaccessreviews',
       client: node,
-      body: review('SelfSubjectAccessReview', { resourceAttributes: { ...pods, verb: 'list' } }),
+      body: review('SelfSubjectAccessReview', { resourceAttributes: { resource: 'services', verb: 'list' } }),
     },
     201,
     /"allowed":true/,

@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
-import { namedIn } from '#src/server/registry/registry.ts';
+import { namedIn } from '#src/server/registry/node-relations.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const core = (resource: string): ResourceRef => ({ group: '', version: 'v1', resource });
@@ -58,20 +58,6 @@ test('a node reads the Secrets that its Pods use: another one is refused, and on
   t.is(await statusOf(f, node.watch(kindOf('secrets'), { ...PLACE, fieldSelector: 'metadata.name=theirs' })), 403);
   t.is(await statusOf(f, node.get(kindOf('pods'), { ...PLACE, name: 'on-n2' })), 403);
   t.is(await statusOf(f, node.get(kindOf('pods'), { ...PLACE, name: 'none' })), 404);
-});
-
-test('a node makes no Pod that would open a Secret or an account to it', async (t) => {
-  const { f, node } = await stage();
-  const create = (pod: Pod): Promise<number> =>
-    statusOf(f, node.write({ verb: 'create', resource: kindOf('pods'), ...PLACE, object: pod }));
-  const plain: Pod = {
-    ...podOn('n1', ''),
-    metadata: { name: 'static', ...PLACE },
-    spec: { nodeName: 'n1', containers: [{ name: 'main', image: 'busybox' }] },
-  };
-  t.is(await create({ ...podOn('n1', 'theirs'), metadata: { name: 'thief', ...PLACE } }), 403);
-  t.is(await create({ ...plain, spec: { ...plain.spec!, serviceAccountName: 'admin' } }), 403);
-  t.is(await create(plain), 200);
 });
 
 test('a node gets its own Pods whole, and of others what packet rules and names need', async (t) => {

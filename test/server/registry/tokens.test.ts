@@ -248,6 +248,7 @@ test('a node asks for tokens of its own Pods only, for the audiences that they n
   const f = await bench();
   const volumes = [{ name: 'v', projected: { sources: [{ serviceAccountToken: { audience: 'vault', path: 'x' } }] } }];
   const made = await podOf(f, 'p', { volumes });
+  await podOf(f, 'same-account', { nodeName: 'n3' });
   const request = (who: string, spec: TokenRequest['spec']) => node(f, who).requestToken(BUILDER, asked(spec));
   const own = bound('Pod', made);
   t.truthy((await f.run(request('n1', own))).status?.token);
@@ -256,7 +257,8 @@ test('a node asks for tokens of its own Pods only, for the audiences that they n
   const refused: [string, TokenRequest['spec'], RegExp][] = [
     ['n1', {}, /node requested token not bound to a pod$/],
     ['n1', { boundObjectRef: nameless }, /with a pod binding without a uid$/],
-    ['n2', own, /bound to a pod scheduled on a different node$/],
+    ['n2', own, /cannot create resource "serviceaccounts\/token"/],
+    ['n3', own, /bound to a pod scheduled on a different node$/],
     ['n1', { ...own, audiences: ['mail'] }, /^serviceaccounts "builder" is forbidden: audience "mail" not found/],
   ];
   for (const [who, spec, message] of refused) {

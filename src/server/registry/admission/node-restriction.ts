@@ -1,117 +1,202 @@
-/** NodeRestriction: a node may write its own Node, Lease, Pods and slice of the `kubernetes` Service, and no others. */
+/**
+ * NodeRestriction: which objects of a kind a node may write, and a list of the fields that it may change in them. A field that no list
+ * names, such as one of a later release, is not for nodes. Source: Kubernetes 1.36 plugin/pkg/admission/noderestriction.
+ */
+import type { TokenRequest } from '#src/api/endpoints.ts';
 import type { Kind } from '#src/api/kinds.ts';
-import { deepEqual } from '#src/api/object.ts';
+import { deepCopy, deepEqual } from '#src/api/object.ts';
+import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
+import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
-import type { StoreView } from '#src/base/store/command.ts';
-import { nodeNameOf } from '../authorize.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { API_ADDRESS_ANNOTATION, isNodesOwnLabel, MIRROR_ANNOTATION, SERVER_LABEL } from '#src/api/well-known.ts';
+import { readSigningRequest } from '#src/base/signing-request.ts';
+import type { StoreView } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
+import { limitedNodeOf, nodeNameOf } from '../authorize.ts';
 import type { RegistryCore } from '../core.ts';
+import { namedIn, USED_BY_PODS } from '../node-relations.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden, notFound } from '../refusals.ts';
-import { lookUp, otherUid, API_AUDIENCES } from '../tokens/tokens.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
+import { API_AUDIENCES, lookUp, otherUid } from '../tokens/tokens.ts';
 import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+
+/** Returns what the node may not do, as the end of a sentence that begins with its name; undefined: it may. */
+type Check = (node: string, write: Attributes) => string | undefined;
+
+/** The writes that were checked. Plug-ins run again after a webhook, whose changes are not the node's. */
+const checked = new WeakSet<Attributes>();
 
 export const nodeRestriction: AdmissionPlugin = {
   name: 'NodeRestriction',
-  mutate(attributes) {
-    const { operation, object } = attributes;
-    if (operation !== 'CREATE' || object === undefined) return;
-    const node = nodeNameOf(attributes.identity);
-    if (node === undefined) return;
-    requireOwnObject(attributes, node, object);
-    if (isPodKind(attributes.kind)) requireOwnMirrorPod(attributes.kind, node, object);
-  },
-  validate(attributes) {
-    requireOwnLabels(attributes);
-    requireOwnVolume(attributes);
-    requireSizeAlone(attributes);
-    return undefined;
+  mutate(write) {
+    const { identity, kind } = write;
+    if (
+      nodeNameOf(identity) === undefined ||
+      write.body !== undefined ||
+      write.operation === 'CONNECT' ||
+      checked.has(write)
+    )
+      return;
+    checked.add(write);
+    if (isPodKind(kind)) keepMetadata(write);
+    const node = limitedNodeOf(identity);
+    const why = node === undefined ? undefined : CHECKS[`${kind.group}/${kind.resource}`]?.(node, write);
+    if (why !== undefined) throw forbidden(kind, write.name, `node "${node}" ${why}`);
   },
 };
 
-function requireOwnObject({ kind }: Attributes, node: string, object: NamedObject): void {
-  const name = object.metadata.name ?? '';
-  const own: Record<string, string> = {
-    nodes: node,
-    csinodes: node,
-    leases: node,
-    endpointslices: `kubernetes-${node}`,
-  };
-  const wanted = own[kind.resource];
-  if (wanted === undefined || name === wanted) return;
-  throw forbidden(kind, name, `node "${node}" is not allowed to create ${kind.resource} "${name}"`);
+/** Other kinds are either not for nodes, or were given to one by a role. */
+const CHECKS: Record<string, Check> = {
+  '/nodes': (node, write) => otherName(node, write) ?? checkNode(node, write),
+  '/pods': checkPod,
+  '/persistentvolumes': checkVolume,
+  '/persistentvolumeclaims': (_node, write) => otherFields(write, CLAIM_FIELDS),
+  'coordination.k8s.io/leases': (node, write) =>
+    write.namespace === 'kube-node-lease' ? otherName(node, write) : undefined,
+  'storage.k8s.io/csinodes': otherName,
+  'resource.k8s.io/resourceslices': (node, { object, old }) =>
+    ((old ?? object) as { spec?: { nodeName?: string } }).spec?.nodeName === node
+      ? undefined
+      : 'can only write slices with spec.nodeName set to itself',
+  'certificates.k8s.io/certificatesigningrequests': checkSigningRequest,
+};
+
+const fields = (...paths: string[]): ReadonlySet<string> =>
+  new Set(['metadata.managedFields', 'metadata.resourceVersion', ...paths]);
+const inStatus = (...names: string[]): string[] => names.map((name) => `status.${name}`);
+
+const NODE_FIELDS = fields(
+  'metadata.labels',
+  'metadata.annotations',
+  'spec.podCIDR',
+  'spec.podCIDRs',
+  'spec.providerID',
+  'status',
+);
+/** Not the statuses of ResourceClaims: they say which claims the node may read. */
+const POD_FIELDS = fields(
+  ...inStatus('observedGeneration', 'phase', 'conditions', 'message', 'reason', 'nominatedNodeName', 'startTime'),
+  ...inStatus('hostIP', 'hostIPs', 'podIP', 'podIPs', 'qosClass', 'resize', 'allocatedResources', 'resources'),
+  ...inStatus('initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'),
+);
+const CLAIM_FIELDS = fields(...inStatus('capacity', 'conditions', 'allocatedResources', 'allocatedResourceStatuses'));
+const VOLUME_FIELDS = fields(`metadata.annotations.${DIRECTORY_USED}`, 'metadata.finalizers');
+
+function otherName(node: string, { kind, object, name }: Attributes): string | undefined {
+  const written = object?.metadata.name ?? name;
+  return written === node ? undefined : `is not allowed to write ${kind.resource} "${written}"`;
 }
 
-/** A node may create only Pods that run on it. @throws ApiError 403. */
-function requireOwnMirrorPod(kind: Kind, node: string, pod: NamedObject & Pod): void {
-  if (pod.spec?.nodeName === node) return;
-  const name = pod.metadata.name ?? '';
-  throw forbidden(kind, name, `node "${node}" can only create pods with spec.nodeName set to itself`);
-}
-
-/** People rely on labels with this prefix to isolate workloads: a node may not give them to itself. */
-const RESTRICTED_LABELS = /(^|\.)node-restriction\.kubernetes\.io\//;
-
-/** @throws ApiError 403 when a node adds, changes or removes a label that isolates workloads. */
-function requireOwnLabels({ kind, identity, object, old }: Attributes): void {
-  const node = nodeNameOf(identity);
-  if (node === undefined || object === undefined || kind.group !== '' || kind.resource !== 'nodes') return;
-  const before = old?.metadata.labels ?? {};
-  const after = object.metadata.labels ?? {};
-  const changed = [...new Set([...Object.keys(before), ...Object.keys(after)])]
-    .filter((label) => RESTRICTED_LABELS.test(label) && before[label] !== after[label])
+function checkNode(node: string, write: Attributes): string | undefined {
+  const { core, view } = write;
+  const [object, old] = [write.object as Node | undefined, write.old as Node | undefined];
+  if (object === undefined) return undefined;
+  const [before = {}, after = {}] = [old?.metadata.labels, object.metadata.labels];
+  const labels = Object.keys({ ...before, ...after })
+    .filter((label) => before[label] !== after[label] && !isNodesOwnLabel(label))
+    // A server that has become an agent gives up its mark.
+    .filter((label) => label !== SERVER_LABEL || after[label] !== undefined)
     .toSorted();
-  if (changed.length === 0) return;
-  const verb = old === undefined ? 'set' : 'modify';
-  const why = `is not allowed to ${verb} labels: ${changed.join(', ')}`;
-  throw forbidden(kind, object.metadata.name ?? '', `node "${node}" ${why}`);
+  if (labels.length > 0)
+    return `is not allowed to ${old === undefined ? 'set' : 'modify'} labels: ${labels.join(', ')}`;
+  // The Service `kubernetes` leads to these addresses.
+  const api = object.metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '';
+  if (api !== '' && api !== old?.metadata.annotations?.[API_ADDRESS_ANNOTATION])
+    return `is not allowed to set the annotation ${API_ADDRESS_ANNOTATION}: only servers serve the API`;
+  // Other nodes send the packets for this range to the node.
+  const range = object.spec?.podCIDR ?? '';
+  const own = range === '' || range === old?.spec?.podCIDR ? undefined : core.podCidrOf?.(view, node);
+  if (own !== undefined && own !== range) return `has the Pod range ${own}, and can not set spec.podCIDR to ${range}`;
+  if (old !== undefined) return otherFields(write, NODE_FIELDS);
+  return (object.metadata.ownerReferences ?? []).length === 0
+    ? undefined
+    : 'is not allowed to set metadata.ownerReferences';
+}
+
+/** `requireOwnBoundPod` has checked whose Pod is changed or deleted. */
+function checkPod(node: string, write: Attributes): string | undefined {
+  if (write.operation !== 'CREATE') return otherFields(write, POD_FIELDS);
+  const pod = write.object as Pod;
+  if (pod.metadata.annotations?.[MIRROR_ANNOTATION] === undefined)
+    return `can only create mirror pods, which have the annotation "${MIRROR_ANNOTATION}"`;
+  if (pod.spec?.nodeName !== node) return 'can only create pods with spec.nodeName set to itself';
+  const isOwn = ({ apiVersion, kind, name }: { apiVersion: string; kind: string; name: string }): boolean =>
+    apiVersion === 'v1' && kind === 'Node' && name === node;
+  if (pod.metadata.ownerReferences?.every(isOwn) === false)
+    return 'can only create pods with an owner reference set to itself';
+  const used = USED_BY_PODS.find((resource) => namedIn(pod, resource).length > 0);
+  if (used !== undefined) return `can not create pods that reference ${used}`;
+  return (pod.spec.resourceClaims ?? []).length === 0 ? undefined : 'can not create pods that reference resourceclaims';
 }
 
 /**
- * A node may change one thing of a PersistentVolume: whether the directory it stands for is in use or gone. @throws ApiError
- * 403.
+ * A kubelet replaces a status without a revision, and sends the metadata that it has seen last. A label or finalizer that was changed
+ * since must stay as it is.
  */
-function requireOwnVolume({ kind, identity, object, old }: Attributes): void {
-  const node = nodeNameOf(identity);
-  if (node === undefined || object === undefined || kind.group !== '' || kind.resource !== 'persistentvolumes') return;
-  const essence = ({ metadata, ...rest }: NamedObject): unknown => {
-    const { finalizers = [], annotations, managedFields: _fields, resourceVersion: _version, ...kept } = metadata;
-    const others = finalizers.filter((one) => one !== DIRECTORY_FINALIZER);
-    const { [DIRECTORY_USED]: _used, ...notes } = annotations ?? {};
-    // An empty text and an absent one mean the same, and the two objects may differ in that.
-    const text = JSON.stringify(
-      { ...rest, metadata: kept, others, notes },
-      (_key, value: unknown) => value || undefined,
-    );
-    return JSON.parse(text);
-  };
-  const home = (old as PersistentVolume | undefined)?.spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE];
-  if (old !== undefined && home === node && deepEqual(essence(object), essence(old))) return;
-  const why =
-    `node "${node}" can only set the annotation ${DIRECTORY_USED} of volumes that it holds, ` +
-    `and remove their finalizer ${DIRECTORY_FINALIZER}`;
-  throw forbidden(kind, object.metadata.name ?? '', why);
+function keepMetadata({ subresource, options, object, old }: Attributes): void {
+  if (subresource !== 'status' || options['kind'] !== 'UpdateOptions' || object === undefined || old === undefined)
+    return;
+  for (const part of ['labels', 'annotations', 'finalizers', 'ownerReferences'] as const) {
+    const stored = old.metadata[part];
+    if (stored === undefined) delete object.metadata[part];
+    else if (!deepEqual(stored, object.metadata[part])) Object.assign(object.metadata, { [part]: deepCopy(stored) });
+  }
 }
 
-/** A node may write the size of a claim and the state of its resize. @throws ApiError 403. */
-function requireSizeAlone({ kind, identity, object, old }: Attributes): void {
-  const node = nodeNameOf(identity);
-  if (node === undefined || object === undefined || kind.resource !== 'persistentvolumeclaims' || kind.group !== '')
-    return;
-  // A write of the status may also change labels, annotations and finalizers; a node may not change those of claims.
-  const essence = ({ metadata, status = {} }: PersistentVolumeClaim): unknown => {
-    const { managedFields: _fields, resourceVersion: _version, ...kept } = metadata;
-    const { capacity: _capacity, conditions: _conditions, ...rest } = status;
-    return { metadata: kept, status: rest };
-  };
-  if (old !== undefined && deepEqual(essence(object as PersistentVolumeClaim), essence(old as PersistentVolumeClaim)))
-    return;
-  const why = `node "${node}" can only change the capacity and the conditions of a claim`;
-  throw forbidden(kind, object.metadata.name ?? '', why);
+function checkVolume(node: string, write: Attributes): string | undefined {
+  const { object, old } = write;
+  if (object === undefined || old === undefined) return undefined;
+  const isHeld = (old as PersistentVolume).spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node;
+  const [before = [], after = []] = [old.metadata.finalizers, object.metadata.finalizers];
+  const isKept =
+    deepEqual(after, before) ||
+    deepEqual(
+      after,
+      before.filter((one) => one !== DIRECTORY_FINALIZER),
+    );
+  if (isHeld && isKept && otherFields(write, VOLUME_FIELDS) === undefined) return undefined;
+  return `can only set the annotation ${DIRECTORY_USED} of volumes that it holds, and remove their finalizer ${DIRECTORY_FINALIZER}`;
+}
+
+const KUBELET_SIGNERS = ['kubernetes.io/kube-apiserver-client-kubelet', 'kubernetes.io/kubelet-serving'];
+
+function checkSigningRequest(node: string, { operation, object }: Attributes): string | undefined {
+  const { signerName = '', request = '' } = (object as CertificateSigningRequest | undefined)?.spec ?? {};
+  if (operation !== 'CREATE' || !KUBELET_SIGNERS.includes(signerName)) return undefined;
+  // Validation refuses a request that cannot be read.
+  const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(request)));
+  const own = `system:node:${node}`;
+  return names === undefined || names.commonName === own ? undefined : `can only create a node CSR with CN=${own}`;
+}
+
+function otherFields({ object, old }: Attributes, allowed: ReadonlySet<string>): string | undefined {
+  const field = object === undefined || old === undefined ? undefined : firstChange(old, object, allowed, '');
+  return field === undefined ? undefined : `is not allowed to modify ${field}`;
+}
+
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+const isEmpty = (value: unknown): boolean =>
+  value === undefined || value === null || value === '' || (Array.isArray(value) && value.length === 0);
+/** An empty field and an absent one mean the same, but a label without a value is still a label. */
+const MAP_ENTRY = /^metadata\.(?:labels|annotations)\./;
+
+/** The path of the first field that differs and is not allowed to. */
+function firstChange(before: unknown, after: unknown, allowed: ReadonlySet<string>, path: string): string | undefined {
+  if (before === after || allowed.has(path)) return undefined;
+  const [left, right] = [before ?? {}, after ?? {}];
+  if (!isRecord(left) || !isRecord(right)) {
+    const isSame = deepEqual(before, after) || (isEmpty(before) && isEmpty(after) && !MAP_ENTRY.test(path));
+    return isSame ? undefined : path;
+  }
+  for (const key of Object.keys({ ...left, ...right })) {
+    const changed = firstChange(left[key], right[key], allowed, path === '' ? key : `${path}.${key}`);
+    if (changed !== undefined) return changed;
+  }
+  return undefined;
 }
 
 /** A node may change or delete only Pods that are bound to it. @throws ApiError 403. */

@@ -11,7 +11,7 @@ import { POD_TOKEN_SECONDS } from '../tokens/tokens.ts';
 import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
-import { isAllowed, UNLIMITED_USERS, nodeNameOf } from '../authorize.ts';
+import { isAllowed, UNLIMITED_USERS } from '../authorize.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { localRangeOf } from '#src/base/local-addresses.ts';
@@ -96,7 +96,7 @@ function accountOf({ core, view, kind, namespace, name: pod }: Attributes, name:
 /** A mirror Pod of a static Pod may not use objects of the API. @throws ApiError 403. */
 function requirePlainMirror({ kind, name }: Attributes, pod: Pod): void {
   const { spec } = pod;
-  if ((spec?.serviceAccountName ?? '') !== '')
+  if ((spec?.serviceAccountName ?? '') !== '' || (spec?.serviceAccount ?? '') !== '')
     throw forbidden(kind, name, 'a mirror pod may not reference service accounts');
   for (const volume of spec?.volumes ?? []) {
     if (volume.secret !== undefined) throw forbidden(kind, name, 'a mirror pod may not reference secrets');
@@ -177,7 +177,7 @@ export const endpointAddresses: AdmissionPlugin = {
   validate({ kind, name, identity, object, old }) {
     const addressesOf = kind.custom === undefined ? ADDRESSES_OF[kind.resource] : undefined;
     if (addressesOf === undefined || object === undefined) return undefined;
-    if (UNLIMITED_USERS.includes(identity.user) || nodeNameOf(identity) !== undefined) return undefined;
+    if (UNLIMITED_USERS.includes(identity.user)) return undefined;
     const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
     const causes = new Causes();
     for (const [field, ip] of addressesOf(object)) {

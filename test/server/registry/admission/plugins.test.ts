@@ -166,6 +166,8 @@ test('a node says of a claim how large it is, and nothing else', async (t) => {
   const node = f.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
   const metadata = { name: 'c', namespace: 'default', finalizers: ['kubernetes.io/pvc-protection'] };
   const seen = await f.run(f.admin.create<Loose>(CLAIMS, { ...claim('1Gi'), metadata }));
+  const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'c' } }];
+  await f.run(f.admin.create(PODS, pod('user', { nodeName: 'n1', volumes })));
   const status = { ...(seen['status'] as object), capacity: { storage: '1Gi' } };
   const told = (change: object): Promise<Loose> => {
     const changed = { ...seen, metadata: { ...seen.metadata, ...change }, status };

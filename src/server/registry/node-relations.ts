@@ -1,0 +1,188 @@
+/**
+ * The relations between nodes and objects, by which the Node authorizer decides: a node runs a Pod, the Pod names Secrets,
+ * ConfigMaps, an account and claims, a claim is bound to a volume, and the volume names Secrets. Read from the local state.
+ */
+import { findKind, type Kind } from '#src/api/kinds.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type ResourceRef } from '#src/api/resources.ts';
+import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { assert } from '#src/base/fault.ts';
+import type { Key, Reader, Value } from '#src/base/store/command.ts';
+import { keyAfter, objectKey, objectRange } from './keys.ts';
+import type { IsRelated } from './node-authorizer.ts';
+import { objectOf, rawOf, type DecodedCache, type NamedObject } from './raw.ts';
+import { selectionOf } from './read.ts';
+
+/** The kinds that Pods name. */
+export const USED_BY_PODS = ['secrets', 'configmaps', 'serviceaccounts', 'persistentvolumeclaims', 'resourceclaims'];
+
+/** The kinds that name their node in `spec.nodeName`. */
+const PLACED: Record<string, ResourceRef> = {
+  pods: PODS,
+  volumeattachments: VOLUME_ATTACHMENTS,
+  resourceslices: { group: 'resource.k8s.io', version: 'v1', resource: 'resourceslices' },
+};
+
+/** Relations whose Pod is remembered. Without one the Pods of a namespace are searched. */
+const WITNESSES_MAX = 20_000;
+/** Pods that one step of a search takes from the store. */
+const SEARCH_STEP = 512;
+
+function kindOf(resource: ResourceRef): Kind {
+  const kind = findKind(resource);
+  assert(kind !== undefined, `${resource.resource} is a fixed kind`);
+  return kind;
+}
+
+export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRelated {
+  const pods = kindOf(PODS);
+  /** The key of the Pod that last showed a relation. It is read again each time, so a relation ends with its Pod. */
+  const witnesses = new Map<string, Key>();
+
+  function find<T>(resource: ResourceRef, namespace: string | undefined, name: string): (NamedObject & T) | undefined {
+    const kind = kindOf(resource);
+    const value = reader.local().get(objectKey(kind, namespace, name));
+    return value && (decoded.peek(kind, value) as NamedObject & T);
+  }
+
+  /** Whether the node runs a Pod for which `uses` holds. Mirror Pods do not count, since the node makes them itself. */
+  function runs(
+    node: string,
+    { relation, namespace }: { relation: string; namespace?: string | undefined },
+    uses: (pod: Pod) => boolean,
+  ): boolean {
+    const view = reader.local();
+    const selection = selectionOf(pods, { fieldSelector: `spec.nodeName=${node.replaceAll(/[\\,=]/g, '\\$&')}` });
+    const shows = (value: Value | undefined): boolean => {
+      if (value === undefined) return false;
+      const decode = (): NamedObject => objectOf(pods, value);
+      if (!selection.selects(rawOf(pods, value), { decode })) return false;
+      const pod = decode() as Pod;
+      return pod.metadata.annotations?.[MIRROR_ANNOTATION] === undefined && uses(pod);
+    };
+    const id = `${node} ${relation}`;
+    const known = witnesses.get(id);
+    if (known !== undefined && shows(view.get(known))) return true;
+    witnesses.delete(id);
+    const range = objectRange(pods, namespace);
+    for (let { from } = range; ;) {
+      const { items, more } = view.range({ from, to: range.to, limit: SEARCH_STEP, uncounted: true });
+      const found = items.find(({ value }) => shows(value));
+      if (found !== undefined) {
+        witnesses.set(id, found.key);
+        if (witnesses.size > WITNESSES_MAX) witnesses.delete(witnesses.keys().next().value ?? '');
+        return true;
+      }
+      const last = items.at(-1);
+      if (!more || last === undefined) return false;
+      from = keyAfter(last.key);
+    }
+  }
+
+  function usesVolume(node: string, name: string): boolean {
+    const { csi, claimRef } = find<PersistentVolume>(PERSISTENT_VOLUMES, undefined, name)?.spec ?? {};
+    if (csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node) return true;
+    return (
+      claimRef?.namespace !== undefined &&
+      isUsed(node, { resource: 'persistentvolumeclaims', namespace: claimRef.namespace, name: claimRef.name ?? '' })
+    );
+  }
+
+  /** A claim may name any volume; only the volume says whose it is. */
+  function volumesOf(pod: Pod): PersistentVolume[] {
+    const { namespace } = pod.metadata;
+    return claimsOf(pod).flatMap((claim) => {
+      const name = find<PersistentVolumeClaim>(VOLUME_CLAIMS, namespace, claim)?.spec?.volumeName ?? '';
+      const volume = name === '' ? undefined : find<PersistentVolume>(PERSISTENT_VOLUMES, undefined, name);
+      const ref = volume?.spec?.claimRef;
+      return volume !== undefined && ref?.namespace === namespace && ref?.name === claim ? [volume] : [];
+    });
+  }
+
+  function isUsed(
+    node: string,
+    { resource, namespace, name }: { resource: string; namespace: string; name: string },
+  ): boolean {
+    const names = (object: unknown, home: string | undefined): boolean =>
+      namedIn(object, resource).some((one) => one.name === name && (one.namespace ?? home) === namespace);
+    const relation = `${resource} ${namespace}/${name}`;
+    if (runs(node, { relation, namespace }, (pod) => names(pod, pod.metadata.namespace))) return true;
+    // The Secrets of a volume may be in another namespace than its claim.
+    return (
+      resource === 'secrets' &&
+      runs(node, { relation: `volume's ${relation}` }, (pod) =>
+        volumesOf(pod).some((one) => names(one, pod.metadata.namespace)),
+      )
+    );
+  }
+
+  return (node, { resource, namespace, name }) => {
+    const placed = PLACED[resource];
+    if (placed !== undefined) {
+      const { namespaced } = kindOf(placed);
+      if (namespaced && namespace === undefined) return false;
+      return (
+        find<{ spec?: { nodeName?: string } }>(placed, namespaced ? namespace : undefined, name)?.spec?.nodeName ===
+        node
+      );
+    }
+    if (resource === 'persistentvolumes') return usesVolume(node, name);
+    return namespace !== undefined && isUsed(node, { resource, namespace, name });
+  };
+}
+
+interface Named {
+  /** Absent: that of the object itself. */
+  namespace?: string;
+  name: string;
+}
+
+/** The Secrets in `controllerPublishSecretRef` and the like are for the leader. */
+const FIELDS: Record<string, RegExp> = { secrets: /^(?!controller).*secret/i, configmaps: /configMap/i };
+
+/**
+ * The objects of this resource that a Pod or a volume names. Found by the names of the fields, since each kind of volume has its
+ * own way to name a Secret, and all say so: `secretName`, `secretRef`, `imagePullSecrets`, `configMapKeyRef`. Pure.
+ */
+export function namedIn(object: unknown, resource: string): Named[] {
+  const field = FIELDS[resource];
+  if (field !== undefined) return underFields((object as { spec?: unknown } | undefined)?.spec ?? object, field);
+  const pod = object as Pod;
+  if (resource === 'serviceaccounts') {
+    const name = pod.spec?.serviceAccountName || (pod.spec?.serviceAccount ?? '');
+    return name === '' ? [] : [{ name }];
+  }
+  if (resource === 'persistentvolumeclaims') return claimsOf(pod).map((name) => ({ name }));
+  if (resource !== 'resourceclaims') return [];
+  const claims = [...(pod.spec?.resourceClaims ?? []), ...(pod.status?.resourceClaimStatuses ?? [])];
+  return [...claims, pod.status?.extendedResourceClaimStatus ?? { resourceClaimName: undefined }].flatMap(
+    ({ resourceClaimName: name }) => (name === undefined ? [] : [{ name }]),
+  );
+}
+
+/** The names of the claims whose volumes the Pod uses. */
+function claimsOf({ metadata, spec }: Pod): string[] {
+  return (spec?.volumes ?? []).flatMap(({ name, persistentVolumeClaim, ephemeral }) => {
+    if (persistentVolumeClaim !== undefined) return [persistentVolumeClaim.claimName];
+    return ephemeral === undefined ? [] : [`${metadata.name}-${name}`];
+  });
+}
+
+function underFields(value: unknown, field: RegExp): Named[] {
+  if (Array.isArray(value)) return value.flatMap((item) => underFields(item, field));
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([key, inner]) => [
+    ...(field.test(key) ? namesOf(inner) : []),
+    ...underFields(inner, field),
+  ]);
+}
+
+function namesOf(value: unknown): Named[] {
+  if (typeof value === 'string') return [{ name: value }];
+  if (Array.isArray(value)) return value.flatMap(namesOf);
+  const { name, namespace } = (value ?? {}) as { name?: unknown; namespace?: unknown };
+  if (typeof name !== 'string') return [];
+  return [{ name, ...(typeof namespace === 'string' ? { namespace } : {}) }];
+}

@@ -1,0 +1,120 @@
+/**
+ * What a node gets where it may not read everything: its own Pods whole and of other Pods what packet rules and names need, and the
+ * volumes that are its directories. The right to these reduced lists is a rule of node-authorizer.ts.
+ */
+import type { Kind } from '#src/api/kinds.ts';
+import { networkPodOf } from '#src/api/node-fit.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import type { Value } from '#src/base/store/command.ts';
+import { isAllowed, NotPermitted } from './authorize.ts';
+import { viewOf, type RegistryCore } from './core.ts';
+import { REDUCED } from './node-authorizer.ts';
+import { foundRaw, type RawObject } from './raw.ts';
+import { readList, readObject } from './read.ts';
+import type { Verbs } from './verbs.ts';
+import type { RawWatch, RawWatchEvent } from './watch.ts';
+import { watchConverted } from './webhook-client.ts';
+
+/** Pods as others may see them, by their stored version: all watches share them, and their frames. */
+const reduced = new WeakMap<Value, RawObject>();
+/** What they show, without the revision, which every change has anew. */
+const shownTexts = new WeakMap<RawObject, string>();
+
+export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Verbs {
+  const mayReduced = (resource: Kind, verb: string): boolean =>
+    isAllowed({ identity: verbs.identity, verb, resource, subresource: REDUCED, rbac: core.rbac });
+
+  /** The authorizer reads relations from the local state, which may not have a new Pod yet: a refusal needs a confirmed one. */
+  const confirmed = <T>(act: () => Promise<T>): Promise<T> =>
+    unlessRefused(act, async () => {
+      await viewOf(core, { type: 'linearizable' });
+      return await act();
+    });
+
+  return {
+    ...verbs,
+    get: (kind, place) =>
+      unlessRefused(
+        () => confirmed(() => verbs.get(kind, place)),
+        async (refusal) => {
+          // A kubelet waits for an attachment that is not there yet, and must tell that from a refusal.
+          if (!mayReduced(kind, 'get')) throw refusal;
+          await readObject(core, kind, place);
+          // It is there, and may have come since the refusal.
+          return await verbs.get(kind, place);
+        },
+      ),
+    list(kind, options) {
+      const whole = () => verbs.list(kind, options);
+      if (!mayReduced(kind, 'list')) return confirmed(whole);
+      return unlessRefused(whole, async () => {
+        const list = await readList(core, kind, options);
+        return { ...list, items: list.items.flatMap((raw) => shownTo(kind, node, raw) ?? []) };
+      });
+    },
+    watch(kind, options) {
+      const whole = () => verbs.watch(kind, options);
+      if (!mayReduced(kind, 'watch')) return confirmed(whole);
+      return unlessRefused(whole, async () =>
+        filtered(await watchConverted(core, kind, options), (raw) => shownTo(kind, node, raw)),
+      );
+    },
+    write: (write, options) => confirmed(() => verbs.write(write, options)),
+    requestToken: (...asked) => confirmed(() => verbs.requestToken(...asked)),
+  };
+}
+
+async function unlessRefused<T>(act: () => Promise<T>, otherwise: (refusal: NotPermitted) => Promise<T>): Promise<T> {
+  try {
+    return await act();
+  } catch (error) {
+    if (!(error instanceof NotPermitted)) throw error;
+    return await otherwise(error);
+  }
+}
+
+/** A Pod or a volume as the node may see it; undefined: not at all. */
+function shownTo(kind: Kind, node: string, raw: RawObject): RawObject | undefined {
+  if (kind.resource === 'pods') return (raw.object(true) as Pod).spec?.nodeName === node ? raw : reducedPod(kind, raw);
+  return (raw.object(true) as PersistentVolume).spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node
+    ? raw
+    : undefined;
+}
+
+function reducedPod(kind: Kind, raw: RawObject): RawObject {
+  const known = reduced.get(raw.value);
+  if (known !== undefined) return known;
+  const pod = networkPodOf(raw.object(true) as Pod);
+  const made = foundRaw(kind, pod);
+  reduced.set(raw.value, made);
+  const { resourceVersion: _each, ...metadata } = pod.metadata;
+  shownTexts.set(made, JSON.stringify({ ...pod, metadata }));
+  return made;
+}
+
+/** Nothing has changed that the node may see: most changes of a Pod are in its status. */
+function isSame(object: RawObject, before: RawObject | undefined): boolean {
+  const [now, then] = [shownTexts.get(object), before && shownTexts.get(before)];
+  return now !== undefined && now === then;
+}
+
+function filtered(watch: RawWatch, show: (raw: RawObject) => RawObject | undefined): RawWatch {
+  return {
+    requestBookmark: () => watch.requestBookmark(),
+    cancel: () => watch.cancel(),
+    async next() {
+      for (;;) {
+        const events = await watch.next();
+        const shown = events?.flatMap((event): RawWatchEvent[] => {
+          if (event.type === 'BOOKMARK') return [event];
+          const object = show(event.object);
+          const before = event.previous && show(event.previous);
+          return object === undefined || isSame(object, before) ? [] : [{ type: event.type, object }];
+        });
+        if (shown === undefined || shown.length > 0) return shown;
+      }
+    },
+  };
+}
