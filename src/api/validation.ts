@@ -4,6 +4,7 @@
  * missing.
  */
 import { ApiError, type StatusCause } from './api-error.ts';
+import { decodeObject } from './decode.ts';
 import type { Kind } from './kind.ts';
 import { deepEqual, type KubeObject } from './object.ts';
 import type { Pod } from './objects/pod.ts';
@@ -37,6 +38,23 @@ const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);
  * the metadata is compared, and the status by the rules of the kind.
  */
 export function validateUpdate(kind: Kind, updated: KubeObject, current: KubeObject, subresource = ''): StatusCause[] {
+  const causes = causesOfUpdate(kind, updated, current, subresource);
+  if (causes.length === 0 || kind.custom !== undefined) return causes;
+  // Empty and absent are equal, as for Kubernetes' Semantic.DeepEqual. A request has lost its empty fields when it was decoded, but an
+  // object that a controller wrote may have kept them. Only a refusal pays for this.
+  const again = causesOfUpdate(kind, decoded(kind, updated), decoded(kind, current), subresource);
+  return causes.filter(({ field }) => again.some((cause) => cause.field === field));
+}
+
+function decoded({ typeName }: Kind, object: KubeObject): KubeObject {
+  try {
+    return decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object;
+  } catch {
+    return object; // It is judged as it is.
+  }
+}
+
+function causesOfUpdate(kind: Kind, updated: KubeObject, current: KubeObject, subresource: string): StatusCause[] {
   const causes = new Causes();
   validateMetadata(causes, kind, updated.metadata ?? {});
   validateMetadataUpdate(causes, updated.metadata ?? {}, current.metadata ?? {});

@@ -505,3 +505,50 @@ test('no finalizer joins an object that is being deleted', (t) => {
     'ConfigMap "x" is invalid: metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted, found new finalizers []string{"a/c"}',
   );
 });
+
+test('a stored object with empty fields can be updated by a request that lacks them; a real change is still refused', (t) => {
+  const csi = { driver: 'd.example.com', volumeHandle: 'h' };
+  const volume = { capacity: { storage: '1Gi' }, accessModes: ['ReadWriteOnce'] };
+  const storage = { provisioner: 'a/b' };
+  const selector = { matchLabels: { app: 'a' } };
+  const template = { metadata: { labels: { app: 'a' } }, spec: { containers: [{ name: 'c', image: 'i' }] } };
+  const cases: [string, string, stored: Json, same: Json, changed: Json][] = [
+    [
+      'v1',
+      'PersistentVolume',
+      { spec: { ...volume, csi: { ...csi, volumeAttributes: {}, fsType: '' } } },
+      { spec: { ...volume, csi } },
+      { spec: { ...volume, csi: { ...csi, fsType: 'xfs' } } },
+    ],
+    [
+      'storage.k8s.io/v1',
+      'StorageClass',
+      { ...storage, parameters: {} },
+      storage,
+      { ...storage, parameters: { a: 'b' } },
+    ],
+    ['v1', 'ConfigMap', { immutable: true, data: {} }, { immutable: true }, { immutable: true, data: { a: '' } }],
+    [
+      'apps/v1',
+      'Deployment',
+      { spec: { template, selector: { ...selector, matchExpressions: [] } } },
+      { spec: { template, selector } },
+      { spec: { template, selector: { matchExpressions: [{ key: 'app', operator: 'Exists' }] } } },
+    ],
+  ];
+  for (const [apiVersion, name, ...forms] of cases) {
+    const kind = kindNamed(apiVersion, name);
+    const [stored, same, changed] = forms.map((form) => {
+      const object = {
+        apiVersion,
+        kind: name,
+        metadata: { name: 'a', resourceVersion: '1', ...(kind.namespaced && { namespace: 'n' }) },
+        ...deepCopy(form),
+      };
+      applyDefaults(kind, object);
+      return object;
+    });
+    t.deepEqual(validateUpdate(kind, same!, stored!), [], name);
+    t.is(validateUpdate(kind, changed!, stored!).length, 1, name);
+  }
+});

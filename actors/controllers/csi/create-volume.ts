@@ -133,7 +133,7 @@ export async function createVolume(
         driver,
         volumeHandle: volumeId,
         ...(fsType === '' ? {} : { fsType }),
-        volumeAttributes: volumeContext,
+        ...(Object.keys(volumeContext).length > 0 && { volumeAttributes: volumeContext }),
         ...Object.fromEntries(Object.entries(refs).filter(([, ref]) => ref !== undefined)),
       },
       ...affinityOf(accessibleTopology.map(({ segments }) => segments)),
