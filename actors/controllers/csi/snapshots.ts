@@ -187,7 +187,7 @@ async function keepSnapshot(
   }
   try {
     const its = content === undefined ? await makeContent(duty, snapshot) : await bindContent(duty, snapshot, content);
-    await showContent(duty, snapshot, its);
+    if (its !== undefined) await showContent(duty, snapshot, its);
     return undefined;
   } catch (error) {
     if (!(error instanceof Trouble)) throw error;
@@ -211,8 +211,8 @@ class Trouble extends Fault {
 const failed = (why: string): Trouble =>
   new Trouble('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
 
-/** The content of a snapshot of a claim. Faults: Trouble. */
-async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<VolumeSnapshotContent> {
+/** The content of a snapshot of a claim; undefined: its default class was written first, which brings it back. Faults: Trouble. */
+async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<VolumeSnapshotContent | undefined> {
   const { context, term } = duty;
   const { metadata, spec, status } = snapshot;
   const claimName = spec.source.persistentVolumeClaimName;
@@ -222,6 +222,11 @@ async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<Volume
   const { claim, volume } = sourceOf(context, { namespace, name: claimName });
   const { driver = '', volumeHandle = '' } = volume.spec?.csi ?? {};
   const snapshotClass = await classFor(duty, snapshot, driver);
+  if (spec.volumeSnapshotClassName === undefined) {
+    const object = { ...snapshot, spec: { ...spec, volumeSnapshotClassName: snapshotClass.metadata.name ?? '' } };
+    await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
+    return undefined;
+  }
   if (!isHeld(claim)) {
     const body = { metadata: { uid: claim.metadata.uid, finalizers: [CLAIM_IS_SOURCE] } };
     await context.write(term, {

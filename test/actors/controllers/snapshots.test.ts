@@ -144,6 +144,7 @@ test('a snapshot from its claim to its end', async (t) => {
   await l.pass(3_000);
   const snapshot = await l.snapshot('s');
   const name = `snapcontent-${snapshot?.metadata.uid}`;
+  t.is(snapshot?.spec.volumeSnapshotClassName, 'snaps', 'the default class is written');
   t.like(snapshot?.status, {
     boundVolumeSnapshotContentName: name,
     readyToUse: true,
