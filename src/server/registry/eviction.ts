@@ -25,8 +25,6 @@ import { badRequest } from './refusals.ts';
 import { scaleOf as scaleObjectOf } from './scale.ts';
 
 const EVICTION: BodyKind = { group: 'policy', version: 'v1', kind: 'Eviction' };
-/** Budgets of one namespace that are considered. */
-const BUDGETS_MAX = 1_000;
 /** The reason in the condition of the Pod, which controllers read when they count failures. */
 const EVICTED = { reason: 'EvictionByEvictionAPI', message: 'Eviction API: evicting' };
 
@@ -86,7 +84,7 @@ interface FoundBudget {
 function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBudget | undefined {
   const kind = kindOf('policy/v1', 'PodDisruptionBudget');
   if (kind === undefined) return undefined;
-  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), limit: BUDGETS_MAX });
+  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), limit: 0 });
   const found = items.flatMap(({ key, value }) => {
     const budget = core.decoded.peek(kind, value) as BudgetObject;
     return selectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];

@@ -17,8 +17,6 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
 import { forbidden } from '../refusals.ts';
 
-const CLASSES_MAX = 1000;
-
 /** Returns true if claims without a class get this one. */
 export function isDefaultClass({ metadata }: KubeObject): boolean {
   const annotations = metadata?.annotations;
@@ -36,7 +34,7 @@ export const defaultStorageClass: AdmissionPlugin = {
     if (claim.spec === undefined || claim.spec.storageClassName !== undefined || asked !== undefined) return;
     const classes = findKind({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
     if (classes === undefined) return;
-    const { items } = view.range({ ...objectRange(classes, undefined), limit: CLASSES_MAX, uncounted: true });
+    const { items } = view.range({ ...objectRange(classes, undefined), limit: 0, uncounted: true });
     const [newest] = items
       .map(({ value }) => decodeValue(value))
       .filter(isDefaultClass)

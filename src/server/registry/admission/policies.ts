@@ -16,9 +16,8 @@ import type { Bindings, Budget } from './expressions.ts';
 import { isExempt, matchedKind, type Matching } from './match.ts';
 import type { ResultType } from '../core.ts';
 
-/** Policies and bindings that are applied, and parameters of one binding. */
+/** Policies and bindings that are applied. */
 const POLICIES_MAX = 1000;
-const PARAMS_MAX = 1000;
 
 export const NO_PARAMS = 'no params found for policy binding with `Deny` parameterNotFoundAction';
 
@@ -102,7 +101,7 @@ function paramsOf(
   }
   const matcher = labelSelectorMatcher(ref.selector);
   const found = view
-    .range({ ...objectRange(kind, namespace), limit: PARAMS_MAX, uncounted: true })
+    .range({ ...objectRange(kind, namespace), limit: 0, uncounted: true })
     .items.map(({ value }) => objectOf(kind, value))
     .filter(({ metadata }) => matcher.matches(metadata.labels ?? {}));
   return found.length === 0 ? 'missing' : found;
