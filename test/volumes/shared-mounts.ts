@@ -48,6 +48,22 @@ function argumentsOf(pid: string): string {
   }
 }
 
+/** Whether the other node gets a lock: while F_OFD_SETLK holds it, after the close of other descriptors, after the last, and a process's own. */
+const LOCKS_OF_OPEN_FILES = `
+import fcntl, os, struct, sys, time
+def lock(fd): fcntl.fcntl(fd, 37, struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 0, 0, 0))
+def state():
+    there = os.open(sys.argv[1] + '/log', os.O_RDWR)
+    found = fcntl.fcntl(there, 36, struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 0, 0, 0))
+    os.close(there)
+    return 'free' if struct.unpack('h', found[:2])[0] == fcntl.F_UNLCK else 'taken'
+first = os.open('log', os.O_RDWR); lock(first); last = os.dup(first); seen = [state()]
+os.close(first); os.close(os.open('log', os.O_RDWR)); os.close(os.open('log', os.O_RDONLY)); seen.append(state())
+os.close(last); until = time.monotonic() + 20
+while state() == 'taken' and time.monotonic() < until: time.sleep(0.05)
+seen.append(state())
+fcntl.lockf(os.open('log', os.O_RDWR), fcntl.LOCK_EX); print(*seen, state())`;
+
 export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<void>> = {
   'two nodes see the same files, with owners, links, locks and a full disk as on one machine': (t) =>
     inFolders(t, ['files', 'n1', 'n2'], async (nodes, [one = '', two = '']) => {
@@ -78,6 +94,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const held = sh(one, 'flock log sh -c "touch held; sleep 2"');
       await sh(two, 'until [ -e held ]; do sleep 0.1; done; flock -n log true && exit 1; flock log true');
       await held;
+      t.is(await sh(one, `python3 - ${two} <<'END'\n${LOCKS_OF_OPEN_FILES}\nEND`), 'taken taken free taken');
       await t.throwsAsync(sh(two, 'dd if=/dev/zero of=full bs=1M count=100'), { message: /No space left on device/ });
       // It grows while it is used, also where its file system has to be mounted anew for that, and a container that began before still has it.
       const [node] = nodes;

@@ -14,6 +14,8 @@ export class Held {
   /** Those of them that the home has not heard of. */
   readonly #quiet = new Map<bigint, number>();
   readonly #locks = new LockTable(() => undefined);
+  /** By file and owner of fcntl locks: the handle of the open file through which it took the last one. */
+  readonly #lockers = new Map<bigint, Map<string, bigint>>();
   /** Somebody else has their locks now. They cannot be used until they are closed. */
   readonly #lost = new Set<bigint>();
 
@@ -23,15 +25,19 @@ export class Held {
     for (const { node, count } of before.quiet ?? []) this.#quiet.set(BigInt(node), count);
     for (const { node, end, ...lock } of before.locks)
       this.#locks.take({ ...lock, client: '', file: BigInt(node), end: end ?? END });
+    for (const { node, owner, handle } of before.lockers ?? []) this.#noteLocker(BigInt(node), owner, BigInt(handle));
   }
 
-  get all(): Pick<Hello, 'open' | 'quiet' | 'locks'> {
+  get all(): Pick<Hello, 'open' | 'quiet' | 'locks' | 'lockers'> {
     const locks = this.#locks.all.map(({ client: _, file, end, ...lock }) => ({
       ...lock,
       node: String(file),
       ...(end === END ? {} : { end }),
     }));
-    return { open: listOf(this.#open), quiet: listOf(this.#quiet), locks };
+    const lockers = [...this.#lockers].flatMap(([node, owners]) =>
+      [...owners].map(([owner, handle]) => ({ node: String(node), owner, handle: String(handle) })),
+    );
+    return { open: listOf(this.#open), quiet: listOf(this.#quiet), locks, lockers };
   }
 
   // ── files ───────────────────────────────────────────────────────────────────────────────────
@@ -80,12 +86,40 @@ export class Held {
     const lock = lockIn('', node, body);
     if (isUnlock(body)) this.#locks.free(lock);
     else this.#locks.take(lock);
+    if (lock.kind === 'fcntl' && !isUnlock(body)) this.#noteLocker(node, lock.owner, body.readBigUInt64LE(0));
     return !isUnlock(body);
+  }
+
+  /** A file that an earlier release has opened has the handle 0, like all others. */
+  #noteLocker(node: bigint, owner: string, handle: bigint): void {
+    if (handle !== 0n)
+      this.#lockers.set(node, (this.#lockers.get(node) ?? new Map<string, bigint>()).set(owner, handle));
+  }
+
+  #forgetLocker(node: bigint, owner: string): void {
+    const owners = this.#lockers.get(node);
+    if (owners?.delete(owner) === true && owners.size === 0) this.#lockers.delete(node);
+  }
+
+  /**
+   * By RELEASE: frees the locks of the open file itself (F_OFD_SETLK), and returns their owners. FUSE neither marks such locks nor unlocks
+   * them. But a process has lost its own by FLUSH before, so an owner that is left with this handle is the open file.
+   */
+  released({ node, body }: Request): string[] {
+    const handle = body.readBigUInt64LE(0);
+    const owners = [...(this.#lockers.get(node) ?? [])].flatMap(([owner, through]) =>
+      through === handle ? [owner] : [],
+    );
+    const holders = owners.filter((owner) => this.#locks.has(node, owner));
+    for (const owner of owners) this.#forgetLocker(node, owner);
+    for (const owner of holders) this.#locks.free(wholeFile({ client: '', owner, file: node, kind: 'fcntl' }));
+    return holders;
   }
 
   /** By FLUSH: a process that closes a file loses its locks of fcntl there. Returns whether it had some. */
   flushed({ node, body }: Request): boolean {
     const owner = ownerIn(body);
+    this.#forgetLocker(node, owner);
     const hadLocks = this.#locks.has(node, owner);
     if (hadLocks) this.#locks.free(wholeFile({ client: '', owner, file: node, kind: 'fcntl' }));
     return hadLocks;

@@ -31,6 +31,7 @@ import {
   OP,
   OUT_HEAD,
   requestIn,
+  unlockOf,
   ROOT,
   together,
   TRUST_MS,
@@ -325,6 +326,7 @@ export class SharedMount {
     const { operation, unique, node } = request;
     const known = this.#isTrusting ? this.#known.answer(request) : undefined;
     if (known !== undefined) {
+      if (operation === OP.OPEN) giveHandle(known, OUT_HEAD);
       this.#kernel.write(known);
       return;
     }
@@ -482,6 +484,7 @@ export class SharedMount {
 
   /** Returns whether the home need not hear of it. */
   #closed(request: Request): boolean {
+    for (const owner of this.#held.released(request)) this.#ask(OP.SETLK, request.node, unlockOf(owner));
     const isQuiet = this.#held.closed(request);
     if (!this.#held.isOpenThere(request.node)) this.#alone.delete(request.node);
     if (isQuiet) this.#kernel.answer(request.unique, 0);
@@ -567,9 +570,13 @@ export class SharedMount {
     if (answer.readUInt32LE(at + ALONE_AT) === 1 && this.#isTrusting) this.#alone.add(node);
     answer.writeUInt32LE(0, at + ALONE_AT);
     this.#known.opened(node, flags, answer, at);
+    giveHandle(answer, at);
     return shortened(answer, at + 16);
   }
 }
+
+/** The number of the request that opened a file is its handle: no other open file of this mount has it. `at`: of fuse_open_out. */
+const giveHandle = (answer: Buffer, at: number): void => void answer.writeBigUInt64LE(answer.readBigUInt64LE(8), at);
 
 /** Without what is for this process alone. */
 function shortened(answer: Buffer, length: number): Buffer {

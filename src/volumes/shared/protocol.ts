@@ -144,6 +144,15 @@ export function lockIn(client: string, file: bigint, body: Buffer): Lock {
     pid: body.readInt32LE(36),
   };
 }
+/** The body of a SETLK that gives back all locks of fcntl that this owner has on a file. */
+export function unlockOf(owner: string): Buffer {
+  const body = Buffer.alloc(48);
+  body.writeBigUInt64LE(BigInt(owner), 8);
+  body.writeBigUInt64LE(2n ** 63n - 1n, 24);
+  body.writeUInt32LE(LOCK.NONE, 32);
+  return body;
+}
+
 export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === LOCK.NONE;
 
 /** A frame between a machine and the home: its kind (u8), then a request, an answer, or JSON. */
@@ -247,6 +256,8 @@ export interface Hello {
   /** Those of them that a home of this session has not heard of. */
   quiet?: OpenFile[];
   locks: HeldLock[];
+  /** For the next process of this machine, not for the home: through which open file each owner has taken locks of fcntl. */
+  lockers?: { node: string; owner: string; handle: string }[];
   /** It answers recalls, and so hears more. */
   remembers?: boolean;
   /** What it last heard by OTHERS. */
