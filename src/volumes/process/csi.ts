@@ -9,6 +9,7 @@ import type { PluginAnswers } from '#src/base/ports/plugins.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
 import { FILE_SYSTEMS } from './device.ts';
+import { XFS_BYTES_MIN } from './formats.ts';
 import { isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
 import { cloneName, copy, drop, snapshot } from './cuts.ts';
@@ -189,6 +190,10 @@ const methods = (volumes: VolumesProcess): Record<string, Record<string, (reques
       const shared = volumeCapabilities.some(isForMany);
       const source = await sourceOf(volumes, request);
       const bytes = bytesOf(capacityRange, source?.bytes);
+      if (bytes < XFS_BYTES_MIN && source === undefined && volumeCapabilities.some((one) => typeOf(one) === 'xfs'))
+        refuse(
+          `the claim asks for ${bytes / REGION_BYTES}Mi; XFS needs at least ${XFS_BYTES_MIN / REGION_BYTES}Mi: ask for that, or use ext4`,
+        );
       const wanted = { id: name, bytes, copies, ...(node && { node }), ...(shared && { shared }) };
       const made = await volumes.ask({ create: { ...wanted, ...(source && { source: source.from }) } });
       if (source !== undefined) await filled(volumes, name);

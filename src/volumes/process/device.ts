@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rmdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
 
 /** Enough to make, check or grow a file system. */
@@ -72,9 +73,20 @@ export async function command(
       clearTimeout(late);
       if (isOver) return;
       if (error === null || allowed.includes(Number(error.code))) resolve(stdout);
-      else fail((stderr.trim() || error.message).split('\n').slice(-3).join('; '));
+      else fail(errorIn(stderr.trim() || stdout.trim() || error.message));
     });
   });
+}
+
+/** What a program says of its failure, without the usage text that may follow. Of a long text, its beginning and its end. */
+function errorIn(said: string): string {
+  const all = said
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '');
+  const usage = all.findIndex((line) => /^(usage:|Extended options are)/i.test(line));
+  const lines = usage > 0 ? all.slice(0, usage) : all;
+  return (lines.length > 4 ? [...lines.slice(0, 2), '…', ...lines.slice(-2)] : lines).join('; ');
 }
 
 export async function mountFuse(descriptor: number, folder: string, ...more: string[]): Promise<void> {
@@ -112,18 +124,10 @@ export function devicesBelow(folder: string): { device: string; file: string; nu
   return found;
 }
 
-const FORMATS: Record<string, string[]> = {
-  // The volume is new, so it is all zeros. Nothing is left to be written later: an idle volume costs nothing.
-  // The superblock lies in the first block, and is written last: a file system that was made half is made again.
-  ext4: ['mkfs.ext4', '-q', '-F', '-b', '4096', '-m', '0', '-E', 'nodiscard,assume_storage_prezeroed=1'],
-  xfs: ['mkfs.xfs', '-q', '-K'],
-};
-
 export const FILE_SYSTEMS = Object.keys(FORMATS);
 
 export async function format(device: string, type: string): Promise<void> {
-  const [program, ...args] = FORMATS[type]!;
-  await command(program!, [...args, device]);
+  await FORMATS[type]!(device, command);
 }
 
 /** The size of an ext4 file system by its superblock (linux/fs/ext4/ext4.h), which lies in the first block. */
@@ -142,8 +146,8 @@ export async function mountDevice(device: string, type: string, path: string, fl
   await mkdir(path, { recursive: true, mode: 0o750 });
   // 1: it has mended something.
   if (type === 'ext4') await command('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
-  // A clone has the id of its source, which XFS would refuse to mount beside it.
-  const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : [])];
+  // A clone has the id of its source, which XFS would refuse to mount beside it. For ext4 see formats.ts.
+  const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : ['noinit_itable'])];
   await command('mount', ['-t', type, ...(options.length > 0 ? ['-o', options.join(',')] : []), device, path]);
   // XFS grows only while it is mounted.
   if (type === 'xfs') await command('xfs_growfs', [path]);

@@ -20,6 +20,7 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import { TICK_MS } from '#src/volumes/replication/core.ts';
 import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
 import * as device from './device.ts';
+import { isHalfFormatted } from './formats.ts';
 import { openFuse } from './fuse.ts';
 import { IdleRepair } from './idle-repair.ts';
 import { Links } from './links.ts';
@@ -514,7 +515,7 @@ export class VolumesProcess {
       if (type !== '') {
         const isBlank = first.every((byte) => byte === 0);
         if (isBlank && record.formatted === true) throw emptyFault(record);
-        if (isBlank) await device.format(loop, type);
+        if (isBlank || (record.formatted !== true && isHalfFormatted(first, type))) await device.format(loop, type);
         else await device.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
       // From here on new, empty copies are a loss.

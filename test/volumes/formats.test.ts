@@ -1,0 +1,71 @@
+/** File systems of new volumes, by the real programs on a file. `KONTIKI_OLD_E2FSPROGS`: a folder with mke2fs and e2fsck before 1.47. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { command, format } from '#src/volumes/process/device.ts';
+import { EXT4_FEATURES, FORMATS, isHalfFormatted, XFS_BYTES_MIN } from '#src/volumes/process/formats.ts';
+import { needs } from '#test/support/needs.ts';
+
+const OLD = process.env['KONTIKI_OLD_E2FSPROGS'];
+const NEWER_DEFAULTS = `[defaults]
+  base_features = sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr
+[fs_types]
+  ext4 = {
+    features = has_journal,extent,huge_file,flex_bg,metadata_csum,metadata_csum_seed,64bit,dir_nlink,extra_isize,orphan_file
+  }
+`;
+const withExt4 = needs('e2fsprogs', existsSync('/sbin/mkfs.ext4'));
+
+function diskOf(t: ExecutionContext, bytes = 32 * 1024 * 1024): string {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-formats-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const disk = join(folder, 'disk');
+  writeFileSync(disk, '');
+  truncateSync(disk, bytes);
+  return disk;
+}
+
+async function featuresOf(disk: string): Promise<string[]> {
+  const [, features = ''] = /^Filesystem features: +(.*)$/m.exec(await command('dumpe2fs', ['-h', disk])) ?? [];
+  return features.split(' ').toSorted();
+}
+
+withExt4('ext4 has the same features whatever the defaults of the machine are', async (t) => {
+  const disk = diskOf(t);
+  writeFileSync(`${disk}.conf`, NEWER_DEFAULTS);
+  const hasOrphanFile = !/ 1\.4[0-6]/.test(spawnSync('/sbin/mke2fs', ['-V'], { encoding: 'utf8' }).stderr);
+  const settings = hasOrphanFile ? [`MKE2FS_CONFIG=${disk}.conf`] : [];
+  await FORMATS['ext4']!(disk, (program, args) => command('env', [...settings, program, ...args]));
+  t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
+  if (OLD !== undefined) t.notThrows(() => execFileSync(join(OLD, 'e2fsck'), ['-f', '-p', disk]));
+});
+
+needs('KONTIKI_OLD_E2FSPROGS', OLD !== undefined)('mke2fs before 1.47 makes the same ext4', async (t) => {
+  const disk = diskOf(t);
+  await FORMATS['ext4']!(disk, (_program, args) => command(join(OLD!, 'mke2fs'), ['-t', 'ext4', ...args]));
+  t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
+  await command('e2fsck', ['-f', '-p', disk]);
+});
+
+withExt4("a program's failure shows its error, not its usage text", async (t) => {
+  await t.throwsAsync(command('mkfs.ext4', ['-q', '-E', 'unknown=1', diskOf(t)]), {
+    message: /failed: Bad option\(s\) specified: unknown$/,
+  });
+  await t.throwsAsync(command('resize2fs', ['-y']), { message: /invalid option -- 'y'$/ });
+});
+
+needs('xfsprogs', existsSync('/sbin/mkfs.xfs'))(
+  'an XFS whose format was interrupted is recognised, and formatted again',
+  async (t) => {
+    const disk = diskOf(t, XFS_BYTES_MIN);
+    const first = (): Buffer => execFileSync('head', ['-c', '4096', disk]);
+    await format(disk, 'xfs');
+    t.false(isHalfFormatted(first(), 'xfs'));
+    await command('xfs_db', ['-x', '-c', 'sb 0', '-c', 'write inprogress 1', disk]);
+    t.true(isHalfFormatted(first(), 'xfs'));
+    await format(disk, 'xfs');
+    t.false(isHalfFormatted(first(), 'xfs'));
+  },
+);
