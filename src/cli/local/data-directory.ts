@@ -25,7 +25,7 @@ import { isThere } from '#src/host/cluster-files.ts';
 import type { Place } from '#src/consensus/wal/safeguards.ts';
 
 /** The parts of a data directory that belong to containers: volumes, sockets, names of logs. */
-const OF_CONTAINERS = ['runtime', 'kubelet', 'logs'];
+const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
 
 /**
  * Printed whenever a cluster begins anew with fewer machines. While most nodes are silent, no node loses its Pods automatically.

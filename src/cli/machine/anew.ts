@@ -101,7 +101,7 @@ async function nodeHere(directory: string): Promise<RunningNode> {
     return await nodeOfMachine(directory);
   } catch (error) {
     if (!isFault(error, 'CLI_NO_RESTART')) throw error;
-    const remedy = `start it, or by hand: stop it, remove all in ${directory} but runtime, kubelet and logs, and start it with the new join token`;
+    const remedy = `start it, or by hand: stop it, remove all in ${directory} but runtime, volumes, kubelet and logs, and start it with the new join token`;
     throw new Fault(error.code, `${error.message.split(';')[0]}; ${remedy}`, 'never', error);
   }
 }
