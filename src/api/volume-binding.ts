@@ -28,6 +28,10 @@ export const DIRECTORY_FINALIZER = `${LOCAL_PATH}/directory`;
 export const DIRECTORY_USED = `${LOCAL_PATH}/used`;
 /** The path of the directory, in `csi.volumeAttributes`. */
 export const NODE_ATTRIBUTE = 'node';
+/** The handle of a local-path volume: never the uid of a Pod, and never a path. */
+export const CLAIM_HANDLE = /^pvc-[a-z0-9-]{1,200}$/;
+/** The name of its directory, below a folder with the name of the handle. */
+export const CLAIM_DIRECTORY = 'data';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 /** The scheduler sets this on a claim that waits for its first Pod. */

@@ -275,11 +275,14 @@ changed
 VOLUME      CONTENT
 data-db-0   11.2 MiB   as it was at 2026-12-22T03:00:04Z
 
-stopped while their volumes are replaced: StatefulSet db
+stopped meanwhile: StatefulSet db
+
+saved first, as state 1: the objects, and the present volumes of data-db-0
 
 change the namespace shop so? [y/N] y
   …
-shop is restored, and its Pods are ready, after 14.2 s`,
+shop is restored, and its Pods are ready, after 14.2 s
+'kontiki restore shop --undo' goes back; 'kontiki restore shop --forget' frees what was saved`,
   },
   recover: {
     about:

@@ -3,6 +3,7 @@ import { cpus, totalmem, freemem } from 'node:os';
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { join, resolve, dirname } from 'node:path';
+import { ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock, createRandom } from '#src/drivers/clock.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -129,6 +130,7 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     usage: hostUsage,
     openDirectory: createDisk,
     compression: COMPRESSION,
+    archives: ARCHIVES,
     placeOf: placeOf(data),
     room: async () => hostRoom(data, await imageDirectory()),
     staticPods: () => staticPodFiles(data),

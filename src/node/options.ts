@@ -1,4 +1,5 @@
 /** The options that a node is built from: its ports, its settings, and facts about its host. */
+import type { Archives } from '#src/base/ports/volumes.ts';
 import type { Compression } from './backups/volumes.ts';
 import type { Finding, Neighbour } from '#src/cluster/findings.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -43,6 +44,8 @@ export interface HostFacts {
   openDirectory?: (path: string) => Disk;
   /** For the content of volumes in backups; absent: it is written as it is. */
   compression?: Compression;
+  /** For the files of `local-path` claims in backups; absent: this node gives and takes none. */
+  archives?: Archives;
   /** Where a directory of this machine lies. `unmounted`: a place above it where something should be mounted, and is not. */
   placeOf?: (path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>;
   /** Examines this machine, and the ways to other members, for `kontiki doctor`; absent: it says nothing of the machine. */

@@ -11,6 +11,7 @@ import { createProxy, type Proxy } from '#src/network/proxy.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
+import { offerClaimFiles } from './backups/claim-files.ts';
 import { movingAddresses, type NodeAddresses } from './network-address.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
 import type { Links } from './links.ts';
@@ -64,6 +65,8 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
   const { ports, config } = options;
   /** The kubelet asks for the limits first, and in the same round for the annotations. To ask the kernel once is enough. */
   let capabilities: Promise<DataplaneCapabilities> | undefined;
+  const { archives } = options.host;
+  if (archives !== undefined) offerClaimFiles(wire, { volumes: ports.volumes, archives });
   return createKubelet({
     client: nodeClient,
     cache,

@@ -73,3 +73,11 @@ export interface Volumes {
   /** Measures the file system with this path. Absent: it cannot be measured. */
   diskSpace?(hostPath: string): Promise<DiskSpace>;
 }
+
+/** The files of a directory of this machine as a tar archive. Real: drivers/archives.ts. Faults: RUNTIME_VOLUME. */
+export interface Archives {
+  /** Files that change meanwhile are taken as they are met. */
+  pack(path: string): AsyncIterable<Uint8Array>;
+  /** Resolves when the files are on the disk. */
+  unpack(path: string, archive: AsyncIterable<Uint8Array>): Promise<void>;
+}

@@ -8,6 +8,9 @@ import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../u
 
 const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;
+const SILENT_MS = 120_000;
+/** The leader gives a backup six hours, and one may be running before this one. */
+const WAIT_MS = 13 * 3_600_000;
 const MEBIBYTE = 1024 ** 2;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -45,11 +48,26 @@ async function now(layout: Layout, isJson: boolean): Promise<number> {
   const known = async (): Promise<Backups | undefined> =>
     await scheduledBackups(layout, shape, (await bestFirst(layout, shape))[0]?.name ?? '').catch(() => undefined);
   const before = (await known())?.triedAt;
-  await ask(layout, 'POST');
-  for (;;) {
+  // The request is stored in the cluster, so that the next leader carries it out. An earlier release keeps it in memory.
+  const { isRecorded = false } = (await ask(layout, 'POST')) as { isRecorded?: boolean };
+  const beganMs = performance.now();
+  for (let heardMs = beganMs; ;) {
     await sleep(LOOK_MS);
     const after = await known();
-    if (after?.triedAt === undefined || after.triedAt === before) continue;
+    if (after !== undefined) heardMs = performance.now();
+    if (isRecorded && performance.now() - heardMs > SILENT_MS)
+      throw new Fault(
+        'BACKUP_FAILED',
+        `for ${SILENT_MS / 1000} s the cluster has not answered, or has had no schedule; see 'kontiki status'`,
+        'later',
+      );
+    if (performance.now() - beganMs > WAIT_MS)
+      throw new Fault(
+        'BACKUP_FAILED',
+        `the backup has not ended after ${WAIT_MS / 3_600_000} hours; see 'kontiki status'`,
+        'later',
+      );
+    if (after?.triedAt === undefined || (isRecorded ? after.asked !== undefined : after.triedAt === before)) continue;
     if (isJson) console.log(JSON.stringify(after, null, 2));
     else for (const line of describeBackups(after, Date.now())) console.log(line);
     if (after.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', after.error, 'later');

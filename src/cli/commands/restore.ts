@@ -8,13 +8,15 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
 import type { Change } from '#src/node/backups/namespace.ts';
-import type { ClaimFate, Plan } from '#src/node/backups/restore.ts';
+import type { ClaimFate } from '#src/node/backups/restore-steps.ts';
+import type { Plan } from '#src/node/backups/restore.ts';
 import type { Planned, Progress, RestoreRequest } from '#src/node/backups/restores.ts';
 import { readBackupKey } from '#src/node/backup-key.ts';
 import { Fault } from '#src/base/fault.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
+import { tableOf, DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
+import { asTyped } from '../self.ts';
 import type { OwnKeys } from '#src/cluster/identity.ts';
 
 /** A backup is read whole for the plan. */
@@ -41,6 +43,12 @@ export const FLAGS = {
   key: { type: 'string', value: 'FILE', meaning: 'the key of the backup, if another cluster has made it' },
   'keep-new': { type: 'boolean', meaning: 'leave objects that are younger than the backup' },
   'keep-volumes': { type: 'boolean', meaning: 'leave the content of claims that are there' },
+  undo: { type: 'boolean', meaning: 'return to the state that the last restore in place has saved' },
+  saved: { type: 'string', value: 'NUMBER', meaning: 'with --undo: return to this saved state' },
+  forget: {
+    type: 'boolean',
+    meaning: 'delete the saved states of the namespace, with the volumes that were kept for them',
+  },
   'dry-run': { type: 'boolean', meaning: 'only show what would change' },
   yes: { type: 'boolean', meaning: 'do it without a question' },
   json: JSON_FLAG,
@@ -52,12 +60,14 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const shape = readCluster(layout);
   const isJson = flags.values['json'] === true;
   const [namespace = ''] = flags.positionals;
+  const local = localOf(flags);
   const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) => textFlag(flags, name, ''));
   const source = from === undefined || from === '' ? {} : sourceOf(from);
   if (source.backup !== undefined && backup !== '')
     throw new UsageError('--from names a file already; leave out --backup');
   const request: RestoreRequest = {
     namespace,
+    ...local,
     ...(as !== '' && { to: as }),
     ...(backup !== '' && { backup }),
     ...source,
@@ -70,9 +80,16 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const asked = isHere && shape.partial === true ? { ...shape, nodes: shape.nodes.slice(0, 1) } : shape;
   const planned = (await ask(layout, asked, '', request, PLAN_MS)) as Planned;
   const { plan } = planned;
+  // An earlier release ignores these fields, and has planned a restore of its newest backup.
+  if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
+    throw new Fault(
+      'CLI_OLDER_NODE',
+      'the node that answers has an earlier release, which saves no states; upgrade all nodes first',
+      'later',
+    );
   if (!isJson) for (const line of wordsOf(planned)) console.log(line);
   const isNothing = plan.changes.length === 0 && plan.volumes.every(({ fate }) => fate === 'kept');
-  if (flags.values['dry-run'] === true || isNothing) {
+  if (flags.values['dry-run'] === true || !(plan.hasWork ?? !isNothing)) {
     if (isJson) console.log(JSON.stringify(planned, null, 2));
     return 0;
   }
@@ -83,6 +100,19 @@ export async function restoreCommand(args: string[]): Promise<number> {
     return 1;
   }
   return await follow(layout, asked, planned, isJson);
+}
+
+/** What needs no backup. @throws UsageError for flags that do not go with it. */
+function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefined {
+  const given = (names: string[]): string[] =>
+    names.filter((name) => flags.values[name] !== undefined && flags.values[name] !== false);
+  const [task, other] = given(['undo', 'forget']);
+  if (task !== 'undo' && given(['saved']).length > 0) throw new UsageError('--saved needs --undo');
+  if (task === undefined) return undefined;
+  const wrong = other ?? given(['as', 'from', 'backup', 'key', 'keep-new', 'keep-volumes'])[0];
+  if (wrong !== undefined) throw new UsageError(`--${task} does not go with --${wrong}; leave one out`);
+  if (task === 'forget') return { forget: true };
+  return { undo: integerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
 }
 
 const ask = async (layout: Layout, shape: Shape, path: string, body: object, timeoutMs = ANSWER_MS): Promise<unknown> =>
@@ -133,10 +163,13 @@ function keysFor(given: string, from: string): { keys?: string[] } {
 const sizeOf = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 
 export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): string[] {
-  const { from, to, isNew, takenAt, changes, volumes, stopped, notes } = plan;
+  const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
+  if (forgets !== undefined) return forgetting(to, forgets);
   const where = to === from ? '' : ` as ${to}`;
   const how = isNew ? 'there is no such namespace now' : 'in place of what is there';
-  const lines = [`${from}${where}, as it was at ${takenAt.slice(0, 19)}Z (${backup}); ${how}`];
+  const lines = [
+    `${from}${where}, as it was at ${takenAt.slice(0, 19)}Z (${undoes === undefined ? backup : `saved state ${undoes}`}); ${how}`,
+  ];
   for (const type of ['added', 'changed', 'removed'] as const) {
     const found = changes.filter((change) => change.type === type);
     if (found.length > 0) lines.push('', ...linesOf(type, found));
@@ -146,15 +179,34 @@ export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): str
     const rows = volumes.map((one) => [one.claim, ...fateOf(one)]);
     lines.push('', tableOf([['VOLUME', 'CONTENT', ''], ...rows]));
   }
-  if (stopped.length > 0) lines.push('', `stopped while their volumes are replaced: ${stopped.join(', ')}`);
+  if (stopped.length > 0) lines.push('', `stopped meanwhile: ${stopped.join(', ')}`);
+  const kept =
+    setAside.length === 0 ? '' : `, and the present volumes of ${setAside.map(({ claim }) => claim).join(', ')}`;
+  if (savesAs !== undefined) lines.push('', `saved first, as state ${savesAs}: the objects${kept}`);
   return [...lines, ...notes.map((note) => `note: ${note}`)];
+}
+
+function forgetting(namespace: string, { saved, volumes }: NonNullable<Plan['forgets']>): string[] {
+  if (saved.length + volumes.length === 0) return [`${namespace} has no saved state`];
+  const rows = volumes.map(({ claim, volume, isDeleted }) => [
+    claim,
+    volume,
+    isDeleted ? 'DELETED' : 'stays: its policy is Retain',
+  ]);
+  return [
+    `the saved states of ${namespace} are deleted (${saved.join(', ') || 'only volumes are left'}); --undo cannot return to them afterwards`,
+    ...(rows.length === 0 ? [] : ['', tableOf([['CLAIM', 'FORMER VOLUME', 'CONTENT'], ...rows])]),
+  ];
 }
 
 function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
   if (type === 'changed')
     return [
       'changed',
-      ...changes.flatMap(({ title, fields = [] }) => [`  ${title}`, ...fields.map((field) => `    ${field}`)]),
+      ...changes.flatMap(({ title, fields = [], isRecreated }) => [
+        `  ${title}${isRecreated ? ' (deleted and created again)' : ''}`,
+        ...fields.map((field) => `    ${field}`),
+      ]),
     ];
   // What is removed is named in full.
   const isLong = type === 'added' && changes.length > NAMED_MAX;
@@ -170,16 +222,19 @@ function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
   return [type, ...words];
 }
 
-function fateOf({ fate, usedBytes, cutAt = '', why = '' }: ClaimFate): [string, string] {
+function fateOf({ fate, usedBytes, cutAt = '', why = '', volume }: ClaimFate): [string, string] {
   if (fate === 'filled') return [sizeOf(usedBytes), `as it was at ${cutAt.slice(0, 19)}Z`];
+  if (fate === 'attached') return ['its own volume', `${volume}, with what is on it now`];
+  if (fate === 'waiting') return ['PENDING', `it waits for the PersistentVolume ${volume}: ${why}`];
   return fate === 'kept' ? ['stays as it is', why] : ['EMPTY', why];
 }
 
-async function agreed({ to }: Plan): Promise<boolean> {
+async function agreed({ to, forgets }: Plan): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {
-    return /^y(es)?$/i.test((await terminal.question(`\nchange the namespace ${to} so? [y/N] `)).trim());
+    const question = forgets === undefined ? `change the namespace ${to} so?` : 'delete them?';
+    return /^y(es)?$/i.test((await terminal.question(`\n${question} [y/N] `)).trim());
   } finally {
     terminal.close();
   }
@@ -198,17 +253,26 @@ async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planne
   }
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {
-    const next = 'the restore can be started again';
+    const isSaved = steps.some((step) => step.startsWith('has saved'));
+    const next = `start the same command again${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
     throw new Fault('RESTORE_FAILED', `${error ?? 'it has ended early'}; ${next}`, 'later');
   }
   const { troubles, unready, ms } = end;
-  if (!isJson) {
+  if (!isJson && plan.forgets !== undefined) console.log(`${plan.to} has no saved state any more`);
+  else if (!isJson) {
     for (const trouble of troubles) console.log(`NOT RESTORED ${trouble}`);
     for (const one of unready) console.log(`not ready: ${one}`);
     const isWhole = troubles.length + unready.length === 0;
     console.log(
       `${plan.to} is ${isWhole ? 'restored, and its Pods are ready' : 'restored in part'}, after ${(ms / 1000).toFixed(1)} s`,
     );
+    const back = plan.undoes === undefined ? '--undo' : `--undo --saved ${plan.savesAs}`;
+    if (plan.savesAs !== undefined)
+      console.log(
+        asTyped(
+          `'kontiki restore ${plan.to} ${back}' goes back; 'kontiki restore ${plan.to} --forget' frees what was saved`,
+        ),
+      );
   }
   return troubles.length === 0 && unready.length === 0 ? 0 : 1;
 }

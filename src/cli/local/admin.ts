@@ -343,7 +343,7 @@ export async function scheduledBackups(layout: Layout, shape: Shape, node: strin
   const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${STATUS_NAME}`;
   const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { data } = (found ?? {}) as { data?: BackupRecord };
-  if (data?.triedAt === undefined) return undefined;
+  if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
   const { settings: _, bytes, ...told } = data;
   return { ...told, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
 }
@@ -382,6 +382,7 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
       : []),
     ...(error === undefined ? [] : [`BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`]),
     ...volumesOf(backups),
+    ...uncoveredOf(backups),
     ...rehearsalOf(backups, age),
     ...(trouble === undefined ? [] : [`BACKUP older ones were not removed: ${trouble}`]),
   ];
@@ -394,6 +395,15 @@ function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string
   return [
     ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
     ...(missing === undefined ? [] : [`BACKUP without volumes, which are tried again: ${missing}`]),
+  ];
+}
+
+function uncoveredOf({ uncovered, uncoveredClaims = '' }: Backups): string[] {
+  if (uncovered === undefined) return [];
+  const more = Number(uncovered) - uncoveredClaims.split(', ').length;
+  return [
+    `BACKUP does not cover the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`,
+    'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup',
   ];
 }
 

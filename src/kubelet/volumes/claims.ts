@@ -4,6 +4,8 @@
  */
 import {
   RESIZE_PENDING,
+  CLAIM_DIRECTORY,
+  CLAIM_HANDLE,
   claimNameOf,
   DIRECTORY_FINALIZER,
   DIRECTORY_USED,
@@ -37,9 +39,6 @@ const NOT_REMOVED: ExpiringProblemKind = {
 
 /** A directory that could not be removed, or an API that did not answer. */
 const REMOVE_RETRY_MS = 10_000;
-/** Never the uid of a Pod, and never a path. */
-const HANDLE = /^pvc-[a-z0-9-]{1,200}$/;
-const DIRECTORY = 'data';
 
 export interface ClaimPlace {
   pod: Pod;
@@ -93,13 +92,13 @@ export async function openClaim(
   if (csi.driver !== LOCAL_PATH) return await place.publish(await csiVolumeOf(volume, { ...place, node: nodeName }));
   const home = csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
   if (home !== nodeName) return refuse(`persistentvolume "${volumeName}" is on the node ${home}`, 'never');
-  if (!HANDLE.test(csi.volumeHandle))
+  if (!CLAIM_HANDLE.test(csi.volumeHandle))
     return refuse(`volumeHandle "${csi.volumeHandle}" is not the name of a volume`, 'never');
   const fsGroup = pod.spec?.securityContext?.fsGroup;
   try {
     const made = await volumes.makeEmptyDir({
       podUid: csi.volumeHandle,
-      name: DIRECTORY,
+      name: CLAIM_DIRECTORY,
       medium: '',
       ...(fsGroup === undefined ? {} : { fsGroup }),
       mustExist: isMarked(volume),
@@ -216,7 +215,8 @@ export function createVolumeRemover(options: {
     busy.add(uid);
     try {
       const handle = spec?.csi?.volumeHandle ?? '';
-      if (spec?.persistentVolumeReclaimPolicy === 'Delete' && HANDLE.test(handle)) await directories.remove(handle);
+      if (spec?.persistentVolumeReclaimPolicy === 'Delete' && CLAIM_HANDLE.test(handle))
+        await directories.remove(handle);
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [DIRECTORY_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {

@@ -2,6 +2,8 @@
  * Scheduled backups of a node: it writes them when it is asked, and while it leads it asks. One namespace comes back from them.
  * Owns: the files in this folder. Read next: schedule.ts (when), writer.ts (where to), volumes.ts (content of volumes), restores.ts.
  */
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
@@ -10,6 +12,7 @@ import { backupChunks } from '../backup.ts';
 import { backupKeyId } from '../backup-key.ts';
 import type { Ground } from '../ground.ts';
 import type { ServerVolumes } from '../volumes.ts';
+import { coverageOf, type Coverage } from './coverage.ts';
 import { rehearse, REHEARSAL_METHOD } from './rehearsals.ts';
 import { createRestores, type Restores } from './restores.ts';
 import { createBackupSchedule, type BackupSchedule } from './schedule.ts';
@@ -35,7 +38,7 @@ export interface Backups {
 }
 
 export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
-  const { options, own, wire, replica, metrics, clientOf } = ground;
+  const { options, own, wire, peers, cache, replica, metrics, clientOf } = ground;
   const { ports, config, host } = options;
   const { clock, log } = ports;
 
@@ -50,8 +53,16 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
   const { clusterId } = own.identity;
   const client = clientOf('system:apiserver', 'system:masters');
   const parse = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value;
+  async function coverage(): Promise<Coverage> {
+    const [claims, all] = [
+      cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS),
+      cache.whole<PersistentVolume>(PERSISTENT_VOLUMES),
+    ];
+    await Promise.all([claims.caughtUp(), all.caughtUp()]);
+    return coverageOf(claims.list(), all.list());
+  }
   const work = createVolumeWork({
-    ...{ wire, ports, clusterId, membership: replica.members, content: volumes.content },
+    ...{ wire, peers, coverage, ports, clusterId, membership: replica.members, content: volumes.content },
     compression: host.compression,
     list: async () => (await volumes.view()).volumes,
     remove: async (volume) => {
@@ -75,7 +86,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     rehearse(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
   );
   const schedule = createBackupSchedule({
-    ...{ clock, log, wire, client, parse },
+    ...{ clock, log, wire, client, parse, coverage },
     membership: replica.members,
     tellNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
     tellLast(atMs) {

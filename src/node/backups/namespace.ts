@@ -1,21 +1,22 @@
 /**
  * What of a namespace a backup brings back: which objects, in which form and order, and how they differ from those that are there.
  * Objects that a controller makes from others are left to it, as are fields that belong to one life of an object: uid, addresses,
- * the volume of a claim. Velero does the same. Pure. Read next: restore.ts.
+ * the volume of a claim. Velero does the same. Pure. Read next: restore-plan.ts.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import {
   controllerOf,
   deepCopy,
   deepEqual,
+  equalBut,
   isConditionTrue,
   type ConditionLike,
   type KubeObject,
   type ObjectMeta,
   type OwnerReference,
 } from '#src/api/object.ts';
-import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import {
   ACCOUNT_TOKEN_TYPE,
@@ -24,6 +25,8 @@ import {
   LAST_APPLIED_ANNOTATION,
   MIRROR_ANNOTATION,
 } from '#src/api/well-known.ts';
+import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
+import { unpaused } from './paused.ts';
 
 /** An object as it is stored, with its kind. */
 export interface Stored {
@@ -39,8 +42,10 @@ export interface Item {
   object: KubeObject & { metadata: ObjectMeta };
   /** Its uid in the life from which it comes. */
   uid: string;
-  /** Owners that are brought back, too; their uid is of the earlier life. */
+  /** Their uids are of that life, too: a restore finds owners by kind and name. */
   owners: readonly OwnerReference[];
+  /** Of a claim: the PersistentVolume that it names. */
+  volumeName?: string;
 }
 
 export interface Change {
@@ -48,16 +53,14 @@ export interface Change {
   title: string;
   /** What is different, in words: `spec.replicas: 3 → 2`. */
   fields?: string[];
+  /** It cannot be changed in place: it is deleted and created again. */
+  isRecreated?: boolean;
 }
-
-/** What the copy of a rehearsal may not do: be reached or act outside of its namespace. */
-const LOUD = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
-
-/** The class of its Pods. */
-export const QUIET_PRIORITY = 'kontiki-rehearsal';
 
 /** Written again and again by those who use them. */
 const MOMENTARY = new Set(['events', 'leases', 'controllerrevisions', 'resourceclaims', 'pods.metrics.k8s.io']);
+/** What built-in controllers create from their objects. */
+const CONTROLLED = new Set(['pods', 'replicasets', 'jobs', 'endpoints', 'endpointslices']);
 const OWN_SLICES = /^endpointslice(mirroring)?-controller\.k8s\.io$/;
 const AUTHORITY = 'kube-root-ca.crt';
 /** Annotations that tell of one life of the object. */
@@ -94,19 +97,37 @@ const ORDER = [
   // It would count what is there before it.
   'resourcequotas',
 ];
-const placeOf = ({ kind, object }: Item): number => {
+const placeOf = ({ kind, owners }: Item): number => {
   const place = ORDER.indexOf(kind.custom === undefined ? kind.resource : 'OTHERS');
   // Whoever is owned comes after its owner.
-  return (place < 0 ? ORDER.indexOf('OTHERS') : place) + ((object.metadata.ownerReferences?.length ?? 0) > 0 ? 0.5 : 0);
+  return (place < 0 ? ORDER.indexOf('OTHERS') : place) + (owners.length > 0 ? 0.5 : 0);
 };
+
+export const inOrder = (items: readonly Item[]): Item[] =>
+  items.toSorted((a, b) => placeOf(a) - placeOf(b) || (a.title < b.title ? -1 : 1));
+
+export const isClaim = ({ kind }: { kind: Kind }): boolean =>
+  kind.group === '' && kind.resource === 'persistentvolumeclaims';
+export const isPod = ({ kind }: { kind: Kind }): boolean => kind.group === '' && kind.resource === 'pods';
+export const isSnapshot = ({ kind }: { kind: Kind }): boolean =>
+  kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
+
+/** Identifies an owner across lives of the object and versions of its kind. */
+export const ownerKey = ({ apiVersion, kind, name }: Pick<OwnerReference, 'apiVersion' | 'kind' | 'name'>): string =>
+  `${apiVersion.includes('/') ? apiVersion.split('/')[0] : ''}/${kind}/${name}`;
+export const keyOf = ({ kind, object }: Stored): string => `${kind.group}/${kind.kind}/${object.metadata?.name}`;
 
 /** Kinds of definitions may have the name of another kind. */
 export const titleOf = ({ kind, group, custom }: Kind, name = ''): string =>
   `${kind}${custom === undefined ? '' : `.${group}`} ${name}`;
 
-/** `to`: the name of the namespace in which they shall be. `isQuiet`: for a rehearsal. */
-export function itemsOf(stored: readonly Stored[], to: string, isQuiet = false): Item[] {
-  const uids = new Set(stored.map(({ object }) => object.metadata?.uid));
+export const titleOfStored = ({ kind, object }: Stored): string => titleOf(kind, object.metadata?.name);
+
+/**
+ * The objects that a restore may write or remove. A VolumeSnapshot is never among them: created again it would have other content, and
+ * its deletion could not be undone. `to`: the name of the namespace in which they shall be.
+ */
+export function itemsOf(stored: readonly Stored[], to: string): Item[] {
   const withSelector = new Set(
     stored.flatMap(({ kind, object }) =>
       kind.resource === 'services' && (object as Service).spec?.selector !== undefined
@@ -118,14 +139,26 @@ export function itemsOf(stored: readonly Stored[], to: string, isQuiet = false):
   for (const one of stored) {
     const { kind, object } = one;
     const { metadata: { name = '', uid = '', ownerReferences = [] } = {} } = object;
-    if (isMadeByOthers(one, withSelector) || hasEnded(one)) continue;
-    if (isQuiet && (kind.custom !== undefined || LOUD.has(kind.resource))) continue;
-    const owners = ownerReferences.filter((owner) => uids.has(owner.uid) && kind.resource !== 'persistentvolumeclaims');
-    const clean = cleaned(one, to);
-    if (isQuiet) hush(kind, clean);
-    items.push({ kind, title: titleOf(kind, name), object: clean, uid, owners });
+    if (isMadeByOthers(one, withSelector) || hasEnded(one) || isSnapshot(one)) continue;
+    const { volumeName = '' } = (isClaim(one) && (object as PersistentVolumeClaim).spec) || {};
+    items.push({
+      ...{ kind, title: titleOf(kind, name), object: cleaned(one, to), uid, owners: ownerReferences },
+      ...(volumeName !== '' && { volumeName }),
+    });
   }
-  return items.toSorted((a, b) => placeOf(a) - placeOf(b) || (a.title < b.title ? -1 : 1));
+  return inOrder(items);
+}
+
+/** One version of each kind whose objects are stored in a namespace: that in which they are stored, where it is served. */
+export function storedKinds(kinds: readonly Kind[]): Kind[] {
+  const chosen = new Map<string, Kind>();
+  for (const kind of kinds) {
+    if (!kind.namespaced || !kind.verbs.includes('create') || !kind.verbs.includes('list')) continue;
+    const isStored = kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
+    if (!chosen.has(kind.storagePrefix) || (isStored && kind.custom === undefined))
+      chosen.set(kind.storagePrefix, kind);
+  }
+  return [...chosen.values()];
 }
 
 function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<string>): boolean {
@@ -138,8 +171,8 @@ function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<stri
   if (labels[HOME_LABEL] !== undefined || annotations[MIRROR_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
-  // A StatefulSet owns claims that it would make empty.
-  if (kind.resource === 'persistentvolumeclaims') return owner.kind === 'Pod';
+  // A built-in controller would make a StatefulSet's claim empty, and a Secret that somebody gave to a Deployment not at all.
+  if (kind.custom !== undefined || !CONTROLLED.has(kind.resource)) return owner.kind === 'Pod';
   return /^(v1|apps\/.*|batch\/.*)$/.test(owner.apiVersion);
 }
 
@@ -151,14 +184,14 @@ function hasEnded({ kind, object }: Stored): boolean {
   return kind.resource === 'jobs' && ['Complete', 'Failed'].some((type) => isConditionTrue(status.conditions, type));
 }
 
-type Loose = Record<string, unknown>;
-interface Rest extends Loose {
+export type Loose = Record<string, unknown>;
+export interface Rest extends Loose {
   spec?: Loose & { template?: { metadata?: ObjectMeta; spec?: Loose } };
 }
 
 /** Without what the cluster has filled in for one life of the object. */
 function cleaned({ kind, object }: Stored, to: string): Item['object'] {
-  const { metadata = {}, status: _status, ...rest } = deepCopy(object) as KubeObject & Rest;
+  const { metadata = {}, status: _status, ...rest } = deepCopy(unpaused(object)) as KubeObject & Rest;
   const { name, labels = {}, annotations = {}, namespace: from } = metadata;
   const kept = Object.fromEntries(
     Object.entries(annotations).filter(([key]) => !LIFE.test(key) && key !== ACCOUNT_UID),
@@ -213,73 +246,11 @@ function cleanJob(spec: NonNullable<Rest['spec']>, own: Record<string, string>):
     for (const label of [JOB_UID_LABEL, 'controller-uid']) delete labels[label];
 }
 
-/** One Pod of each workload, which gives way to all others, and no way in from outside. */
-function hush(kind: Kind, object: KubeObject): void {
-  const { spec = {} } = object as Rest;
-  if (kind.resource === 'services') {
-    for (const field of ['externalIPs', 'loadBalancerIP', 'loadBalancerClass', 'externalTrafficPolicy'])
-      delete spec[field];
-    for (const field of ['allocateLoadBalancerNodePorts', 'loadBalancerSourceRanges']) delete spec[field];
-    for (const port of (spec['ports'] ?? []) as Loose[]) delete port['nodePort'];
-    if (spec['type'] !== 'ExternalName') spec['type'] = 'ClusterIP';
-  }
-  const pod = kind.resource === 'pods' ? spec : spec.template?.spec;
-  if (pod?.['containers'] !== undefined) {
-    for (const field of ['priority', 'preemptionPolicy']) delete pod[field];
-    pod['priorityClassName'] = QUIET_PRIORITY;
-  }
-  if (typeof spec['replicas'] === 'number') spec['replicas'] = Math.min(1, spec['replicas']);
-}
-
-/** Whether this Pod, or the Pods of this workload, would share the machine with those of the original. */
-export function usesMachine({ kind, object }: Item): boolean {
-  const { spec = {} } = object as unknown as Rest;
-  const pod = (kind.resource === 'pods' ? spec : spec.template?.spec) as
-    | { hostNetwork?: boolean; hostPID?: boolean; volumes?: Loose[]; containers?: { ports?: Loose[] }[] }
-    | undefined;
-  return (
-    pod?.hostNetwork === true ||
-    pod?.hostPID === true ||
-    pod?.volumes?.some((volume) => volume['hostPath'] !== undefined) === true ||
-    pod?.containers?.some(({ ports }) => ports?.some((port) => port['hostPort'] !== undefined) === true) === true
-  );
-}
-
-/** The claims that the Pods of these workloads use, if each has one Pod. */
-export function claimsOf(items: readonly Item[]): Set<string> {
-  const names = new Set<string>();
-  for (const { kind, object } of items) {
-    const { spec = {} } = object as unknown as Rest;
-    const pod = (kind.resource === 'pods' ? spec : spec.template?.spec) as PodSpec | undefined;
-    for (const { persistentVolumeClaim: claim } of pod?.volumes ?? []) if (claim) names.add(claim.claimName);
-    if (kind.resource !== 'statefulsets') continue;
-    const { start = 0 } = (spec['ordinals'] ?? {}) as { start?: number };
-    for (const { metadata } of (spec['volumeClaimTemplates'] ?? []) as KubeObject[])
-      names.add(`${metadata?.name}-${object.metadata.name}-${start}`);
-  }
-  return names;
-}
-
-/** What a restore would change. Both lists are of `itemsOf`, with the same namespace. */
-export function changesOf(wanted: readonly Item[], present: readonly Item[], keepsNew = false): Change[] {
-  const there = new Map(present.map((item) => [item.title, item]));
-  const changes = wanted.flatMap((item): Change[] => {
-    const { title } = item;
-    const before = there.get(title);
-    there.delete(title);
-    if (before === undefined) return [{ type: 'added', title }];
-    const fields = differencesOf(before, item);
-    return fields.length === 0 ? [] : [{ type: 'changed', title, fields }];
-  });
-  if (keepsNew) return changes;
-  return [...changes, ...[...there.keys()].map((title): Change => ({ type: 'removed', title }))];
-}
-
 const WORDS_MAX = 60;
 const FIELDS_MAX = 5;
 
 /** The first fields that differ, in words. Values of Secrets are not shown. */
-export function differencesOf({ kind, object: before }: Item, { object: after }: Item): string[] {
+export function differencesOf({ kind, object: before, owners: had }: Item, { object: after, owners }: Item): string[] {
   const found: string[] = [];
   const isSecret = kind.resource === 'secrets';
   const shown = (value: unknown): string => {
@@ -297,6 +268,12 @@ export function differencesOf({ kind, object: before }: Item, { object: after }:
         visit(path === '' ? name : `${path}${name[0] === '[' ? '' : '.'}${name}`, x, y);
   };
   visit('', before, after);
+  const named = (all: Item['owners']): string | undefined =>
+    all
+      .map((one) => `${one.kind} ${one.name}`)
+      .toSorted()
+      .join(', ') || undefined;
+  visit('metadata.ownerReferences', named(had), named(owners));
   return found.length <= FIELDS_MAX
     ? found
     : [...found.slice(0, FIELDS_MAX), `and ${found.length - FIELDS_MAX} more fields`];
@@ -320,4 +297,41 @@ function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknow
   if (names.includes(undefined)) return undefined;
   const find = (list: unknown[], name?: string): unknown => list.find((one) => nameOf(one) === name);
   return names.map((name) => [`[${name}]`, find(left, name), find(right, name)]);
+}
+
+const METADATA = new Set(['metadata']);
+
+type Port = { name?: string; port: number; nodePort?: number };
+
+/** The wished content in the life of the object that is there. Owners stay as they are, and so does the spec of a claim. */
+export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): KubeObject {
+  const { labels, annotations, namespace = '' } = wanted.metadata;
+  const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
+  const kept = Object.entries(before).filter(([key]) => /^(pv|volume(\.beta)?|deployment)\.kubernetes\.io\//.test(key));
+  const metadata = {
+    ...life,
+    ...(labels && { labels }),
+    annotations: { ...annotations, ...Object.fromEntries(kept) },
+  };
+  // The spec of a Pod or Job has generated fields that may not be changed.
+  const isSame = equalBut(cleaned({ kind, object: live }, namespace), wanted, METADATA);
+  if (isSame || isClaim({ kind })) return { ...unpaused(live), metadata };
+  const next = { ...wanted, metadata } as KubeObject & { spec?: Record<string, unknown>; status?: unknown };
+  const { spec: own = {}, status } = live as { spec?: Record<string, unknown>; status?: unknown };
+  if (status !== undefined) next.status = status;
+  if (kind.group !== '') return next;
+  if (kind.resource === 'services') {
+    const ports = (own['ports'] ?? []) as Port[];
+    const withPort = (port: Port): Port => {
+      const nodePort = port.nodePort ?? ports.find((one) => one.name === port.name && one.port === port.port)?.nodePort;
+      return nodePort === undefined || next.spec?.['type'] === 'ClusterIP' ? port : { ...port, nodePort };
+    };
+    const generated = Object.fromEntries(
+      ['clusterIP', 'clusterIPs', 'healthCheckNodePort'].flatMap((field) =>
+        own[field] === undefined || next.spec?.[field] !== undefined ? [] : [[field, own[field]]],
+      ),
+    );
+    next.spec = { ...next.spec, ...generated, ports: ((next.spec?.['ports'] ?? []) as Port[]).map(withPort) };
+  }
+  return next;
 }

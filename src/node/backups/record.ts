@@ -32,6 +32,11 @@ export interface BackupRecord {
   newBytes?: string;
   /** Volumes that are missing in it, with the reasons. They are tried again. */
   missing?: string;
+  /** The claims whose content no backup has, as they are now: their number, and the first names. */
+  uncovered?: string;
+  uncoveredClaims?: string;
+  /** `kontiki backup now` waits for a backup. Every leader sees this; the number rises with each request until one is written. */
+  asked?: string;
   /** The last backup that was tried out: when, which namespace, the seconds until its Pods were ready, or why they were not. */
   rehearsedAt?: string;
   rehearsed?: string;

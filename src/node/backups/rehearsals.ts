@@ -1,9 +1,10 @@
 /**
  * Tries a backup out in the cluster itself: a namespace is restored beside its original, its Pods have to become ready, and all of it is
  * removed again. The copy has one Pod of each workload, no way in, and none out but to its own Pods and to names; whoever acts by himself,
- * such as a CronJob, stays out of it. It gives way to everything else.
+ * such as a CronJob, stays out of it. It gives way to everything else. Read next: rehearsal-copy.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
+import type { KubeObject } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -14,15 +15,17 @@ import {
   NODES,
   SERVICES,
   STATEFUL_SETS,
+  STORAGE_CLASSES,
   type ResourceRef,
 } from '#src/api/resources.ts';
+import { LOCAL_PATH } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Client } from '#src/client/client.ts';
 import { SUBNETS } from '#src/network/node-facts.ts';
-import { QUIET_PRIORITY } from './namespace.ts';
+import { QUIET_CLASS } from './rehearsal-copy.ts';
 import { type Restores, unreadyIn } from './restores.ts';
 import { REHEARSAL_NAMESPACE } from './keep.ts';
 
@@ -147,10 +150,18 @@ async function shield(client: Client): Promise<void> {
   };
   await client.create(NETWORK_POLICIES, policy, { namespace: REHEARSAL_NAMESPACE });
   const priority = {
-    ...{ apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', metadata: { name: QUIET_PRIORITY } },
+    ...{ apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', metadata: { name: QUIET_CLASS } },
     ...{ value: -1_000_000, preemptionPolicy: 'Never', description: 'copies that show whether a backup is good' },
   };
-  await client.create(PRIORITY_CLASSES, priority).catch((error: unknown) => {
-    if (!isApiError(error, 'AlreadyExists')) throw error;
-  });
+  const storage = {
+    ...{ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: QUIET_CLASS } },
+    ...{ provisioner: LOCAL_PATH, reclaimPolicy: 'Delete', volumeBindingMode: 'WaitForFirstConsumer' },
+  };
+  for (const [resource, object] of [
+    [PRIORITY_CLASSES, priority],
+    [STORAGE_CLASSES, storage],
+  ] as const)
+    await client.create<KubeObject>(resource, object).catch((error: unknown) => {
+      if (!isApiError(error, 'AlreadyExists')) throw error;
+    });
 }

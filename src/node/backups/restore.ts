@@ -1,93 +1,41 @@
 /**
- * Brings one namespace back from a backup, into this cluster: first a plan, which says what it would change, then the work. What is
- * there already is changed, not made anew, unless its claims get other volumes. A restore that was broken off is simply begun again.
- * Read next: namespace.ts (which objects, in which form), volumes.ts (the content of volumes).
+ * Brings one namespace back from a backup, or from the state that a restore has saved. This file looks at the cluster; restore-plan.ts
+ * turns what it sees into steps, restore-steps.ts shows them, and restore-executor.ts carries them out. An interrupted restore is
+ * simply started again. Read next: namespace.ts (which objects, in which form), saved-states.ts (what `--undo` returns to).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { kindsOfDefinition, type Definition } from '#src/api/custom/custom-type.ts';
-import { CSI_FINALIZER, classOf, REPLICATED, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
-import { controllerOf, type KubeObject, type OwnerReference } from '#src/api/object.ts';
-import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
+import { deepEqual, isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
-import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { NAMESPACES, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES } from '#src/api/resources.ts';
-import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { formatQuantity, parseQuantity } from '#src/api/quantity.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
+import { NAMESPACES, NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES } from '#src/api/resources.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Client } from '#src/client/client.ts';
-import { objectRange } from '#src/server/registry/keys.ts';
-import { objectOf } from '#src/server/registry/raw.ts';
-import type { BackupHeader, OpenBackup } from '../backup.ts';
-import { storeFrom } from '../rebuild.ts';
-import { openerOf } from '../rehearsal.ts';
-import {
-  changesOf,
-  claimsOf,
-  itemsOf,
-  titleOf,
-  usesMachine,
-  type Change,
-  type Item,
-  type Stored,
-} from './namespace.ts';
+import { found, type Client } from '#src/client/client.ts';
+import { neededAround, type NamespaceBackup } from './namespace-backup.ts';
+import { isClaim, itemsOf, ownerKey, storedKinds, updated, type Item, type Stored } from './namespace.ts';
+import type { Content } from './restore-claims.ts';
+import { execute, findOwner, type VolumeContents } from './restore-executor.ts';
+import { bindingsOf, planForgetSteps, planSteps, wantedOf, type RestoreFacts } from './restore-plan.ts';
+import { previewOf, type Preview, type Step } from './restore-steps.ts';
+import { lastUndoable, listSaved, readSaved, SAVED_MAX, writeSaved } from './saved-states.ts';
 
-const POLL_MS = 500;
-/** Pods have their grace period, and volumes are detached after them. */
-const GONE_MS = 300_000;
-const SERVED_MS = 30_000;
-const OBJECTS_MAX = 100_000;
-/** On a volume that is made for a claim which may still have to come. */
-const FILLED_BY_RESTORE = 'kontiki/filled-by-restore';
+export { readNamespace } from './namespace-backup.ts';
+export type { VolumeContents };
 
-/** What a backup has of one namespace. */
-export interface NamespaceBackup {
-  header: BackupHeader;
-  name: string;
-  namespace: KubeObject | undefined;
-  objects: Stored[];
-  /** Objects without a namespace which the others may need. */
-  around: Stored[];
-  /** The replicated volumes of its claims, by the names of these. */
-  volumes: ReadonlyMap<string, string>;
-}
+/** How the API refuses the change of an immutable field. An object that is invalid for another reason could not be created again. */
+const IMMUTABLE = /immutable|Forbidden: (updates to|pod updates)|may not change|cannot change/;
 
-/** The content of volumes in a backup (volumes.ts). */
-export interface VolumeContents {
-  /** Undefined: the backup has nothing of this volume. */
-  find(id: string): Promise<{ cutAt: string; bytes: number; usedBytes: number } | undefined>;
-  /** Makes the volume `to` with the content of `id`. */
-  fill(id: string, to: { id: string; copies: number; shared: boolean }): Promise<void>;
-  /** Removes a volume that `fill` has made, or begun. */
-  drop(id: string): Promise<void>;
-}
+/** A controller may write the object between the read and the dry run. */
+const DRY_RUNS_MAX = 5;
 
-export interface ClaimFate {
-  claim: string;
-  /** `filled`: with the content of the backup. `kept`: stays as it is. `empty`: is made anew, without content. */
-  fate: 'filled' | 'kept' | 'empty';
-  cutAt?: string;
-  usedBytes?: number;
-  /** Why the content does not come from the backup. */
-  why?: string;
-}
-
-export interface Plan {
+export interface Plan extends Preview {
   cluster: string;
   takenAt: string;
   from: string;
   to: string;
-  /** The namespace is not there yet. */
-  isNew: boolean;
-  changes: Change[];
-  volumes: ClaimFate[];
-  /** Workloads that stop meanwhile, since their volumes are replaced. */
-  stopped: string[];
-  notes: string[];
+  /** The number of the saved state to which an undo returns. */
+  undoes?: number;
 }
 
 export interface RestoreOptions {
@@ -101,506 +49,211 @@ export interface RestoreOptions {
   keepsNew?: boolean;
   /** Claims that are there keep their content. */
   keepsVolumes?: boolean;
-  /** For a rehearsal: one Pod of each workload, which nobody reaches from outside. */
+  /** For a rehearsal (rehearsal-copy.ts). */
   isQuiet?: boolean;
   volumes: VolumeContents;
-  /** Called as soon as the namespace is there, and before anything is in it. */
+  /** Called as soon as a new namespace is there, and before anything is in it. */
   before?: () => Promise<void>;
 }
 
 export interface Restore {
   plan: Plan;
-  /** Returns what could not be done; [] when all was. `say` is told each step. */
+  /** Returns what could not be done; [] when all was. `say` is told each step. Faults: RESTORE_CHANGED, RESTORE_STUCK. */
   run(say: (step: string) => void): Promise<string[]>;
 }
 
-const AROUND = [
-  'clusterroles',
-  'clusterrolebindings',
-  'priorityclasses',
-  'ingressclasses',
-  'storageclasses',
-  'persistentvolumes',
-  'customresourcedefinitions',
-  'namespaces',
-];
+type Local = Pick<RestoreOptions, 'client' | 'clock' | 'to'>;
+type Undo = { number: number; notes: string[] };
 
-/** Reads all of the backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE names those that it has. */
-export async function readNamespace(
-  { header, body }: OpenBackup,
-  { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
-): Promise<NamespaceBackup> {
-  const around = KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
-  const prefixes = ['/kontiki/seal', ...around.map((kind) => objectRange(kind, undefined).from)];
-  const store = await storeFrom(
-    body(),
-    (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
-  );
-  const open = openerOf(store, crypto, clusterKey);
-  const listed = (kind: Kind, namespace?: string): Stored[] =>
-    store
-      .range({ ...objectRange(kind, namespace), limit: OBJECTS_MAX })
-      .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
-  const whole = around.flatMap((kind) => listed(kind));
-  const namespaces = whole.filter(({ kind }) => kind.resource === 'namespaces').map(({ object }) => object);
-  const namespace = namespaces.find(({ metadata }) => metadata?.name === name);
-  if (namespace === undefined) {
-    const names = namespaces.map(({ metadata }) => metadata?.name).join(', ');
-    throw new Fault('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
-  }
-  const custom = whole
-    .filter(({ kind }) => kind.resource === 'customresourcedefinitions')
-    .flatMap(({ object }) => kindsOfDefinition(object as Definition));
-  const objects = storedKinds([...KINDS, ...custom]).flatMap((kind) => listed(kind, name));
-  const handles = new Map(
-    whole.flatMap(({ object }) => {
-      const { csi } = (object as PersistentVolume).spec ?? {};
-      return csi?.driver === REPLICATED ? [[object.metadata?.name, csi.volumeHandle] as const] : [];
-    }),
-  );
-  const volumes = objects.flatMap(({ kind, object }) => {
-    const handle = handles.get((object as PersistentVolumeClaim).spec?.volumeName);
-    return kind.resource !== 'persistentvolumeclaims' || handle === undefined
-      ? []
-      : [[object.metadata?.name ?? '', handle] as const];
-  });
-  const others = whole.filter(({ kind }) => !['namespaces', 'persistentvolumes'].includes(kind.resource));
-  return { header, name, namespace, objects, around: others, volumes: new Map(volumes) };
-}
+const NO_CONTENTS: VolumeContents = {
+  find: () => Promise.resolve(undefined),
+  fill: () => Promise.reject(new Error('a saved state has no content to fill in')),
+  // The driver deletes the data with its PersistentVolume.
+  drop: () => Promise.resolve(),
+};
 
-/** One version of each kind whose objects are stored in a namespace: that in which they are stored, where it is served. */
-function storedKinds(kinds: readonly Kind[]): Kind[] {
-  const chosen = new Map<string, Kind>();
-  for (const kind of kinds) {
-    if (!kind.namespaced || !kind.verbs.includes('create') || !kind.verbs.includes('list')) continue;
-    const isStored = kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
-    if (!chosen.has(kind.storagePrefix) || (isStored && kind.custom === undefined))
-      chosen.set(kind.storagePrefix, kind);
-  }
-  return [...chosen.values()];
-}
-
-/** Looks at the cluster, and changes nothing. Faults: RESTORE_ENDING, and those of the cluster. */
+/** Looks at the cluster, and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the cluster. */
 export async function planRestore(options: RestoreOptions): Promise<Restore> {
-  const { client, backup, to, isQuiet = false, keepsNew = false } = options;
-  const existing = await orAbsent(client.get<Namespace>(NAMESPACES, to));
+  return await planReturn(options);
+}
+
+/** `number`: of a saved state; absent: that before the last restore. Faults: RESTORE_NOT_SAVED, and as `planRestore`. */
+export async function planUndo(options: Local & { number?: number | undefined }): Promise<Restore> {
+  const { client, to, number } = options;
+  const states = await listSaved(client, to);
+  const existing = await found(client.get<Namespace>(NAMESPACES, to));
+  const state =
+    number === undefined ? lastUndoable(states, existing?.metadata.uid) : states.find((one) => one.number === number);
+  if (state === undefined) {
+    const known = states.map((one) => `${one.number} (${new Date(one.atMs).toISOString().slice(0, 19)}Z)`).join(', ');
+    const lack =
+      number === undefined ? `no restore in place of ${to} is left to undo` : `${to} has no saved state ${number}`;
+    const choice = known === '' ? '' : `; --saved NUMBER returns to one of ${known}`;
+    throw new Fault('RESTORE_NOT_SAVED', lack + choice, 'never');
+  }
+  const backup = await readSaved(client, to, state);
+  const notes = backup.unserved.map((title) => `${title} is not restored: the cluster no longer has its kind`);
+  return await planReturn(
+    { ...options, backup, volumes: NO_CONTENTS, uuid: () => '' },
+    { number: state.number, notes },
+  );
+}
+
+/** Gives up all saved states of the namespace, and the volumes that were set aside for them. */
+export async function planForget(options: Local): Promise<Restore> {
+  const { client, clock, to } = options;
+  const look = async (): Promise<Step[]> => {
+    const saved = (await listSaved(client, to)).map(({ number }) => number);
+    return planForgetSteps({ to, saved, volumes: await volumesOf(client) });
+  };
+  const steps = await look();
+  const about = { cluster: '', takenAt: new Date(clock.wallMs()).toISOString(), from: to, to };
+  const save = (): Promise<void> => Promise.reject(new Error('nothing is saved while states are forgotten'));
+  return {
+    plan: { ...about, forgets: { saved: [], volumes: [] }, ...previewOf(steps) },
+    run: async (say) =>
+      await execute(unchanged(steps, await look()), { client, clock, namespace: to, volumes: NO_CONTENTS, save, say }),
+  };
+}
+
+async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore> {
+  const { client, clock, backup, to, volumes, before, keepsNew = false, keepsVolumes = false } = options;
+  const { clusterId: cluster, takenAtMs } = backup.header;
+  const source = JSON.stringify([cluster, takenAtMs, backup.name, keepsNew, keepsVolumes, undo?.number]);
+  const names = new Map<string, string>();
+  const newVolume = (claim: string): string => names.getOrInsertComputed(claim, () => `pvc-${options.uuid()}`);
+
+  async function look(): Promise<Step[]> {
+    const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
+    const steps = planSteps({ ...facts, immutable: await immutableIn(planSteps(facts), options) });
+    const notes = (undo?.notes ?? []).map((text): Step => ({ type: 'note', text }));
+    // An undo is always possible: it may be the way out of the restore that reached the limit.
+    if (undo === undefined && facts.savedCount >= SAVED_MAX && steps.some(({ type }) => type === 'save')) {
+      const message = `${to} has ${facts.savedCount} saved states, which is the most`;
+      throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
+    }
+    return [...notes, ...steps];
+  }
+
+  /** Filling volumes may have taken hours, so the namespace is read again. */
+  async function save({ number, continues, claims }: Extract<Step, { type: 'save' }>): Promise<void> {
+    const namespace = await client.get<Namespace>(NAMESPACES, to);
+    const live = await objectsIn(client, to);
+    if (!deepEqual(bindingsOf(live), claims))
+      throw new Fault(
+        'RESTORE_CHANGED',
+        `the claims of ${to} changed after the plan was made; nothing was changed`,
+        'later',
+      );
+    const state = {
+      ...{ number, source, atMs: clock.wallMs(), namespaceUid: namespace.metadata.uid ?? '' },
+      ...(continues !== undefined && { continues }),
+      ...(undo && { undoes: undo.number }),
+    };
+    await writeSaved(client, state, { namespace, live, volumes: await volumesOf(client) });
+  }
+
+  const steps = await look();
+  const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
+  return {
+    plan: { ...about, ...(undo && { undoes: undo.number }), ...previewOf(steps) },
+    run: async (say) =>
+      await execute(unchanged(steps, await look()), { client, clock, namespace: to, volumes, before, save, say }),
+  };
+}
+
+/** People take their time to agree. Only the present values of fields that are overwritten anyway may differ. Faults: RESTORE_CHANGED. */
+function unchanged(shown: readonly Step[], now: Step[]): Step[] {
+  const gist = (steps: readonly Step[]): object => {
+    const { changes, ...rest } = previewOf(steps);
+    return { ...rest, changes: changes.map(({ fields: _values, ...change }) => change) };
+  };
+  if (deepEqual(gist(shown), gist(now))) return now;
+  throw new Fault('RESTORE_CHANGED', 'the namespace changed after the plan was shown; nothing was changed', 'later');
+}
+
+async function observe(
+  options: RestoreOptions,
+  { source, ...more }: Pick<RestoreFacts, 'newVolume' | 'isUndo'> & { source: string },
+): Promise<RestoreFacts & { savedCount: number }> {
+  const { client, backup, to, keepsNew = false, keepsVolumes = false, isQuiet = false } = options;
+  const existing = await found(client.get<Namespace>(NAMESPACES, to));
   if (existing?.metadata.deletionTimestamp !== undefined)
     throw new Fault('RESTORE_ENDING', `the namespace ${to} is just being deleted; try again when it is gone`, 'later');
-  const live = existing === undefined ? [] : await objectsIn(client, to);
-  const all = itemsOf(backup.objects, to, isQuiet);
-  const onMachine = isQuiet ? all.filter(usesMachine) : [];
-  const left = all.filter((item) => !onMachine.includes(item));
-  const claims = isQuiet ? claimsOf(left) : undefined;
-  const wanted = left.filter(
-    (item) => claims === undefined || !isClaim(item) || claims.has(item.object.metadata.name ?? ''),
-  );
-  const present = itemsOf(live, to);
-  const needed = await missingAround(options, wanted);
-  const volumes = await fatesOf(options, { wanted, present });
-  const replaced = new Set(volumes.flatMap(({ claim, fate }) => (fate === 'filled' ? [claim] : [])));
-  const stopped = usersOf(live, replaced);
-  const changes = changesOf(wanted, present, keepsNew);
-  const plan: Plan = {
-    ...{ cluster: backup.header.clusterId, takenAt: new Date(backup.header.takenAtMs).toISOString() },
-    ...{ from: backup.name, to, isNew: existing === undefined, volumes },
-    changes: [...needed.map((one): Change => ({ type: 'added', title: titleOfStored(one) })), ...changes],
-    stopped: stopped.map(titleOfStored),
-    notes: [
-      ...onMachine.map(({ title }) => `${title} is left out: it uses the network or folders of its machine`),
-      ...(changes.some(({ type, title }) => type === 'removed' && title.startsWith('PersistentVolumeClaim '))
-        ? ['claims that are removed lose their content; --keep-new leaves them']
-        : []),
-    ],
-  };
-  return { plan, run: async (say) => await new Work(options, { plan, wanted, present, needed, stopped, say }).run() };
-}
-
-const titleOfStored = ({ kind, object }: Stored): string => titleOf(kind, object.metadata?.name);
-
-/** @throws what is not NotFound. */
-async function orAbsent<T>(asked: Promise<T>): Promise<T | undefined> {
-  try {
-    return await asked;
-  } catch (error) {
-    if (isApiError(error, 'NotFound')) return undefined;
-    throw error;
+  if (existing !== undefined && isQuiet)
+    throw new Fault('RESTORE_ENDING', `a rehearsal needs a new namespace, and ${to} exists`, 'later');
+  const live = existing && (await objectsIn(client, to));
+  const { items: wanted } = wantedOf({ backup, to, isQuiet });
+  const missing: Stored[] = [];
+  for (const one of isQuiet ? [] : neededAround(backup, wanted, to))
+    if ((await found(client.get(one.kind, one.object.metadata?.name ?? ''))) === undefined) missing.push(one);
+  const contents = new Map<string, Content>();
+  for (const { volumeName = '' } of wanted) {
+    const id = backup.volumes.get(volumeName)?.spec?.csi?.volumeHandle;
+    const content = id === undefined ? undefined : await options.volumes.find(id);
+    if (content !== undefined) contents.set(id!, content);
   }
+  const states = await listSaved(client, to);
+  const last = states.at(-1);
+  const isResumed =
+    last?.isFinished === false && last.source === source && last.namespaceUid === existing?.metadata.uid;
+  const first = isResumed ? states.find(({ number }) => number === (last.continues ?? last.number)) : undefined;
+  const objects = first !== undefined && keepsNew ? (await readSaved(client, to, first)).objects : [];
+  const all = [...wanted, ...itemsOf(live ?? [], to)];
+  const nodes = (await client.list<Node>(NODES, { isLean: true })).items;
+  return {
+    ...{ backup, to, live, keepsNew, keepsVolumes, isQuiet, missing, contents, ...more },
+    volumes: new Map((await volumesOf(client)).map((volume) => [volume.metadata.name ?? '', volume])),
+    copies: (contents.size > 0 && (await options.volumes.copies?.())) || new Map(),
+    classes: (await client.list<StorageClass>(STORAGE_CLASSES)).items,
+    nodes: nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
+    outsideOwners: isQuiet ? new Set() : await outsideOwnersOf(client, all),
+    immutable: new Set(),
+    ...{ savedCount: states.length, nextSave: (last?.number ?? 0) + 1 },
+    ...(first && { interrupted: { first: first.number, last: last!.number, objects } }),
+  };
 }
+
+const volumesOf = async (client: Client): Promise<PersistentVolume[]> =>
+  (await client.list<PersistentVolume>(PERSISTENT_VOLUMES, { isLean: true })).items;
 
 async function objectsIn(client: Client, namespace: string): Promise<Stored[]> {
-  const found: Stored[] = [];
+  const all: Stored[] = [];
   for (const kind of storedKinds(client.kinds()))
-    for (const object of (await client.list(kind, { namespace })).items) found.push({ kind, object });
-  return found;
+    for (const object of (await client.list(kind, { namespace })).items) all.push({ kind, object });
+  return all;
 }
 
-/** What the objects need beside their namespace, and this cluster does not have. Such objects are never changed. */
-async function missingAround({ client, backup, to, isQuiet }: RestoreOptions, wanted: Item[]): Promise<Stored[]> {
-  if (isQuiet === true) return [];
-  const text = JSON.stringify(wanted.map(({ object }) => object));
-  const definitions = new Set(
-    wanted.map(({ kind }) => (kind.custom === undefined ? '' : `${kind.resource}.${kind.group}`)),
+async function outsideOwnersOf(client: Client, items: readonly Item[]): Promise<Set<string>> {
+  const outside = new Set(
+    client.kinds().flatMap(({ namespaced, group, kind }) => (namespaced ? [] : [`${group}/${kind}/`])),
   );
-  const roles = new Set(
-    wanted.flatMap(({ kind, object }) =>
-      kind.resource === 'rolebindings' ? [(object as unknown as RoleBinding).roleRef.name] : [],
-    ),
-  );
-  const bindings = backup.around.flatMap(({ kind, object }) => {
-    const { subjects = [], roleRef, metadata } = object as ClusterRoleBinding;
-    const isOurs = ({ kind: type, namespace }: { kind: string; namespace?: string }): boolean =>
-      type === 'ServiceAccount' && namespace === backup.name;
-    if (kind.resource !== 'clusterrolebindings' || !subjects.some(isOurs)) return [];
-    roles.add(roleRef.name);
-    const name = to === backup.name ? metadata.name : `${metadata.name}-${to}`;
-    const ours = subjects.filter(isOurs).map((subject) => ({ ...subject, namespace: to }));
-    return [{ kind, object: { ...object, metadata: { ...metadata, name }, subjects: ours } as KubeObject }];
-  });
-  const isNeeded = ({ kind, object }: Stored): boolean => {
-    const name = object.metadata?.name ?? '';
-    if (kind.resource === 'customresourcedefinitions') return definitions.has(name);
-    if (kind.resource === 'clusterroles') return roles.has(name);
-    if (kind.resource === 'clusterrolebindings') return false;
-    return ['priorityClassName', 'ingressClassName', 'storageClassName'].some((field) =>
-      text.includes(`"${field}":${JSON.stringify(name)}`),
-    );
-  };
-  const missing: Stored[] = [];
-  for (const one of [...backup.around.filter(isNeeded), ...bindings])
-    if ((await orAbsent(client.get(one.kind, one.object.metadata?.name ?? ''))) === undefined) missing.push(one);
-  return missing;
+  const owners = new Map(items.flatMap((item) => item.owners.map((owner) => [ownerKey(owner), owner])));
+  const existing = new Set<string>();
+  for (const [key, owner] of owners)
+    if (outside.has(ownerKey({ ...owner, name: '' })) && (await findOwner(client, owner, '')) !== undefined)
+      existing.add(key);
+  return existing;
 }
 
-const isClaim = ({ kind }: { kind: Kind }): boolean => kind.group === '' && kind.resource === 'persistentvolumeclaims';
-
-async function fatesOf(
-  { client, backup, volumes, keepsVolumes = false }: RestoreOptions,
-  { wanted, present }: { wanted: Item[]; present: Item[] },
-): Promise<ClaimFate[]> {
-  const there = new Set(present.filter(isClaim).map(({ object }) => object.metadata.name));
-  const classes = (await client.list<StorageClass>(STORAGE_CLASSES)).items;
-  const fates: ClaimFate[] = [];
-  for (const { object } of wanted.filter(isClaim)) {
-    const claim = object.metadata.name ?? '';
-    if (keepsVolumes && there.has(claim)) {
-      fates.push({ claim, fate: 'kept', why: 'as you have asked' });
-      continue;
-    }
-    const id = backup.volumes.get(claim);
-    const content = id === undefined ? undefined : await volumes.find(id);
-    const storageClass = classes.find(({ metadata }) => metadata.name === classOf(object as PersistentVolumeClaim));
-    const isHere = storageClass?.provisioner === REPLICATED;
-    if (content !== undefined && isHere) {
-      fates.push({ claim, fate: 'filled', cutAt: content.cutAt, usedBytes: content.usedBytes });
-      continue;
-    }
-    let why = 'the backup has no content of this volume';
-    if (id === undefined) why = 'only volumes of the class replicated are in backups';
-    else if (!isHere) why = 'this cluster has no class of this name with replicated volumes';
-    fates.push({ claim, fate: there.has(claim) ? 'kept' : 'empty', why });
-  }
-  return fates;
-}
-
-/** The workloads whose Pods use these claims: each Pod's first owner in the namespace, or itself. */
-function usersOf(live: readonly Stored[], claims: ReadonlySet<string>): Stored[] {
-  const byUid = new Map(live.map((one) => [one.object.metadata?.uid, one]));
-  const users = new Set<Stored>();
-  for (const one of live) {
-    if (one.kind.resource !== 'pods' || !usesAny(one.object as Pod, claims)) continue;
-    let top = one;
-    for (let owner = byUid.get(controllerOf(top.object)?.uid); owner !== undefined;) {
-      top = owner;
-      owner = byUid.get(controllerOf(top.object)?.uid);
-    }
-    users.add(top);
-  }
-  return [...users];
-}
-
-const usesAny = ({ spec, metadata }: Pod, claims: ReadonlySet<string>): boolean =>
-  spec?.volumes?.some(({ name, persistentVolumeClaim, ephemeral }) =>
-    claims.has(persistentVolumeClaim?.claimName ?? (ephemeral ? `${metadata.name}-${name}` : '')),
-  ) === true;
-
-interface Task {
-  plan: Plan;
-  wanted: Item[];
-  present: Item[];
-  needed: Stored[];
-  stopped: Stored[];
-  say: (step: string) => void;
-}
-
-/** One run of a plan. */
-class Work {
-  readonly #options: RestoreOptions;
-  readonly #of: Task;
-  /** Of objects that were brought back: their uid now, by the one in the backup. */
-  readonly #uids = new Map<string, string>();
-  readonly #troubles: string[] = [];
-
-  constructor(options: RestoreOptions, of: Task) {
-    this.#options = options;
-    this.#of = of;
-  }
-
-  async run(): Promise<string[]> {
-    const { plan, wanted, present, needed, stopped, say } = this.#of;
-    const { client, backup, to } = this.#options;
-    for (const one of needed) await this.#attempt(titleOfStored(one), () => this.#createAround(one));
-    await this.#served(wanted);
-    // The application goes on until its volumes are there, and a new namespace comes only with them.
-    const volumes = await this.#fill();
-    if (plan.isNew) {
-      const { labels, annotations } = backup.namespace?.metadata ?? {};
-      const { 'kubernetes.io/metadata.name': _own, ...kept } = labels ?? {};
-      const metadata = { name: to, labels: kept, ...(annotations && { annotations }) };
-      await client.create(NAMESPACES, { apiVersion: 'v1', kind: 'Namespace', metadata });
-    }
-    await this.#options.before?.();
-    if (stopped.length > 0) say(`stops ${stopped.map(titleOfStored).join(', ')}`);
-    // The claims first: no new Pod is scheduled with a claim that is being deleted. Deleting an owner would take its other claims along.
-    const claims = new Set(volumes.keys());
-    const replaced = present.filter((item) => isClaim(item) && claims.has(item.object.metadata.name ?? ''));
-    for (const { kind, object } of replaced)
-      await orAbsent(client.delete(kind, object.metadata.name ?? '', { namespace: to }));
-    for (const pod of (await client.list<Pod>(PODS, { namespace: to })).items)
-      if (usesAny(pod, claims)) await orAbsent(client.delete(PODS, pod.metadata.name ?? '', { namespace: to }));
-    await this.#untilDeleted(replaced);
-    const removed = new Set(plan.changes.flatMap(({ type, title }) => (type === 'removed' ? [title] : [])));
-    const surplus = present.filter(({ title }) => removed.has(title));
-    if (surplus.length > 0) say(`removes ${surplus.length} objects`);
-    await this.#remove(surplus);
-    const changed = new Set([...plan.changes.map(({ title }) => title), ...stopped.map(titleOfStored)]);
-    const isSame = (item: Item): boolean =>
-      !changed.has(item.title) && !(isClaim(item) && volumes.has(item.object.metadata.name ?? ''));
-    say(`brings back ${wanted.filter((item) => !isSame(item)).length} objects`);
-    for (const item of wanted) await this.#attempt(item.title, () => this.#bring(item, isSame(item), volumes));
-    return this.#troubles;
-  }
-
-  async #attempt(title: string, work: () => Promise<unknown>): Promise<void> {
-    await work().catch((error: unknown) => void this.#troubles.push(`${title}: ${messageOf(error)}`));
-  }
-
-  async #createAround({ kind, object }: Stored): Promise<void> {
-    const { name = '', labels, annotations } = object.metadata ?? {};
-    const { status: _status, ...rest } = object as KubeObject & { status?: unknown };
-    const metadata = { name, ...(labels && { labels }), ...(annotations && { annotations }) };
-    await this.#options.client.create(kind, { ...rest, metadata });
-  }
-
-  /** Kinds of definitions are served a moment after these were created. */
-  async #served(wanted: readonly Item[]): Promise<void> {
-    const { client, clock } = this.#options;
-    const untilMs = clock.monotonicMs() + SERVED_MS;
-    const isMissing = ({ kind }: Item): boolean =>
-      kind.custom !== undefined &&
-      !client.kinds().some((one) => one.apiVersion === kind.apiVersion && one.kind === kind.kind);
-    while (wanted.some(isMissing) && clock.monotonicMs() < untilMs) await pause(this.#options.clock, POLL_MS);
-  }
-
-  /** Makes the new volumes. If one cannot be made, nothing of the application was touched. Returns them by claim. */
-  async #fill(): Promise<Map<string, string>> {
-    const { client, backup, volumes, uuid, to } = this.#options;
-    const { plan, wanted, say } = this.#of;
-    const made = new Map<string, string>();
-    const classes = (await client.list<StorageClass>(STORAGE_CLASSES)).items;
-    try {
-      for (const { claim, fate, usedBytes = 0 } of plan.volumes) {
-        if (fate !== 'filled') continue;
-        const { object } = wanted.find((item) => isClaim(item) && item.object.metadata.name === claim)!;
-        const from = backup.volumes.get(claim)!;
-        const storageClass = classes.find(({ metadata }) => metadata.name === classOf(object as PersistentVolumeClaim));
-        const id = `pvc-${uuid()}`;
-        await this.#dropUnused(claim);
-        say(`fills the volume of ${claim}: ${Math.ceil(usedBytes / 1024 / 1024)} MiB`);
-        made.set(claim, id);
-        const { bytes } = (await volumes.find(from))!;
-        // First, so that nodes of a cluster without volumes start to carry them, and that a restore which is begun again finds the volume.
-        await client.create(
-          PERSISTENT_VOLUMES,
-          volumeFor(object as PersistentVolumeClaim, { id, bytes, to, storageClass }),
-        );
-        const { accessModes = [] } = (object as PersistentVolumeClaim).spec ?? {};
-        const shared = accessModes.some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');
-        await volumes.fill(from, { id, copies: Number(storageClass?.parameters?.['copies'] ?? 2), shared });
-      }
-      return made;
-    } catch (error) {
-      for (const id of made.values()) {
-        await orAbsent(client.delete(PERSISTENT_VOLUMES, id)).catch(() => undefined);
-        await volumes.drop(id).catch(() => undefined);
-      }
-      throw error;
+/** Asks the API by a dry run, so that the plan can say which objects are deleted and created again. */
+async function immutableIn(steps: readonly Step[], { client, to }: Local): Promise<Set<string>> {
+  const titles = new Set<string>();
+  for (const step of steps) {
+    if (step.type !== 'update' || isClaim(step.item)) continue;
+    const { kind, object, title } = step.item;
+    for (let attempt = 1; attempt <= DRY_RUNS_MAX; attempt += 1) {
+      const live = await found(client.get(kind, object.metadata.name ?? '', { namespace: to }));
+      // Any other refusal comes again with the real update, which reports it.
+      const error: unknown =
+        live &&
+        (await client.update(kind, updated(kind, object, live), { dryRun: true }).then(
+          () => undefined,
+          (why: unknown) => why,
+        ));
+      if (isApiError(error, 'Invalid') && IMMUTABLE.test(messageOf(error))) titles.add(title);
+      if (!isApiError(error, 'Conflict')) break;
     }
   }
-
-  /** What a restore that was broken off has filled for this claim. */
-  async #dropUnused(claim: string): Promise<void> {
-    const { client, volumes, to } = this.#options;
-    for (const { metadata, spec } of (await client.list<PersistentVolume>(PERSISTENT_VOLUMES)).items) {
-      const { claimRef, csi } = spec ?? {};
-      const isReserved = claimRef?.namespace === to && claimRef.name === claim && (claimRef.uid ?? '') === '';
-      if (!isReserved || csi?.driver !== REPLICATED || metadata.annotations?.[FILLED_BY_RESTORE] === undefined)
-        continue;
-      await orAbsent(client.delete(PERSISTENT_VOLUMES, metadata.name ?? ''));
-      await volumes.drop(csi.volumeHandle);
-    }
-  }
-
-  /** Removes objects, and waits until they are gone: others of their names are to come. */
-  async #remove(objects: readonly { kind: Kind; object: KubeObject }[]): Promise<void> {
-    const { client, to: namespace } = this.#options;
-    for (const { kind, object } of objects)
-      await orAbsent(client.delete(kind, object.metadata?.name ?? '', { namespace, propagationPolicy: 'Background' }));
-    await this.#untilDeleted(objects);
-  }
-
-  async #untilDeleted(objects: readonly { kind: Kind; object: KubeObject }[]): Promise<void> {
-    const { client, to: namespace } = this.#options;
-    await this.#untilGone('what was removed', async () => {
-      const left: string[] = [];
-      for (const { kind, object } of objects) {
-        const name = object.metadata?.name ?? '';
-        const found = await orAbsent(client.get(kind, name, { namespace }));
-        if (found?.metadata?.deletionTimestamp !== undefined)
-          left.push(`${titleOf(kind, name)} (${found.metadata.finalizers?.join(', ') ?? ''})`);
-      }
-      return left;
-    });
-  }
-
-  async #untilGone(what: string, look: () => Promise<string[]>): Promise<void> {
-    const { clock } = this.#options;
-    const untilMs = clock.monotonicMs() + GONE_MS;
-    for (;;) {
-      const left = await look();
-      if (left.length === 0) return;
-      if (clock.monotonicMs() > untilMs) {
-        const message = `${what} is still there after ${GONE_MS / 1000} s: ${left.slice(0, 5).join(', ')}`;
-        throw new Fault('RESTORE_STUCK', `${message}; remove it, and start the restore again`, 'later');
-      }
-      await pause(this.#options.clock, POLL_MS);
-    }
-  }
-
-  async #bring(item: Item, isSame: boolean, volumes: ReadonlyMap<string, string>): Promise<void> {
-    const { client, to: namespace } = this.#options;
-    const { kind, uid } = item;
-    const object = { ...item.object, metadata: { ...item.object.metadata } };
-    const { name = '' } = object.metadata;
-    const owners = item.owners.flatMap((owner): OwnerReference[] => {
-      const now = this.#uids.get(owner.uid);
-      return now === undefined ? [] : [{ ...owner, uid: now }];
-    });
-    if (owners.length > 0) object.metadata.ownerReferences = owners;
-    const volumeName = isClaim(item) ? volumes.get(name) : undefined;
-    if (volumeName !== undefined)
-      (object as PersistentVolumeClaim).spec = { ...(object as PersistentVolumeClaim).spec, volumeName };
-    const live = await orAbsent(client.get(kind, name, { namespace }));
-    let now = live;
-    if (live === undefined) now = await this.#create(item, object);
-    else if (!isSame) now = await this.#change(item, object, live);
-    this.#uids.set(uid, now?.metadata?.uid ?? '');
-  }
-
-  async #create({ kind, title }: Item, object: Item['object']): Promise<KubeObject> {
-    const { client, to: namespace } = this.#options;
-    try {
-      return await client.create(kind, object, { namespace });
-    } catch (error) {
-      // Controllers are quick: the account `default` comes with its namespace.
-      if (isApiError(error, 'AlreadyExists'))
-        return await this.#change(
-          { kind, title } as Item,
-          object,
-          await client.get(kind, object.metadata.name ?? '', { namespace }),
-        );
-      const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
-      if (kind.resource !== 'services' || !/allocated/.test(messageOf(error)) || spec?.ports === undefined) throw error;
-      const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
-      const made = await client.create(kind, free, { namespace });
-      this.#of.say(`${title} gets another node port: its own is taken`);
-      return made;
-    }
-  }
-
-  /** Fields that cannot be changed make a new object necessary. */
-  async #change(
-    { kind, title }: Pick<Item, 'kind' | 'title'>,
-    object: Item['object'],
-    live: KubeObject,
-  ): Promise<KubeObject> {
-    const { client, to: namespace } = this.#options;
-    try {
-      return await client.update(kind, updated(kind, object, live));
-    } catch (error) {
-      if (!isApiError(error, 'Invalid') || isClaim({ kind })) throw error;
-      this.#of.say(`makes ${title} anew`);
-      await this.#remove([{ kind, object: live }]);
-      return await client.create(kind, object, { namespace });
-    }
-  }
-}
-
-type Port = { name?: string; port: number; nodePort?: number };
-
-/** The wished content in the life of the object that is there. */
-export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): KubeObject {
-  const { labels, annotations, ownerReferences } = wanted.metadata;
-  const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
-  const kept = Object.entries(before).filter(([key]) => /^(pv|volume(\.beta)?|deployment)\.kubernetes\.io\//.test(key));
-  const metadata = {
-    ...life,
-    ...(labels && { labels }),
-    annotations: { ...annotations, ...Object.fromEntries(kept) },
-    ...(ownerReferences && { ownerReferences }),
-  };
-  const next = { ...wanted, metadata } as KubeObject & { spec?: Record<string, unknown>; status?: unknown };
-  const { spec: own = {}, status } = live as { spec?: Record<string, unknown>; status?: unknown };
-  if (status !== undefined) next.status = status;
-  if (kind.group !== '') return next;
-  if (kind.resource === 'persistentvolumeclaims') next.spec = { ...next.spec, volumeName: own['volumeName'] };
-  if (kind.resource === 'services') {
-    const ports = (own['ports'] ?? []) as Port[];
-    const withPort = (port: Port): Port => {
-      const nodePort = port.nodePort ?? ports.find((one) => one.name === port.name && one.port === port.port)?.nodePort;
-      return nodePort === undefined || next.spec?.['type'] === 'ClusterIP' ? port : { ...port, nodePort };
-    };
-    const generated = Object.fromEntries(
-      ['clusterIP', 'clusterIPs', 'healthCheckNodePort'].flatMap((field) =>
-        own[field] === undefined || next.spec?.[field] !== undefined ? [] : [[field, own[field]]],
-      ),
-    );
-    next.spec = { ...next.spec, ...generated, ports: ((next.spec?.['ports'] ?? []) as Port[]).map(withPort) };
-  }
-  return next;
-}
-
-/** The volume is reserved for a claim that is still to come. */
-function volumeFor(
-  claim: PersistentVolumeClaim,
-  { id, bytes, to, storageClass }: { id: string; bytes: number; to: string; storageClass: StorageClass | undefined },
-): PersistentVolume {
-  const { accessModes = [], volumeMode = 'Filesystem' } = claim.spec ?? {};
-  const { reclaimPolicy = 'Delete', mountOptions = [], parameters = {} } = storageClass ?? {};
-  const fsType = parameters['csi.storage.k8s.io/fstype'];
-  return {
-    apiVersion: 'v1',
-    kind: 'PersistentVolume',
-    metadata: {
-      name: id,
-      annotations: { [PROVISIONED_BY_ANNOTATION]: REPLICATED, [FILLED_BY_RESTORE]: '' },
-      finalizers: [VOLUME_PROTECTION, CSI_FINALIZER],
-    },
-    spec: {
-      capacity: { storage: formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' }) },
-      ...{ accessModes, volumeMode, storageClassName: classOf(claim), persistentVolumeReclaimPolicy: reclaimPolicy },
-      ...(mountOptions.length === 0 ? {} : { mountOptions }),
-      claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace: to, name: claim.metadata.name ?? '' },
-      csi: { driver: REPLICATED, volumeHandle: id, ...(fsType === undefined ? {} : { fsType }) },
-    },
-  };
+  return titles;
 }

@@ -22,7 +22,15 @@ import { headerOf, openBackup, type BackupHeader } from '../backup.ts';
 import { backupKeyId } from '../backup-key.ts';
 import { takenAt, timeText } from './keep.ts';
 import { readRecord } from './record.ts';
-import { planRestore, readNamespace, type Plan, type Restore, type RestoreOptions } from './restore.ts';
+import {
+  planForget,
+  planRestore,
+  planUndo,
+  readNamespace,
+  type Plan,
+  type Restore,
+  type RestoreOptions,
+} from './restore.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { VolumeWork } from './volume-work.ts';
@@ -33,10 +41,12 @@ import type { DaemonSet, Deployment, StatefulSet } from '#src/api/objects/worklo
 
 const METHOD = 'backups.restore';
 const ASK_MS = 300_000;
+const NOW_MS = 30_000;
 const HELD_MAX = 16;
 const STEPS_MAX = 1000;
 /** Pods that are not ready by then are told. Some never are. */
 const READY_MS = 300_000;
+const WAITS = 'waits for the Pods';
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
@@ -55,6 +65,10 @@ export interface RestoreRequest {
   keys?: string[];
   keepsNew?: boolean;
   keepsVolumes?: boolean;
+  /** In place of a backup: the state before the last restore, or the saved state of this number. */
+  undo?: true | number;
+  /** Nothing is restored: the saved states are deleted. */
+  forget?: true;
 }
 
 export interface Planned {
@@ -188,7 +202,13 @@ export function createRestores(options: {
   }
 
   async function plan(request: RestoreRequest): Promise<Planned> {
-    const { backup, restore } = await open(request, {});
+    const { namespace: to, undo, forget } = request;
+    const isLocal = (undo ?? forget) !== undefined;
+    const local = async (): Promise<Restore> =>
+      await (forget
+        ? planForget({ client, clock, to })
+        : planUndo({ client, clock, to, number: undo === true ? undefined : undo }));
+    const { backup, restore } = isLocal ? { backup: '', restore: await local() } : await open(request, {});
     const id = `${nodeOf(wire.self)}/${options.uuid()}`;
     held.set(id, { restore });
     for (const [old, { progress }] of held) {
@@ -211,14 +231,22 @@ export function createRestores(options: {
   function run(id: string): Progress {
     const one = heldAs(id);
     if (one.progress !== undefined) return one.progress;
+    const { to, forgets } = one.restore.plan;
+    const isRunning = ({ restore, progress }: Held): boolean =>
+      restore.plan.to === to &&
+      progress !== undefined &&
+      (progress.end ?? progress.error) === undefined &&
+      !progress.steps.includes(WAITS);
+    if ([...held.values()].some(isRunning))
+      throw new Fault('RESTORE_RUNNING', `another restore of ${to} is running; wait for its end`, 'later');
     const progress: Progress = { steps: [] };
     one.progress = progress;
     const beganMs = clock.monotonicMs();
     const say = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
     const work = async (): Promise<void> => {
       const troubles = await one.restore.run(say);
-      say('waits for the Pods');
-      const unready = await untilReady(one.restore.plan.to);
+      if (forgets === undefined) progress.steps.push(WAITS);
+      const unready = forgets === undefined ? await untilReady(to) : [];
       progress.end = { troubles, unready, ms: Math.round(clock.monotonicMs() - beganMs) };
     };
     work().catch((error: unknown) => (progress.error = messageOf(error)));
@@ -259,7 +287,9 @@ export function createRestores(options: {
 
   async function ask(question: Question): Promise<unknown> {
     const id = 'run' in question ? question.run : 'look' in question ? question.look : undefined;
-    const isOwn = 'list' in question || ('plan' in question && question.plan.place === undefined);
+    const isOwn =
+      'list' in question ||
+      ('plan' in question && (question.plan.place ?? question.plan.undo ?? question.plan.forget) === undefined);
     const node = id === undefined ? undefined : presentMember(membership.status(), id.split('/')[0] ?? '');
     const member = node ?? (isOwn ? await nodeFor(await ownSettings()) : undefined) ?? wire.self;
     return member === wire.self
@@ -272,8 +302,8 @@ export function createRestores(options: {
     const { leader } = membership.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
-    await wire.request(leader, NOW_METHOD, null, { timeoutMs: 5000 });
-    return {};
+    // A leader of an earlier release answers null.
+    return ((await wire.request(leader, NOW_METHOD, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
   return {
@@ -319,7 +349,19 @@ function checked(given: unknown): RestoreRequest {
         'never',
       );
   }
-  const { backup } = request;
+  const { backup, undo, forget } = request;
+  if (undo !== undefined && undo !== true && !Number.isSafeInteger(undo))
+    throw new Fault(
+      'CLUSTER_REQUEST',
+      `undo is ${JSON.stringify(undo)}; it must be true or the number of a saved state`,
+      'never',
+    );
+  if (forget !== undefined && (forget !== true || undo !== undefined))
+    throw new Fault(
+      'CLUSTER_REQUEST',
+      `forget is ${JSON.stringify(forget)}; it must be true, and without undo`,
+      'never',
+    );
   if (backup !== undefined && (typeof backup !== 'string' || backup === '' || /(^|\/)\.\.(\/|$)/.test(backup)))
     throw new Fault('CLUSTER_REQUEST', `backup is ${JSON.stringify(backup)}; it must be the name of a file`, 'never');
   return request;

@@ -4,7 +4,7 @@
  * Read next: settings.ts, writer.ts (how a node writes one), record.ts (what is known of the last one).
  */
 import { parseCron, nextCronTime } from '#src/api/cron.ts';
-import type { KubeObject } from '#src/api/object.ts';
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import { rereading } from '#src/client/rereading.ts';
@@ -12,8 +12,9 @@ import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
+import type { Coverage } from './coverage.ts';
 import type { Kept, SavedVolumes } from './keep.ts';
 import { readRecord, writeRecord, type BackupRecord } from './record.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
@@ -34,6 +35,7 @@ const RETRY_MS = 10 * 60_000;
 /** A backup to a slow place takes long; a leader that waits for ever would never try again. */
 const WRITE_MS = 6 * 3_600_000;
 const ERROR_LENGTH_MAX = 1000;
+const UNCOVERED_NAMES_MAX = 20;
 /** A little less than a day, so that it stays near the same time. */
 const REHEARSED_MS = 23 * 3_600_000;
 const REHEARSAL_MS = 45 * 60_000;
@@ -55,6 +57,7 @@ export function createBackupSchedule(options: {
   membership: Membership;
   wire: Peers;
   parse: (text: string) => unknown;
+  coverage: () => Promise<Coverage>;
   /** Tells the time of the last good backup, or of the first settings when there is none yet. */
   tellLast: (atMs: number) => void;
   /** Tells when the next backup is due while all is well, and 0 otherwise. */
@@ -66,13 +69,31 @@ export function createBackupSchedule(options: {
   let term: number | undefined;
   let record: BackupRecord | undefined;
   let isRehearsing = false;
-  /** Somebody wants one now. */
-  let isAsked = false;
+  /** The last write of the record. */
+  let writing: Promise<unknown> = Promise.resolve();
+
+  /** Changes the record, after all earlier changes. Faults: CLUSTER_NO_LEADER, and as `writeRecord`. */
+  async function amend(now: number | undefined, change: (known: BackupRecord) => BackupRecord): Promise<BackupRecord> {
+    const work = async (): Promise<BackupRecord> => {
+      if (now === undefined || term !== now)
+        throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
+      const known = record ?? (await readRecord(client));
+      const next = change(known);
+      // After a failed write nobody knows what is stored.
+      record = undefined;
+      if (!deepEqual(next, known)) await writeRecord(client, next, now);
+      if (term === now) record = next;
+      return next;
+    };
+    const done = writing.then(work);
+    writing = done.catch(() => undefined);
+    return await done;
+  }
 
   wire.onRequest(NOW_METHOD, async () => {
-    isAsked = true;
+    await amend(term, (known) => ({ ...known, asked: String(Number(known.asked ?? 0) + 1) }));
     loop.soon();
-    return await Promise.resolve(null);
+    return { isRecorded: true };
   });
 
   const rereader = rereading(client);
@@ -156,10 +177,8 @@ export function createBackupSchedule(options: {
       found = { rehearsalError: messageOf(error).slice(0, ERROR_LENGTH_MAX) };
     }
     isRehearsing = false;
-    if (term !== now || record === undefined) return;
-    const { rehearsedAt: _at, rehearsed: _name, rehearsalSeconds: _seconds, rehearsalError: _error, ...rest } = record;
-    record = { ...rest, rehearsedAt: timeOf(clock.wallMs()), ...found };
-    await writeRecord(client, record, now).catch((error: unknown) =>
+    const rehearsal = rehearsalOf({ rehearsedAt: timeOf(clock.wallMs()), ...found });
+    await amend(now, (before) => ({ ...before, ...rehearsal })).catch((error: unknown) =>
       log.debug('what was tried out is not recorded', { error: messageOf(error) }),
     );
   }
@@ -172,31 +191,51 @@ export function createBackupSchedule(options: {
     return { rehearsed: namespace, rehearsalError: why.slice(0, ERROR_LENGTH_MAX) };
   }
 
+  async function uncoveredBy(text: string): Promise<BackupRecord> {
+    const { directories, replicated, uncovered } = await options.coverage();
+    const left = hasVolumes(text) ? [] : [...replicated, ...directories.map(({ claim }) => claim)];
+    const all = [...uncovered, ...left].toSorted();
+    const [count, names] = all.length === 0 ? [] : [String(all.length), all.slice(0, UNCOVERED_NAMES_MAX).join(', ')];
+    return { uncovered: count, uncoveredClaims: names } as BackupRecord;
+  }
+
+  function hasVolumes(text: string): boolean {
+    try {
+      return checkBackupSettings(parse(text) ?? {}).volumes !== false;
+    } catch {
+      return true; // The record has the error of the settings.
+    }
+  }
+
   async function look(now: number): Promise<void> {
     try {
-      record ??= await readRecord(client);
-      const asked = await wanted();
-      if (asked !== undefined) {
-        if (isAsked || isDue(asked.text, record, clock.wallMs())) {
-          const { missing, ...others } = record;
-          const known = isAsked || missing === undefined ? others : record;
-          isAsked = false;
-          const taken = await takeOne(asked.text, known, now);
-          if (term !== now) return;
-          // A rehearsal may have ended meanwhile.
-          const next = { ...taken, ...rehearsalOf(record) };
-          await writeRecord(client, next, now);
-          record = next;
-        }
-        if (isRehearsalDue(record, clock.wallMs()) && !isRehearsing) void tryOut(asked.text, record, now);
-        tellLast(record.goodAt === undefined ? asked.sinceMs : Date.parse(record.goodAt));
-        tellNext(record.error === undefined ? Date.parse(record.next ?? '') || 0 : 0);
-      } else if (Object.keys(record).length > 0) {
+      let known = await amend(now, (same) => same);
+      const set = await wanted();
+      if (set === undefined) {
         // Without a schedule nobody should wait for the next one.
-        await writeRecord(client, {}, now);
-        record = {};
+        await amend(now, () => ({}));
         tellNext(0);
+        return;
       }
+      const { asked, ...last } = known;
+      if (asked !== undefined || isDue(set.text, known, clock.wallMs())) {
+        const { missing: _missing, ...others } = last;
+        const taken = await takeOne(set.text, asked === undefined ? last : others, now);
+        if (term !== now) return;
+        const uncovered = await uncoveredBy(set.text);
+        // Meanwhile a rehearsal may have ended, or somebody may have asked for a backup of a later moment.
+        known = await amend(now, (meanwhile) => ({
+          ...{ ...taken, ...uncovered, ...rehearsalOf(meanwhile) },
+          ...(meanwhile.asked !== asked && { asked: meanwhile.asked }),
+        }));
+        if (known.asked !== undefined) loop.soon();
+      } else {
+        const uncovered = await uncoveredBy(set.text);
+        known = await amend(now, (before) => ({ ...before, ...uncovered }));
+      }
+      if (isRehearsalDue(known, clock.wallMs()) && !isRehearsing) void tryOut(set.text, known, now);
+      tellLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
+      tellNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
     } catch (error) {
       if (term === now) log.debug('the schedule of backups was not read', { error: messageOf(error) }, NOT_SCHEDULED);
     }

@@ -9,7 +9,10 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { presentMember } from '#src/cluster/record-data.ts';
 import type { VolumeContent } from '#src/volumes/records/carrier.ts';
-import type { VolumeContents } from './restore.ts';
+import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
+import type { Coverage } from './coverage.ts';
+import type { VolumeContents } from './restore-executor.ts';
+import { isParkedClaim } from './set-aside.ts';
 import { timeText, REHEARSAL_NAMESPACE, type SavedVolumes, type Saved } from './keep.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { S3Settings } from './settings.ts';
@@ -61,6 +64,8 @@ interface Cut {
 
 export interface Cuts {
   volumes: (VolumeView & { cut: Cut })[];
+  /** These have no cut: their files are read when their turn comes. */
+  directories: Coverage['directories'];
   failed: string[];
 }
 
@@ -83,6 +88,9 @@ const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID
 
 export function createVolumeWork(options: {
   wire: Peers;
+  /** The same by the names of nodes. */
+  peers: Peers;
+  coverage: () => Promise<Coverage>;
   membership: Membership;
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: Compression | undefined;
@@ -94,7 +102,7 @@ export function createVolumeWork(options: {
   /** The cluster's key, and its id. */
   ownKey: () => { clusterKey: string; keyId: string };
 }): VolumeWork {
-  const { wire, membership, ports, compression, content, clusterId } = options;
+  const { wire, peers, membership, ports, compression, content, clusterId } = options;
   const { crypto, clock, random } = ports;
 
   function able(): VolumeContent {
@@ -146,6 +154,20 @@ export function createVolumeWork(options: {
     return { usedBytes: index.usedBytes, sentBytes };
   }
 
+  async function carryFiles(store: VolumeStore, directory: Directory, time: string): Promise<Saved> {
+    // The backup is tried again because another volume was missing.
+    if ((await store.place.names(store.folder)).includes(`${time}.index`))
+      return { usedBytes: (await readHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
+    const nowMs = clock.wallMs();
+    const moment = {
+      cut: cutName(nowMs),
+      cutAt: new Date(nowMs).toISOString(),
+      attempt: random.uuid().slice(0, ID_LENGTH),
+    };
+    const { index, sentBytes } = await saveFiles(store, { peers, directory, time, ...moment });
+    return { usedBytes: index.usedBytes, sentBytes };
+  }
+
   wire.onRequest(CARRY_METHOD, async (_from, payload) => {
     const { s3, credentials, ...task } = payload as CarryRequest;
     return await carry(options.bucket(s3, credentials), task);
@@ -175,8 +197,11 @@ export function createVolumeWork(options: {
     async cut() {
       const views = await options.list();
       // A volume that was deleted while it was saved would wait for its last snapshot. What fails is tried by the next backup.
-      for (const { id, claim } of views) if (claim === undefined) await dropCuts(id).catch(() => undefined);
-      const all = views.filter(({ claim }) => claim !== undefined && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`));
+      for (const { id, claim } of views)
+        if (claim === undefined || isParkedClaim(claim)) await dropCuts(id).catch(() => undefined);
+      const all = views.filter(
+        ({ claim }) => claim !== undefined && !isParkedClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
+      );
       const [volumes, failed]: [Cuts['volumes'], string[]] = [[], []];
       const name = cutName(clock.wallMs());
       const waiting = [...all];
@@ -190,27 +215,40 @@ export function createVolumeWork(options: {
           }
       };
       await Promise.all(Array.from({ length: CUTS_AT_ONCE }, work));
-      return { volumes, failed };
+      return { volumes, failed, directories: (await options.coverage()).directories };
     },
     async save({ place, bucket, time, cuts, times }) {
       const saved: SavedVolumes = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...cuts.failed] };
       const { clusterKey, keyId } = options.ownKey();
-      for (const view of cuts.volumes) {
-        const key = volumeKey(clusterKey, keyId, view.id, crypto);
-        const task: Task = { volume: view.id, folder: `${folderOf(clusterId)}/${view.id}`, key, time, cut: view.cut };
-        const carrier = carrierOf(view);
+      const count = async (claim: string | undefined, work: Promise<Saved>): Promise<void> => {
         try {
-          const { usedBytes, sentBytes } =
-            bucket === undefined || carrier === wire.self
-              ? await carry(place, task)
-              : ((await wire.request(carrier, CARRY_METHOD, { ...task, ...bucket }, { timeoutMs: CARRY_MS })) as Saved);
+          const { usedBytes, sentBytes } = await work;
           saved.count += 1;
           saved.usedBytes += usedBytes;
           saved.sentBytes += sentBytes;
         } catch (error) {
-          saved.failed.push(`${view.claim}: ${messageOf(error)}`);
+          saved.failed.push(`${claim}: ${messageOf(error)}`);
         }
+      };
+      const placeOf = (id: string): Pick<Task, 'folder' | 'key'> => ({
+        folder: `${folderOf(clusterId)}/${id}`,
+        key: volumeKey(clusterKey, keyId, id, crypto),
+      });
+      for (const view of cuts.volumes) {
+        const task: Task = { volume: view.id, ...placeOf(view.id), time, cut: view.cut };
+        const carrier = carrierOf(view);
+        await count(
+          view.claim,
+          bucket === undefined || carrier === wire.self
+            ? carry(place, task)
+            : (wire.request(carrier, CARRY_METHOD, { ...task, ...bucket }, { timeoutMs: CARRY_MS }) as Promise<Saved>),
+        );
       }
+      for (const directory of cuts.directories)
+        await count(
+          directory.claim,
+          carryFiles({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
+        );
       // What was saved counts, also where nothing can be removed.
       const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
@@ -223,16 +261,18 @@ export function createVolumeWork(options: {
       };
       return {
         find: async (id) => (await headerOf(id))?.header,
-        async fill(id, to) {
+        async fill(id, { node, ...to }) {
           const found = await headerOf(id);
           if (found === undefined) throw new Fault('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');
           const { folder, name, header } = found;
           const key = volumeKey(clusterKey, header.keyId, id, crypto);
           const store: VolumeStore = { place, folder, key, crypto, compression };
           const index = await readIndex(store, name);
-          await able().fill({ ...to, bytes: index.bytes }, contentOf(store, index));
+          if (node === undefined) await able().fill(to, contentOf(store, index));
+          else await restoreFiles(store, { peers, index, directory: { id: to.id, node } });
         },
         drop: options.remove,
+        copies: async () => new Map((await options.list()).map(({ id, wanted }) => [id, wanted])),
       };
     },
   };

@@ -69,14 +69,15 @@ export function serveBackups(options: {
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
     // Objects are saved after the volumes were cut, so that each of these has its claim.
-    const failed = (error: unknown): Cuts => ({ volumes: [], failed: [messageOf(error)] });
+    const failed = (error: unknown): Cuts => ({ volumes: [], directories: [], failed: [messageOf(error)] });
     const cuts = settings.volumes === false ? undefined : await volumes?.cut().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
     const isThere = name !== undefined && (await target.list()).includes(name);
     const kept: Kept = isThere
       ? { place: placeIn(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
       : await keepBackup({ target, settings, clusterId, nowMs: clock.wallMs(), chunks: chunks() });
-    if (cuts === undefined || cuts.volumes.length + cuts.failed.length === 0) return { ...kept, isWithData };
+    if (cuts === undefined || cuts.volumes.length + cuts.directories.length + cuts.failed.length === 0)
+      return { ...kept, isWithData };
     const times = (await target.list()).flatMap((one) => takenAt(clusterId, one) ?? []).map(timeText);
     const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
     const saving = volumes!.save({ place: target, bucket, time: timeText(kept.takenAtMs), cuts, times });
@@ -189,8 +190,8 @@ const BUSY_TRIES = 8;
 const BUSY_MS_MAX = 30_000;
 /** The server does not know the request. */
 const NOT_IMPLEMENTED = 501;
-/** Pages of a list; each has up to 1000 names. */
-const PAGES_MAX = 100;
+/** Pages of a list; each has up to 1000 names. A volume of 15 TiB has two million packs. */
+const PAGES_MAX = 2000;
 /** A longer answer is no error. */
 const ERROR_BYTES_MAX = 16 * 1024;
 const NOTHING: Uint8Array = new Uint8Array();
@@ -305,7 +306,11 @@ export function s3Target(options: {
       yield answer;
       if (valuesIn(answer, 'IsTruncated')[0] !== 'true') return;
       from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, valuesIn(answer, field)[0] ?? '']));
+      if (Object.values(from).every((value) => value === ''))
+        throw new Fault('BACKUP_S3', `the list of ${place} is truncated, and the server names no next page`, 'later');
     }
+    const message = `the list of ${query['prefix'] ?? prefix} in ${place} has more than ${PAGES_MAX} pages`;
+    throw new Fault('BACKUP_S3', `${message}; keep fewer backups, or use another prefix`, 'never');
   }
 
   /** Names below this one, up to the next '/'. */

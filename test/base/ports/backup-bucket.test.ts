@@ -213,3 +213,17 @@ for (const [path, query, more, signature] of EXAMPLES)
 test('names are encoded as the signature wants it', (t) => {
   t.is(encoded("a b(c)*'!~-_.é/"), 'a%20b%28c%29%2A%27%21~-_.%C3%A9%2F');
 });
+
+test('a list has all its pages, and one without an end is an error', async (t) => {
+  const listing =
+    (pages: number, isNamed = true): Fetch =>
+    ({ url }) => {
+      const page = Number(new URL(url).searchParams.get('continuation-token') ?? 0) + 1;
+      const next = isNamed ? `<NextContinuationToken>${page}</NextContinuationToken>` : '';
+      const text = `<IsTruncated>${page < pages}</IsTruncated>${next}<Key>a/b/v/${page}.pack</Key>`;
+      return Promise.resolve({ status: 200, headers: {}, body: new TextEncoder().encode(text) });
+    };
+  t.is((await targetOf({ fetch: listing(150) }).names('v')).length, 150);
+  await t.throwsAsync(targetOf({ fetch: listing(Infinity) }).names('v'), { message: /has more than 2000 pages/ });
+  await t.throwsAsync(targetOf({ fetch: listing(2, false) }).names('v'), { message: /names no next page/ });
+});

@@ -103,3 +103,25 @@ test('what is wrong is refused or told, does not remove good backups, and is tri
   t.is((await operator.record())['error'], undefined);
   t.is((await operator.files('n1', '/backups')).length, 2);
 });
+
+test('a backup that was asked for is written although the leader is lost', async (t) => {
+  const stage = new Stage({ seed: 43, nodes: 3 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  await operator.send(
+    'POST',
+    MAPS,
+    settingsOf(`schedule: '0 3 1 1 *'\nnode: ${stage.followers[0]}\ndirectory: /backups\n`),
+  );
+  await stage.pass(40_000);
+  const before = await operator.record();
+  t.deepEqual(await operator.send('POST', '/cluster/v1/backups', {}), { isRecorded: true });
+  const lost = stage.leader?.name ?? '';
+  stage.cluster.crash(lost, 'power');
+  await stage.pass(30_000);
+  stage.cluster.start(lost);
+  await stage.pass(10_000);
+  const after = await new Operator(stage).record();
+  t.like(after, { asked: undefined, error: undefined });
+  t.true(after['goodAt']! > before['goodAt']!);
+});

@@ -1,0 +1,59 @@
+/** A directory as a tar archive and back, by the machine's `tar`: GNU's, BSD's or that of BusyBox. Owners, modes, times and links are kept. */
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { Fault } from '#src/base/fault.ts';
+import type { Archives } from '#src/base/ports/volumes.ts';
+
+const ERROR_LENGTH_MAX = 64 * 1024;
+/** GNU tar exits with 1 when a program wrote meanwhile. The archive is whole all the same. */
+const CHANGED = /changed as we read it|removed before we read it|File shrank by|socket ignored/;
+
+export const ARCHIVES: Archives = {
+  async *pack(path) {
+    const { child, failure } = start('tar', ['-c', '-f', '-', '--numeric-owner', '-C', path, '.']);
+    try {
+      yield* child.stdout as AsyncIterable<Uint8Array>;
+      const fault = await failure;
+      if (fault !== undefined) throw fault;
+    } finally {
+      child.kill('SIGKILL');
+    }
+  },
+  async unpack(path, archive) {
+    const { child, failure } = start('tar', ['-x', '-p', '-f', '-', '--numeric-owner', '-C', path]);
+    child.stdin.on('error', () => undefined); // tar may end before the zeros that pad an archive; its exit code tells the rest.
+    try {
+      for await (const chunk of archive) await new Promise((resolve) => child.stdin.write(chunk, resolve));
+    } catch (error) {
+      child.kill('SIGKILL');
+      throw error;
+    }
+    child.stdin.end();
+    const fault = (await failure) ?? (await start('sync', ['-f', path]).failure);
+    if (fault !== undefined) throw fault;
+  },
+};
+
+function start(
+  program: string,
+  args: string[],
+): { child: ChildProcessWithoutNullStreams; failure: Promise<Fault | undefined> } {
+  const child = spawn(program, args, { env: { PATH: process.env['PATH'], LC_ALL: 'C' } });
+  let lines: string[] = [];
+  let rest = '';
+  let hasChanged = false;
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    const all = (rest + text).split('\n');
+    rest = all.pop()!.slice(-ERROR_LENGTH_MAX);
+    hasChanged ||= all.some((line) => CHANGED.test(line));
+    lines = [...lines, ...all.filter((line) => !CHANGED.test(line))].slice(0, 3);
+  });
+  const faultOf = (why: string): Fault => new Fault('RUNTIME_VOLUME', `${program} failed: ${why}`, 'later');
+  const failure = new Promise<Fault | undefined>((resolve) => {
+    child.on('error', (error) => resolve(faultOf(error.message)));
+    child.on('close', (code, signal) => {
+      const isGood = code === 0 || (code === 1 && hasChanged && lines.length === 0);
+      resolve(isGood ? undefined : faultOf(lines.join('; ') || `it ended with ${code ?? signal}`));
+    });
+  });
+  return { child, failure };
+}

@@ -1,0 +1,107 @@
+/**
+ * The files of `local-path` claims in backups. The node that has the directory sends it as a tar archive, and takes one for a restore.
+ * In the place for backups the archive is the content of a volume (volumes.ts), written whole each time. Only servers may ask.
+ */
+import { CLAIM_DIRECTORY, CLAIM_HANDLE } from '#src/api/volume-binding.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { ByteStream, Peers } from '#src/base/ports/transport.ts';
+import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
+import { contentOf, PAGE_BYTES, saveVolume, type Piece, type VolumeIndex, type VolumeStore } from './volumes.ts';
+
+const [PACK, UNPACK] = ['backups.files.pack', 'backups.files.unpack'];
+const CHUNK_BYTES = 64 * 1024;
+
+/** The directory of a PersistentVolume. */
+export interface Directory {
+  id: string;
+  node: string;
+}
+
+/** Every node answers for its own directories. */
+export function offerClaimFiles(peers: Peers, { volumes, archives }: { volumes: Volumes; archives: Archives }): void {
+  async function pathOf(id: unknown, mustExist: boolean): Promise<string> {
+    if (typeof id !== 'string' || !CLAIM_HANDLE.test(id))
+      throw new Fault('BACKUP_FILES', `${JSON.stringify(id)} is not the name of a volume`, 'never');
+    return (await volumes.makeEmptyDir({ podUid: id, name: CLAIM_DIRECTORY, medium: '', mustExist })).hostPath;
+  }
+  const serve = (stream: ByteStream, work: () => Promise<void>): void =>
+    void work().then(
+      () => stream.end(),
+      (error: unknown) => stream.cancel(messageOf(error)),
+    );
+  peers.onStream(PACK, async (_from, id, stream) => {
+    const path = await pathOf(id, true);
+    serve(stream, async () => {
+      for await (const chunk of archives.pack(path)) await stream.write(chunk);
+    });
+  });
+  peers.onStream(UNPACK, async (_from, id, stream) => {
+    const path = await pathOf(id, false);
+    serve(stream, () => archives.unpack(path, chunksOf(stream)));
+  });
+}
+
+export async function saveFiles(
+  store: VolumeStore,
+  of: { peers: Peers; directory: Directory; time: string; attempt: string; cut: string; cutAt: string },
+): Promise<{ index: VolumeIndex; sentBytes: number }> {
+  const { peers, directory, time, attempt, cut, cutAt } = of;
+  const stream = await peers.openStream(directory.node, PACK, directory.id);
+  // The size is known when the last piece is read, which is before the index is made.
+  const about = { volume: directory.id, cut, cutAt, bytes: 0 };
+  async function* pieces(): AsyncGenerator<Piece> {
+    let rest: Uint8Array = new Uint8Array();
+    const next = (bytes: Uint8Array): Piece => ({ offset: (about.bytes += bytes.length) - bytes.length, bytes });
+    for await (const chunk of chunksOf(stream)) {
+      const all = Buffer.concat([rest, chunk]);
+      const whole = all.length - (all.length % PAGE_BYTES);
+      rest = all.subarray(whole);
+      yield next(all.subarray(0, whole));
+    }
+    if (rest.length > 0) yield next(Buffer.concat([rest], PAGE_BYTES));
+  }
+  return await closing(stream, async () => {
+    stream.end();
+    return await saveVolume(store, { time, attempt, about, pieces: pieces() });
+  });
+}
+
+/** Resolves when the node has all files on its disk. */
+export async function restoreFiles(
+  store: VolumeStore,
+  { peers, index, directory }: { peers: Peers; index: VolumeIndex; directory: Directory },
+): Promise<void> {
+  const stream = await peers.openStream(directory.node, UNPACK, directory.id);
+  const zeros = new Uint8Array(CHUNK_BYTES);
+  let at = 0;
+  // Pages of zeros are not stored.
+  const skipTo = async (offset: number): Promise<void> => {
+    for (; at < offset; at += Math.min(CHUNK_BYTES, offset - at)) await stream.write(zeros.subarray(0, offset - at));
+  };
+  await closing(stream, async () => {
+    for await (const { offset, bytes } of contentOf(store, index)) {
+      if (offset < at) throw new Fault('BACKUP_BROKEN', `the archive of ${index.volume} is out of order`, 'never');
+      await skipTo(offset);
+      for (let from = 0; from < bytes.length; from += CHUNK_BYTES)
+        await stream.write(bytes.subarray(from, from + CHUNK_BYTES));
+      at += bytes.length;
+    }
+    await skipTo(index.bytes);
+    stream.end();
+    await stream.read();
+  });
+}
+
+/** Otherwise the other node, and its `tar`, would wait for ever. */
+async function closing<T>(stream: ByteStream, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    stream.cancel(messageOf(error));
+    throw error;
+  }
+}
+
+async function* chunksOf(stream: ByteStream): AsyncGenerator<Uint8Array> {
+  for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) yield chunk;
+}

@@ -1,0 +1,46 @@
+/** Which claims have their content in backups: replicated ones, and `local-path` ones that ask for a copy of their files. Pure. */
+import { controllerOf } from '#src/api/object.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import type { Directory } from './claim-files.ts';
+import { REHEARSAL_NAMESPACE } from './keep.ts';
+
+/** An annotation of a claim. `files`: backups copy the files of its directory. `none`: it needs no backup, so nobody is warned. */
+export const BACKUP_ANNOTATION = 'kontiki/backup';
+
+export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
+  spec?.csi?.driver === LOCAL_PATH && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
+
+export const isCovered = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
+  volume.spec?.csi?.driver === REPLICATED || wantsFiles(claim, volume);
+
+export const whyNotCovered = ({ spec }: PersistentVolume): string =>
+  spec?.csi?.driver === LOCAL_PATH
+    ? `a local-path claim is in backups only with the annotation ${BACKUP_ANNOTATION}=files`
+    : 'only replicated and local-path volumes can be in backups';
+
+export interface Coverage {
+  /** The directories whose files are copied. `claim`: NAMESPACE/NAME. */
+  directories: (Directory & { claim: string })[];
+  replicated: string[];
+  uncovered: string[];
+}
+
+/** Of all claims that may have content, except a Pod's own and those that need no backup. */
+export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: readonly PersistentVolume[]): Coverage {
+  const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
+  const coverage: Coverage = { directories: [], replicated: [], uncovered: [] };
+  for (const one of claims) {
+    const { namespace, name, annotations = {} } = one.metadata;
+    const volume = byName.get(one.spec?.volumeName);
+    if (volume === undefined || !isBound(one) || namespace === REHEARSAL_NAMESPACE) continue;
+    if (annotations[BACKUP_ANNOTATION] === 'none' || controllerOf(one)?.kind === 'Pod') continue;
+    const claim = `${namespace}/${name}`;
+    const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
+    if (!isCovered(one, volume)) coverage.uncovered.push(claim);
+    else if (!wantsFiles(one, volume)) coverage.replicated.push(claim);
+    else if (volume.metadata.annotations?.[DIRECTORY_USED] !== undefined)
+      coverage.directories.push({ claim, id, node: volumeAttributes[NODE_ATTRIBUTE] ?? '' });
+  }
+  return coverage;
+}

@@ -1,0 +1,116 @@
+/** What a backup has of one namespace: its objects, their volumes, and the objects without a namespace that they need. */
+import { kindsOfDefinition, type Definition } from '#src/api/custom/custom-type.ts';
+import { KINDS, type Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { getRecord } from '#src/cluster/record-data.ts';
+import { objectRange } from '#src/server/registry/keys.ts';
+import { objectOf } from '#src/server/registry/raw.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { BackupHeader, OpenBackup } from '../backup.ts';
+import { storeFrom } from '../rebuild.ts';
+import { openerOf } from '../rehearsal.ts';
+import { storedKinds, type Item, type Stored } from './namespace.ts';
+
+const VOLUME_RECORDS = '/kontiki/volumes/';
+
+export interface NamespaceBackup {
+  header: Pick<BackupHeader, 'clusterId' | 'takenAtMs'>;
+  name: string;
+  namespace: KubeObject | undefined;
+  objects: Stored[];
+  /** Objects without a namespace which the others may need. */
+  around: Stored[];
+  /** PersistentVolumes by name. */
+  volumes: ReadonlyMap<string, PersistentVolume>;
+  /** The number of copies of each replicated volume, by its id. */
+  copies: ReadonlyMap<string, number>;
+}
+
+const AROUND = [
+  'clusterroles',
+  'clusterrolebindings',
+  'priorityclasses',
+  'ingressclasses',
+  'storageclasses',
+  'persistentvolumes',
+  'customresourcedefinitions',
+  'namespaces',
+];
+
+/** Reads all of the backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE names those that it has. */
+export async function readNamespace(
+  { header, body }: OpenBackup,
+  { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
+): Promise<NamespaceBackup> {
+  const around = KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
+  const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectRange(kind, undefined).from)];
+  const store = await storeFrom(
+    body(),
+    (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
+  );
+  const open = openerOf(store, crypto, clusterKey);
+  // Without a limit: a restore in place removes every object that the list lacks.
+  const listed = (kind: Kind, namespace?: string): Stored[] =>
+    store
+      .range({ ...objectRange(kind, namespace), limit: 0 })
+      .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
+  const whole = around.flatMap((kind) => listed(kind));
+  const all = <T extends KubeObject>(resource: string): T[] =>
+    whole.filter(({ kind }) => kind.resource === resource).map(({ object }) => object as T);
+  const namespace = all('namespaces').find(({ metadata }) => metadata?.name === name);
+  if (namespace === undefined) {
+    const names = all('namespaces')
+      .map(({ metadata }) => metadata?.name)
+      .join(', ');
+    throw new Fault('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
+  }
+  const custom = all<Definition>('customresourcedefinitions').flatMap((one) => kindsOfDefinition(one));
+  const objects = storedKinds([...KINDS, ...custom]).flatMap((kind) => listed(kind, name));
+  const volumes = all<PersistentVolume>('persistentvolumes');
+  const records = volumes.flatMap(
+    ({ spec }) => getRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],
+  );
+  return {
+    ...{ header, name, namespace, objects },
+    around: whole.filter(({ kind }) => !['namespaces', 'persistentvolumes'].includes(kind.resource)),
+    volumes: new Map(volumes.map((volume) => [volume.metadata.name ?? '', volume])),
+    copies: new Map(records.map(({ id, wanted }) => [id, wanted])),
+  };
+}
+
+/** The definitions, roles, bindings and classes that these objects need in the namespace `to`. */
+export function neededAround(backup: NamespaceBackup, wanted: readonly Item[], to: string): Stored[] {
+  const text = JSON.stringify(wanted.map(({ object }) => object));
+  const definitions = new Set(
+    wanted.map(({ kind }) => (kind.custom === undefined ? '' : `${kind.resource}.${kind.group}`)),
+  );
+  const roles = new Set(
+    wanted.flatMap(({ kind, object }) =>
+      kind.resource === 'rolebindings' ? [(object as unknown as RoleBinding).roleRef.name] : [],
+    ),
+  );
+  const bindings = backup.around.flatMap(({ kind, object }) => {
+    const { subjects = [], roleRef, metadata } = object as ClusterRoleBinding;
+    const isOurs = ({ kind: type, namespace }: { kind: string; namespace?: string }): boolean =>
+      type === 'ServiceAccount' && namespace === backup.name;
+    if (kind.resource !== 'clusterrolebindings' || !subjects.some(isOurs)) return [];
+    roles.add(roleRef.name);
+    const name = to === backup.name ? metadata.name : `${metadata.name}-${to}`;
+    const ours = subjects.filter(isOurs).map((subject) => ({ ...subject, namespace: to }));
+    return [{ kind, object: { ...object, metadata: { ...metadata, name }, subjects: ours } as KubeObject }];
+  });
+  const isNeeded = ({ kind, object }: Stored): boolean => {
+    const name = object.metadata?.name ?? '';
+    if (kind.resource === 'customresourcedefinitions') return definitions.has(name);
+    if (kind.resource === 'clusterroles') return roles.has(name);
+    if (kind.resource === 'clusterrolebindings') return false;
+    return ['priorityClassName', 'ingressClassName', 'storageClassName'].some((field) =>
+      text.includes(`"${field}":${JSON.stringify(name)}`),
+    );
+  };
+  return [...backup.around.filter(isNeeded), ...bindings];
+}

@@ -1,0 +1,52 @@
+/**
+ * How a restore stops a workload without deleting it: no replicas, or a suspended Job. An annotation keeps the values of before, so
+ * that an interrupted restore, and a backup taken meanwhile, still know them. Pure.
+ */
+import type { Kind } from '#src/api/kinds.ts';
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
+
+export const PAUSED = 'kontiki/paused-by-restore';
+
+/** The fields of the spec while a workload is paused, by resource. */
+const FIELDS: Record<string, Record<string, unknown>> = {
+  deployments: { replicas: 0 },
+  replicasets: { replicas: 0 },
+  replicationcontrollers: { replicas: 0 },
+  // With `whenScaled: Delete` its claims would go with its Pods.
+  statefulsets: { replicas: 0, persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Retain' } },
+  jobs: { suspend: true },
+};
+
+type Workload = KubeObject & { spec?: Record<string, unknown> };
+
+export const canPause = ({ custom, resource }: Kind): boolean => custom === undefined && resource in FIELDS;
+export const isPaused = ({ metadata }: KubeObject): boolean => metadata?.annotations?.[PAUSED] !== undefined;
+
+export function paused(kind: Kind, live: KubeObject): KubeObject {
+  const object = unpaused(live) as Workload;
+  const fields = FIELDS[kind.resource]!;
+  const before = Object.fromEntries(Object.keys(fields).map((name) => [name, object.spec?.[name]]));
+  const annotations = { ...object.metadata?.annotations, [PAUSED]: JSON.stringify(before) };
+  return { ...object, metadata: { ...object.metadata, annotations }, spec: { ...object.spec, ...fields } } as Workload;
+}
+
+/** The object as it was before the pause; any other object is returned as it is. */
+export function unpaused(object: KubeObject): KubeObject {
+  const { [PAUSED]: text, ...annotations } = object.metadata?.annotations ?? {};
+  if (text === undefined) return object;
+  const { spec } = object as Workload;
+  const metadata = { ...object.metadata, annotations };
+  // A field that somebody has set since then stays. Also, `kubectl rollout undo` brings the annotation back from a ReplicaSet.
+  const fields = Object.entries(fieldsIn(text)).filter(([name]) =>
+    Object.values(FIELDS).some((set) => name in set && deepEqual(set[name], spec?.[name])),
+  );
+  return { ...object, metadata, ...(spec && { spec: { ...spec, ...Object.fromEntries(fields) } }) };
+}
+
+function fieldsIn(text: string): object {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return {}; // The annotation was overwritten: the spec is all that is known.
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * The copy of a namespace that a rehearsal runs. It shares nothing with the original: no volume, device, port or right, and no rule of
+ * scheduling. What cannot be separated is left out. Pure. Read next: rehearsals.ts (the shield around its network).
+ */
+import { deepCopy, type KubeObject } from '#src/api/object.ts';
+import type { PodSpec } from '#src/api/objects/pod.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
+import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts';
+
+/** The PriorityClass of its Pods, and the StorageClass of its claims that begin empty. */
+export const QUIET_CLASS = 'kontiki-rehearsal';
+
+/** These are reached from outside, or act by themselves. */
+const LOUD = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
+/** Every other type of volume, also one that Kubernetes adds later, may be the original's data. */
+const OWN_VOLUMES = new Set([
+  ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],
+  ...['emptyDir', 'image', 'persistentVolumeClaim', 'ephemeral'],
+]);
+/** Each of them lets a container read or write the machine's files. */
+const MACHINE_CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|DAC_READ_SEARCH|BPF)$/i;
+
+export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: string[] } {
+  const silent = all.filter(({ kind }) => kind.custom === undefined && !LOUD.has(kind.resource));
+  const left = silent.filter((item) => !reachesOut(podOf(item))).map(hushed);
+  const claims = claimsOf(left);
+  return {
+    items: left.filter((item) => !isClaim(item) || claims.has(item.object.metadata.name ?? '')),
+    notes: silent
+      .filter((item) => reachesOut(podOf(item)))
+      .map(({ title }) => `${title} is left out: it uses its machine, or storage that is no claim`),
+  };
+}
+
+/** A claim of its own class can be bound to no volume that was there before, and leaves none behind. */
+export function withOwnStorage(item: Item): Item {
+  const object = deepCopy(item.object);
+  separate(object);
+  return { ...item, object };
+}
+
+function separate(claim: Partial<PersistentVolumeClaim>): void {
+  delete claim.metadata?.annotations?.[BETA_CLASS_ANNOTATION];
+  const { resources = {}, volumeMode = 'Filesystem' } = claim.spec ?? {};
+  claim.spec = { resources, volumeMode, accessModes: ['ReadWriteOnce'], storageClassName: QUIET_CLASS };
+}
+
+function podOf(item: Item): PodSpec | undefined {
+  const { spec = {} } = item.object as unknown as Rest;
+  return (isPod(item) ? spec : spec.template?.spec) as PodSpec | undefined;
+}
+
+function reachesOut(pod: PodSpec | undefined): boolean {
+  if (pod === undefined) return false;
+  const { hostNetwork, hostPID, hostIPC, resourceClaims = [], volumes = [], containers, initContainers = [] } = pod;
+  return (
+    [hostNetwork, hostPID, hostIPC].includes(true) ||
+    resourceClaims.length > 0 ||
+    volumes.some((volume) => Object.keys(volume).some((field) => !OWN_VOLUMES.has(field))) ||
+    [...containers, ...initContainers].some(
+      ({ ports = [], securityContext: { privileged, capabilities } = {} }) =>
+        ports.some(({ hostPort = 0 }) => hostPort !== 0) ||
+        privileged === true ||
+        capabilities?.add?.some((name) => MACHINE_CAPABILITIES.test(name)) === true,
+    )
+  );
+}
+
+/** One Pod of each workload, which gives way to all others, and no way in from outside. */
+function hushed(given: Item): Item {
+  const item = { ...given, object: deepCopy(given.object) };
+  const { spec = {} } = item.object as unknown as Rest;
+  if (item.kind.resource === 'services') {
+    for (const field of ['externalIPs', 'loadBalancerIP', 'loadBalancerClass', 'externalTrafficPolicy'])
+      delete spec[field];
+    for (const field of ['allocateLoadBalancerNodePorts', 'loadBalancerSourceRanges']) delete spec[field];
+    for (const port of (spec['ports'] ?? []) as Loose[]) delete port['nodePort'];
+    if (spec['type'] !== 'ExternalName') spec['type'] = 'ClusterIP';
+  }
+  const pod = podOf(item);
+  if (pod !== undefined) {
+    delete pod.priority;
+    delete pod.preemptionPolicy;
+    pod.priorityClassName = QUIET_CLASS;
+    // Anti-affinity works both ways: a term that names the original's namespace would keep its Pods off this node.
+    delete pod.affinity?.podAntiAffinity;
+    for (const { ephemeral } of pod.volumes ?? [])
+      if (ephemeral?.volumeClaimTemplate !== undefined) separate(ephemeral.volumeClaimTemplate);
+  }
+  for (const template of (spec['volumeClaimTemplates'] ?? []) as PersistentVolumeClaim[]) separate(template);
+  if (typeof spec['replicas'] === 'number') spec['replicas'] = Math.min(1, spec['replicas']);
+  return item;
+}
+
+/** The claims that the Pods of these workloads use, if each has one Pod. */
+function claimsOf(items: readonly Item[]): Set<string> {
+  const names = new Set<string>();
+  for (const item of items) {
+    for (const { persistentVolumeClaim: claim } of podOf(item)?.volumes ?? []) if (claim) names.add(claim.claimName);
+    const { spec = {} } = item.object as unknown as Rest;
+    const { start = 0 } = (spec['ordinals'] ?? {}) as { start?: number };
+    for (const { metadata } of (spec['volumeClaimTemplates'] ?? []) as KubeObject[])
+      names.add(`${metadata?.name}-${item.object.metadata.name}-${start}`);
+  }
+  return names;
+}

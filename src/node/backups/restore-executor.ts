@@ -1,0 +1,368 @@
+/**
+ * Carries out the steps of a restore, one after the other. It decides nothing: each write is named by a step, and deletions have the uid
+ * that the plan saw as their condition. Read next: restore-steps.ts.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { controllerOf, deepEqual, type KubeObject, type OwnerReference } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
+import { claimsOf, REPLICATED } from '#src/api/volume-binding.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import { found, type Client } from '#src/client/client.ts';
+import { isClaim, isPod, titleOfStored, updated, type Item } from './namespace.ts';
+import { paused, unpaused } from './paused.ts';
+import type { Content } from './restore-claims.ts';
+import type { FillStep, Step, Target } from './restore-steps.ts';
+import { finishSaved, removeSaved } from './saved-states.ts';
+import { claimRefOf, FILLED_BY_RESTORE, isParked, isUnusedFill, parkedRef, policyOf, SET_ASIDE } from './set-aside.ts';
+
+const POLL_MS = 500;
+/** Pods have their grace period, and volumes are detached after them. */
+const GONE_MS = 300_000;
+const SERVED_MS = 30_000;
+/** Controllers write the same objects meanwhile. */
+const CONFLICTS_MAX = 20;
+
+/** The content of volumes in a backup (volume-work.ts). */
+export interface VolumeContents {
+  /** Undefined: the backup has nothing of this volume. */
+  find(id: string): Promise<Content | undefined>;
+  /** Makes the volume `to` with the content of `id`. */
+  fill(id: string, to: FillStep['to']): Promise<void>;
+  /** Removes a replicated volume that `fill` has made, or begun. */
+  drop(id: string): Promise<void>;
+  /** The number of copies of each replicated volume of this cluster, by id. */
+  copies?(): Promise<ReadonlyMap<string, number>>;
+}
+
+export interface Execution {
+  client: Client;
+  clock: Clock;
+  namespace: string;
+  volumes: VolumeContents;
+  save: (step: Extract<Step, { type: 'save' }>) => Promise<void>;
+  /** Called as soon as a new namespace is there, and before anything is in it. */
+  before?: (() => Promise<void>) | undefined;
+  say: (text: string) => void;
+}
+
+/** Returns the objects that could not be written. Any other failure ends the run, since later steps rely on it. */
+export async function execute(steps: readonly Step[], execution: Execution): Promise<string[]> {
+  return await new Executor(execution).run(steps);
+}
+
+/** The owner with its present uid; undefined: it does not exist. */
+export async function findOwner(
+  client: Client,
+  owner: OwnerReference,
+  namespace: string,
+): Promise<OwnerReference | undefined> {
+  const group = owner.apiVersion.includes('/') ? owner.apiVersion.split('/')[0] : '';
+  const kind = client
+    .kinds()
+    .find((one) => one.group === group && one.kind === owner.kind && one.verbs.includes('get'));
+  const object = kind && (await found(client.get(kind, owner.name, kind.namespaced ? { namespace } : {})));
+  const { uid, deletionTimestamp } = object?.metadata ?? {};
+  return uid === undefined || deletionTimestamp !== undefined ? undefined : { ...owner, uid };
+}
+
+class Executor {
+  readonly #of: Execution;
+  readonly #troubles: string[] = [];
+  /** Volumes that were filled, while the namespace is untouched. */
+  #filled: FillStep[] = [];
+
+  constructor(of: Execution) {
+    this.#of = of;
+  }
+
+  async run(steps: readonly Step[]): Promise<string[]> {
+    const writes = steps.filter(({ type }) => type === 'create' || type === 'update');
+    try {
+      for (const step of steps) {
+        if (step === writes[0]) this.#of.say(`brings back ${writes.length} objects`);
+        await this.#perform(step);
+      }
+    } catch (error) {
+      // The first failure says more. The next restore drops what is left.
+      for (const { to } of this.#filled) await this.#drop(to.id, to.id).catch(() => undefined);
+      throw error;
+    }
+    return this.#troubles;
+  }
+
+  async #perform(step: Step): Promise<unknown> {
+    const { client, namespace, say } = this.#of;
+    switch (step.type) {
+      case 'note':
+      case 'keepClaim':
+        return;
+      case 'createAround': {
+        const { kind, object } = step.stored;
+        const { name = '', labels, annotations } = object.metadata ?? {};
+        const { status: _status, ...rest } = object as KubeObject & { status?: unknown };
+        const metadata = { name, ...(labels && { labels }), ...(annotations && { annotations }) };
+        return await this.#attempt(titleOfStored(step.stored), () => client.create(kind, { ...rest, metadata }));
+      }
+      case 'dropUnused':
+        return await this.#drop(step.volume, step.id);
+      case 'fill':
+        say(`fills the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
+        this.#filled.push(step);
+        // First, so that nodes of a cluster without volumes start to carry them, and that the next restore finds the volume.
+        await client.create(PERSISTENT_VOLUMES, step.volume);
+        return await this.#of.volumes.fill(step.from, step.to);
+      case 'createNamespace':
+        await client.create(NAMESPACES, step.object);
+        await this.#of.before?.();
+        return (this.#filled = []);
+      case 'save':
+        await this.#of.save(step);
+        say(`has saved the present state as number ${step.number}`);
+        return (this.#filled = []);
+      case 'retain':
+        return await this.#editVolume(step.volume, (volume) => {
+          const held = JSON.stringify({ namespace, claim: step.claim, policy: policyOf(volume) });
+          volume.metadata.annotations = { ...volume.metadata.annotations, [SET_ASIDE]: held };
+          volume.spec!.persistentVolumeReclaimPolicy = 'Retain';
+        });
+      case 'pause':
+        return await this.#pause(step.target);
+      case 'disown':
+        return await this.#editTarget(step.target, (object) => {
+          const ownerReferences =
+            object.metadata?.ownerReferences?.filter(({ uid }) => !step.owners.includes(uid)) ?? [];
+          return { ...object, metadata: { ...object.metadata, ownerReferences } };
+        });
+      case 'delete':
+        return await this.#delete(step);
+      case 'stopPods':
+        return await this.#stopPods(step.claims);
+      case 'awaitGone':
+        return await this.#until('what was deleted is still there', () => this.#left(step.targets));
+      case 'reserve':
+        return await this.#editVolume(step.volume, (volume) => {
+          const { claimRef } = volume.spec!;
+          const isOurs = claimRef === undefined || (claimRef.namespace === namespace && claimRef.name === step.claim);
+          if (!isOurs && !isParked(volume, 'saved', namespace) && !isParked(volume, 'filling', namespace))
+            throw changed(`the volume ${step.volume} was bound to ${claimRef.namespace}/${claimRef.name}`);
+          volume.spec!.claimRef = claimRefOf(namespace, step.claim);
+        });
+      case 'park':
+        return await this.#editVolume(
+          step.volume,
+          ({ spec }) => (spec!.claimRef = parkedRef('saved', namespace, step.claim)),
+        );
+      case 'create':
+        return await this.#attempt(step.item.title, () => this.#create(step.item));
+      case 'update':
+        return await this.#attempt(step.item.title, () => this.#update(step.item));
+      case 'own':
+        return await this.#attempt(step.item.title, () => this.#own(step.item));
+      case 'release':
+        return await this.#editVolume(step.volume, giveBack);
+      case 'resume':
+        return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpaused));
+      case 'finish':
+        // After troubles the same restore is started again, and `--undo` must still lead to the state before the first start.
+        return this.#troubles.length === 0 && (await finishSaved(client, namespace, step.number));
+      case 'forgetSaved':
+        return await removeSaved(client, namespace, step.numbers);
+      case 'forgetVolume':
+        return await this.#editVolume(step.volume, (volume) => {
+          if (!isParked(volume, 'saved', namespace)) throw changed(`the volume ${step.volume} is in use again`);
+          giveBack(volume);
+          // With the uid of no claim it is Released, as after the deletion of its claim.
+          volume.spec!.claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
+        });
+    }
+  }
+
+  async #attempt(title: string, work: () => Promise<unknown>): Promise<void> {
+    await work().catch((error: unknown) => {
+      if (!this.#troubles.some((one) => one.startsWith(`${title}: `)))
+        this.#troubles.push(`${title}: ${messageOf(error)}`);
+    });
+  }
+
+  /** Reads, changes and writes an object. Returns it as it is then; undefined: it does not exist. */
+  async #edit<T extends KubeObject>(
+    resource: ResourceRef,
+    name: string,
+    change: (object: T) => T | Promise<T>,
+  ): Promise<T | undefined> {
+    const { client, namespace } = this.#of;
+    for (let attempt = 1; ; attempt += 1) {
+      const object = await found(client.get<T>(resource, name, resource === PERSISTENT_VOLUMES ? {} : { namespace }));
+      if (object === undefined) return undefined;
+      const next = await change(object);
+      try {
+        return deepEqual(next, object) ? object : await client.update(resource, next);
+      } catch (error) {
+        if (!isApiError(error, 'Conflict') || attempt === CONFLICTS_MAX) throw error;
+      }
+    }
+  }
+
+  async #editTarget(
+    { kind, name, uid }: Target,
+    change: (object: KubeObject) => KubeObject,
+  ): Promise<KubeObject | undefined> {
+    return await this.#edit(kind, name, (object) => (object.metadata?.uid === uid ? change(object) : object));
+  }
+
+  async #editVolume(name: string, change: (volume: PersistentVolume) => unknown): Promise<void> {
+    const written = await this.#edit<PersistentVolume>(PERSISTENT_VOLUMES, name, (volume) => {
+      const next = structuredClone(volume);
+      change(next);
+      return next;
+    });
+    if (written === undefined) throw changed(`the volume ${name} was deleted`);
+  }
+
+  async #drop(name: string, id: string): Promise<void> {
+    const { client, namespace, volumes } = this.#of;
+    const volume = await this.#edit<PersistentVolume>(PERSISTENT_VOLUMES, name, (one) => {
+      if (!isUnusedFill(one, namespace)) throw changed(`the volume ${name} is in use`);
+      return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
+    });
+    await found(client.delete(PERSISTENT_VOLUMES, name));
+    if (volume?.spec?.csi?.driver === REPLICATED) await volumes.drop(id);
+  }
+
+  /** Waits for a StatefulSet's controller: with a Pod left, or its former policy in mind, it would still delete claims. */
+  async #pause(target: Target): Promise<void> {
+    const { client, namespace, say } = this.#of;
+    say(`stops ${target.title}`);
+    await this.#editTarget(target, (object) => paused(target.kind, object));
+    if (target.kind.resource !== 'statefulsets') return;
+    await this.#until(`${target.title} has not stopped`, async () => {
+      const set = await found(client.get(target.kind, target.name, { namespace }));
+      const { observedGeneration = 0 } =
+        (set as { status?: { observedGeneration?: number } } | undefined)?.status ?? {};
+      if (set === undefined || set.metadata?.deletionTimestamp !== undefined) return [];
+      if (observedGeneration < (set.metadata?.generation ?? 0)) return ['its controller has not seen the change'];
+      return await this.#endPods((pod) => controllerOf(pod)?.uid === target.uid);
+    });
+  }
+
+  /** Returns those that are still there. */
+  async #endPods(isMeant: (pod: Pod) => boolean): Promise<string[]> {
+    const { client, namespace } = this.#of;
+    const pods = (await client.list<Pod>(PODS, { namespace, isLean: true })).items.filter(isMeant);
+    for (const {
+      metadata: { name = '', uid = '', deletionTimestamp },
+    } of pods)
+      if (deletionTimestamp === undefined)
+        await found(client.delete(PODS, name, { namespace, preconditions: { uid } })).catch((error: unknown) => {
+          if (!isApiError(error, 'Conflict')) throw error;
+        });
+    return pods.map(({ metadata }) => `Pod ${metadata.name}`);
+  }
+
+  /** A Pod that a controller creates meanwhile is not scheduled, since its claim is being deleted. */
+  async #stopPods(claims: readonly Target[]): Promise<void> {
+    const names = new Set(claims.map(({ name }) => name));
+    const uses = (pod: Pod): boolean => claimsOf(pod).some((name) => names.has(name));
+    await this.#endPods(uses);
+    await this.#until('claims are still in use', async () => {
+      const left = await this.#left(claims);
+      if (left.length === 0) return [];
+      return [...(await this.#endPods((pod) => uses(pod) && (pod.spec?.nodeName ?? '') !== '')), ...left];
+    });
+  }
+
+  async #delete({ target, orphans, volumeName }: Extract<Step, { type: 'delete' }>): Promise<void> {
+    const { client, namespace } = this.#of;
+    const { kind, name, uid, title } = target;
+    const live = await found(client.get(kind, name, { namespace }));
+    if (live?.metadata?.uid !== uid || live.metadata.deletionTimestamp !== undefined) return;
+    if (volumeName !== undefined && ((live as PersistentVolumeClaim).spec?.volumeName ?? '') !== volumeName)
+      throw changed(`${title} got a volume`);
+    const propagationPolicy = orphans === true ? 'Orphan' : 'Background';
+    await found(client.delete(kind, name, { namespace, propagationPolicy, preconditions: { uid } }));
+  }
+
+  async #left(targets: readonly Target[]): Promise<string[]> {
+    const { client, namespace } = this.#of;
+    const left: string[] = [];
+    for (const { kind, name, uid, title } of targets) {
+      const { metadata } = (await found(client.get(kind, name, { namespace }))) ?? {};
+      if (metadata?.uid === uid)
+        left.push(`${title}${metadata.finalizers ? ` (${metadata.finalizers.join(', ')})` : ''}`);
+    }
+    return left;
+  }
+
+  async #until(what: string, look: () => Promise<string[]>): Promise<void> {
+    const { clock } = this.#of;
+    const untilMs = clock.monotonicMs() + GONE_MS;
+    for (let left = await look(); left.length > 0; left = await look()) {
+      if (clock.monotonicMs() > untilMs)
+        throw new Fault('RESTORE_STUCK', `${what} after ${GONE_MS / 1000} s: ${left.slice(0, 5).join(', ')}`, 'later');
+      await pause(clock, POLL_MS);
+    }
+  }
+
+  async #ownersOf({ owners }: Item): Promise<OwnerReference[]> {
+    const now: OwnerReference[] = [];
+    for (const owner of owners)
+      now.push(...[await findOwner(this.#of.client, owner, this.#of.namespace)].filter((one) => one !== undefined));
+    return now;
+  }
+
+  async #create(item: Item): Promise<void> {
+    const { client, clock, namespace, say } = this.#of;
+    const { kind, title } = item;
+    // A kind is served a moment after its definition was created.
+    const untilMs = clock.monotonicMs() + SERVED_MS;
+    const isServed = (): boolean =>
+      client.kinds().some((one) => one.apiVersion === kind.apiVersion && one.kind === kind.kind);
+    while (kind.custom !== undefined && !isServed() && clock.monotonicMs() < untilMs) await pause(clock, POLL_MS);
+    const object = owned(item.object, await this.#ownersOf(item));
+    try {
+      await client.create(kind, object, { namespace });
+    } catch (error) {
+      // Controllers are quick: the account `default` comes with its namespace, and an operator creates its Pods.
+      if (isApiError(error, 'AlreadyExists'))
+        return isPod(item) && item.owners.length > 0 ? undefined : await this.#update(item);
+      const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
+      if (kind.resource !== 'services' || !/allocated/.test(messageOf(error)) || spec?.ports === undefined) throw error;
+      const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
+      await client.create(kind, free, { namespace });
+      say(`${title} gets another node port: its own is taken`);
+    }
+  }
+
+  async #update(item: Item): Promise<void> {
+    const { kind, object } = item;
+    const { volumeName: wanted } = (isClaim(item) && (object as PersistentVolumeClaim).spec) || {};
+    const written = await this.#edit(kind, object.metadata.name ?? '', async (live) => {
+      const { volumeName = wanted } = (live as PersistentVolumeClaim).spec ?? {};
+      if (wanted !== undefined && volumeName !== wanted)
+        throw new Error(`a controller has created it meanwhile with the volume ${volumeName}, not ${wanted}`);
+      return owned(updated(kind, object, live), await this.#ownersOf(item));
+    });
+    if (written === undefined) throw new Error('somebody has deleted it meanwhile');
+  }
+
+  async #own(item: Item): Promise<void> {
+    const owners = await this.#ownersOf(item);
+    await this.#edit(item.kind, item.object.metadata.name ?? '', (live) => owned(live, owners));
+  }
+}
+
+const changed = (what: string): Fault => new Fault('RESTORE_CHANGED', `${what} after the plan was made`, 'later');
+
+function owned(object: KubeObject, owners: OwnerReference[]): KubeObject {
+  const { ownerReferences: _before, ...metadata } = object.metadata ?? {};
+  return { ...object, metadata: { ...metadata, ...(owners.length > 0 && { ownerReferences: owners }) } };
+}
+
+function giveBack(volume: PersistentVolume): void {
+  volume.spec!.persistentVolumeReclaimPolicy = policyOf(volume);
+  for (const name of [SET_ASIDE, FILLED_BY_RESTORE]) delete volume.metadata.annotations?.[name];
+}

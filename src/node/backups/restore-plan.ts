@@ -1,0 +1,365 @@
+/**
+ * Plans a restore: the objects now, the objects then and the flags give the steps. Pure. An undo is the same plan, with a saved state
+ * in place of the backup. The order of the steps keeps three rules:
+ *   1. New volumes are filled before anything of the application is touched.
+ *   2. Nothing is changed or deleted before the objects are saved and the volumes concerned are retained.
+ *   3. After any step a new plan leads to the same end, or back to the saved state.
+ * Read next: restore-claims.ts (the volume of each claim), restore-steps.ts.
+ */
+import { controllerOf, type KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { StatefulSet } from '#src/api/objects/workloads.ts';
+import { claimsOf } from '#src/api/volume-binding.ts';
+import type { NamespaceBackup } from './namespace-backup.ts';
+import {
+  differencesOf,
+  inOrder,
+  isClaim,
+  isPod,
+  isSnapshot,
+  itemsOf,
+  keyOf,
+  ownerKey,
+  titleOfStored,
+  type Item,
+  type Stored,
+} from './namespace.ts';
+import { canPause, isPaused } from './paused.ts';
+import { quietCopyOf } from './rehearsal-copy.ts';
+import { planClaim, type ClaimFacts, type ClaimPlan } from './restore-claims.ts';
+import { isWork, type Step, type Target } from './restore-steps.ts';
+import { isParked, isUnusedFill, setAsideOf } from './set-aside.ts';
+
+export interface RestoreFacts extends ClaimFacts {
+  backup: NamespaceBackup;
+  /** All objects in the namespace; undefined: it does not exist. */
+  live: readonly Stored[] | undefined;
+  keepsNew: boolean;
+  /** Objects without a namespace that are needed, and that the cluster lacks. */
+  missing: readonly Stored[];
+  /** The `ownerKey` of each owner without a namespace that exists. */
+  outsideOwners: ReadonlySet<string>;
+  /** Titles of the objects whose update the API refuses, because it changes an immutable field. */
+  immutable: ReadonlySet<string>;
+  /** The number of the next saved state. */
+  nextSave: number;
+  /** The same restore was interrupted: the numbers of its first and last saved state, and the objects of the first. */
+  interrupted?: { first: number; last: number; objects: readonly Stored[] };
+}
+
+/** What becomes of one name in the namespace. Without `item` it is removed; without `now` it is added. */
+interface Move {
+  item?: Item;
+  now?: Stored;
+  /** How `item` differs from what is there. */
+  fields: string[];
+  isRecreated: boolean;
+  claim?: ClaimPlan;
+}
+
+export function planSteps(facts: RestoreFacts): Step[] {
+  const { backup, to, live, interrupted } = facts;
+  const { items: wanted, notes } = wantedOf(facts);
+  const moves = movesOf(wanted, facts, notes);
+  const volumes = volumeStepsOf(moves, facts);
+  const { stop, resume } = stopsOf(moves, facts);
+  const deletions = deletionsOf(moves, stop, facts);
+  const fills = moves.flatMap(({ claim }) => (claim?.type === 'fill' ? [claim.step] : []));
+  const work: Step[] = [
+    ...volumes.retain,
+    ...stop.pauses,
+    ...deletions.disown,
+    ...deletions.claims,
+    // Before the old claim is gone, so that a claim which a controller creates in its place gets this volume, too.
+    ...volumes.reserve,
+    ...deletions.others,
+    ...stop.pods,
+    ...deletions.awaitGone,
+    ...volumes.afterClaims,
+    ...writesOf(moves, deletions.disowned),
+    ...volumes.release,
+    ...resume,
+  ];
+  const isSaved = live !== undefined && work.some(isWork);
+  const last = isSaved ? facts.nextSave : interrupted?.last;
+  const continues = interrupted && { continues: interrupted.first };
+  const save: Step = { type: 'save', number: facts.nextSave, ...continues, claims: bindingsOf(live ?? []) };
+  return [
+    ...[...notes, ...snapshotNotes(facts)].map((text): Step => ({ type: 'note', text })),
+    ...facts.missing.map((stored): Step => ({ type: 'createAround', stored })),
+    ...volumes.unused,
+    ...fills,
+    ...(live === undefined ? [{ type: 'createNamespace', object: namespaceFor(backup, to) } as const] : []),
+    ...(isSaved ? [save] : []),
+    ...work,
+    ...(last === undefined ? [] : [{ type: 'finish', number: last } as const]),
+  ];
+}
+
+/** The objects of the backup that this restore brings. */
+export function wantedOf(facts: Pick<RestoreFacts, 'backup' | 'to' | 'isQuiet'>): { items: Item[]; notes: string[] } {
+  const items = itemsOf(facts.backup.objects, facts.to);
+  return facts.isQuiet ? quietCopyOf(items) : { items, notes: [] };
+}
+
+/** Name, uid and volume of each claim that is not a Pod's own, and not being deleted. */
+export function bindingsOf(live: readonly Stored[]): string[] {
+  return itemsOf(live.filter(isClaim), '')
+    .map(({ title, uid, volumeName = '' }) => `${title} ${uid} ${volumeName}`)
+    .toSorted();
+}
+
+const nameOf = ({ object }: Stored): string => object.metadata?.name ?? '';
+const uidOf = ({ object }: Stored): string => object.metadata?.uid ?? '';
+const isLeaving = ({ object }: Stored): boolean => object.metadata?.deletionTimestamp !== undefined;
+const volumeNameOf = ({ object }: Stored): string => (object as PersistentVolumeClaim).spec?.volumeName ?? '';
+const targetOf = (one: Stored): Target => ({
+  kind: one.kind,
+  name: nameOf(one),
+  uid: uidOf(one),
+  title: titleOfStored(one),
+});
+/** The objects that are deleted, for good or to be created again. */
+const deletedOf = (moves: readonly Move[]): Stored[] =>
+  moves.flatMap(({ item, now, isRecreated }) =>
+    now !== undefined && (item === undefined || isRecreated) ? [now] : [],
+  );
+
+function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]): Move[] {
+  const { live = [], to, keepsNew, keepsVolumes } = facts;
+  const stored = new Map(live.map((one) => [titleOfStored(one), one]));
+  const present = new Map(itemsOf(live, to).map((item) => [item.title, item]));
+  const inBackup = new Set(wanted.map(({ title }) => title));
+  const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaim(item))));
+  // An interrupted run may have deleted a younger Pod, or taken the owner from a younger object.
+  for (const item of keepsNew ? itemsOf(facts.interrupted?.objects ?? [], to) : []) {
+    const there = present.get(item.title);
+    if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
+    else if (isPod(item)) younger.set(item.title, item);
+  }
+  const targets = inOrder([...wanted, ...[...younger.values()].filter(({ title }) => !inBackup.has(title))]);
+  const owners = new Set([...targets.map(keyOf), ...facts.outsideOwners]);
+  const known = new Set([...owners, ...[...present.values()].map(keyOf)]);
+  const owned = (item: Item, by: ReadonlySet<string>): Item => ({
+    ...item,
+    owners: item.owners.filter((one) => by.has(ownerKey(one))),
+  });
+
+  const moves: Move[] = [];
+  for (const target of targets) {
+    const { title } = target;
+    const [now, there] = [stored.get(title), present.get(title)];
+    if (now !== undefined && there === undefined && !isLeaving(now) && !isPod(now)) {
+      notes.push(`${title} stays as it is: it has finished, or belongs to a controller now`);
+      continue;
+    }
+    let item = owned(target, owners);
+    let claim: ClaimPlan | undefined;
+    if (isClaim(item)) {
+      const state = { present: there, isLeaving: now !== undefined && there === undefined };
+      claim = inBackup.has(title) ? planClaim(item, state, facts) : { type: 'keep', why: 'it is not in the backup' };
+      item =
+        claim.type === 'keep' ? { ...item, object: { ...there!.object, metadata: item.object.metadata } } : claim.item;
+    }
+    const compared = claim === undefined || claim.type === 'keep' ? item : owned(target, owners);
+    const fields = there === undefined ? [] : differencesOf(owned(there, known), compared);
+    const isReplaced = claim === undefined ? there === undefined || facts.immutable.has(title) : claim.type !== 'keep';
+    moves.push({
+      item,
+      fields,
+      isRecreated: now !== undefined && isReplaced,
+      ...(now && { now }),
+      ...(claim && { claim }),
+    });
+  }
+  const staying = new Set(targets.map(({ title }) => title));
+  // A claim that an interrupted run has deleted may still wait for its Pods.
+  const isOurs = (one: Stored): boolean =>
+    isClaim(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
+  for (const [title, now] of stored)
+    if (!staying.has(title) && (present.has(title) || isOurs(now))) moves.push({ now, fields: [], isRecreated: false });
+  // A Pod without a built-in controller is the only record of itself.
+  const claims = new Set(deletedOf(moves).filter(isClaim).map(nameOf));
+  for (const move of moves) if (move.item && move.now && usesAny(move.now, claims)) move.isRecreated = true;
+  return moves;
+}
+
+const heldIn = (volume: PersistentVolume | undefined, namespace: string): boolean =>
+  volume !== undefined && setAsideOf(volume)?.namespace === namespace;
+const usesAny = (one: Stored, claims: ReadonlySet<string>): boolean =>
+  isPod(one) && claimsOf(one.object as Pod).some((name) => claims.has(name));
+
+function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: RestoreFacts) {
+  const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', Step[]> = {
+    ...{ unused: [], retain: [], reserve: [], afterClaims: [], release: [] },
+  };
+  /** The volumes that claims give up, with the names of these. A Pending claim may name a volume that is somebody else's. */
+  const given = new Map<string, string>();
+  for (const claim of deletedOf(moves).filter(isClaim)) {
+    const volume = volumes.get(volumeNameOf(claim));
+    const { namespace, name } = volume?.spec?.claimRef ?? {};
+    if (namespace === to && name === nameOf(claim)) given.set(volumeNameOf(claim), nameOf(claim));
+  }
+  for (const [volume, claim] of given) steps.retain.push({ type: 'retain', claim, volume });
+  const used = new Set<string>();
+  for (const { claim: plan, item, now } of moves) {
+    if (plan === undefined) continue;
+    const claim = nameOf(item!);
+    const volume = plan.type === 'keep' ? volumeNameOf(now!) : volumeNameOf(item!);
+    const isAttached = plan.type === 'create' && plan.fate.fate === 'attached';
+    if (isAttached && !given.has(volume)) steps.retain.push({ type: 'retain', claim, volume });
+    if (isAttached || plan.type === 'fill')
+      (given.has(volume) ? steps.afterClaims : steps.reserve).push({ type: 'reserve', claim, volume });
+    if (isAttached || (plan.type === 'keep' && heldIn(volumes.get(volume), to)))
+      steps.release.push({ type: 'release', volume });
+    used.add(volume);
+  }
+  const named = new Set(live.filter(isClaim).map(volumeNameOf));
+  for (const [name, volume] of volumes) {
+    if (used.has(name) || volume.metadata.deletionTimestamp !== undefined) continue;
+    const isLeftOver = heldIn(volume, to) && !named.has(name) && !isParked(volume, 'saved', to);
+    const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
+    const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideOf(volume)?.claim : undefined);
+    if (claim !== undefined) steps.afterClaims.push({ type: 'park', claim, volume: name });
+    else if (isUnusedFill(volume, to) && !named.has(name))
+      steps.unused.push({ type: 'dropUnused', volume: name, id: volume.spec?.csi?.volumeHandle ?? name });
+  }
+  return steps;
+}
+
+interface Stop {
+  pauses: Step[];
+  pods: Step[];
+  /** The uids of the Pods that end. */
+  ending: string[];
+}
+
+function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: Stop; resume: Step[] } {
+  const byUid = new Map(live.map((one) => [uidOf(one), one]));
+  const deleted = new Set(deletedOf(moves));
+  const claims = [...deleted].filter(isClaim);
+  const names = new Set(claims.map(nameOf));
+  const ours = new Set(moves.flatMap(({ now }) => now ?? []));
+  const [paused, stops] = [new Set<Stored>(), new Set<string>()];
+  const ownersOf = (pod: Stored): Stored[] => {
+    const chain = [pod];
+    for (let next = byUid.get(controllerOf(pod.object)?.uid ?? ''); next !== undefined && !chain.includes(next);) {
+      chain.push(next);
+      next = byUid.get(controllerOf(next.object)?.uid ?? '');
+    }
+    return chain;
+  };
+  const users = live.filter((one) => usesAny(one, names));
+  for (const chain of users.map(ownersOf)) {
+    const workload = chain.findLast((one) => canPause(one.kind) && ours.has(one));
+    if (workload !== undefined && !deleted.has(workload)) paused.add(workload);
+    stops.add(titleOfStored(workload ?? chain.at(-1)!));
+  }
+  for (const { now, item } of moves)
+    if (now && mayDeleteClaims(now, deleted.has(now) ? undefined : item)) paused.add(now);
+  const ending = live.filter((one) => isPod(one) && ownersOf(one).some((owner) => paused.has(owner)));
+  const resumed = [...ours].filter((one) => (paused.has(one) || isPaused(one.object)) && !deleted.has(one));
+  return {
+    stop: {
+      pauses: [...paused].map((one) => ({ type: 'pause', target: targetOf(one) })),
+      pods: claims.length === 0 ? [] : [{ type: 'stopPods', claims: claims.map(targetOf), stops: [...stops] }],
+      ending: [...users, ...ending].map(uidOf),
+    },
+    resume: resumed.map((one) => ({ type: 'resume', target: targetOf(one) })),
+  };
+}
+
+/** Whether the retention policy of a StatefulSet would delete claims when it becomes `next`, or is deleted. */
+function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): boolean {
+  if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
+  const [before, after] = [(object as StatefulSet).spec, (next?.object as StatefulSet | undefined)?.spec];
+  if (after === undefined) return before?.persistentVolumeClaimRetentionPolicy?.whenDeleted === 'Delete';
+  const isSmaller =
+    (after.replicas ?? 1) < (before?.replicas ?? 1) || after.ordinals?.start !== before?.ordinals?.start;
+  // Paused by an interrupted run, it may still have Pods.
+  return (isSmaller || isPaused(object)) && after.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete';
+}
+
+function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: RestoreFacts) {
+  const deleted = deletedOf(moves);
+  const replaced = new Set(moves.flatMap(({ now, item }) => (item && now) ?? []));
+  const staying = new Set([...replaced, ...live.filter(isSnapshot)]).difference(new Set(deleted));
+  const ownersOf = ({ object }: Stored): string[] => (object.metadata?.ownerReferences ?? []).map(({ uid }) => uid);
+  const dependents = Map.groupBy(
+    live.flatMap((one) => ownersOf(one).map((owner) => ({ owner, one }))),
+    ({ owner }) => owner,
+  );
+  // All that the garbage collector takes along. A Set also visits what is added while it is iterated.
+  const doomed = new Set([...deleted.map(uidOf), ...ending]);
+  for (const uid of doomed)
+    for (const { one } of dependents.get(uid) ?? []) if (!staying.has(one)) doomed.add(uidOf(one));
+  const disowned = new Set([...staying].filter((one) => ownersOf(one).some((uid) => doomed.has(uid))));
+  const deletion = (one: Stored): Step => ({
+    ...{ type: 'delete', target: targetOf(one), isReplaced: replaced.has(one) },
+    ...(isClaim(one) && { volumeName: volumeNameOf(one) }),
+    ...(one.kind.custom && dependents.get(uidOf(one))?.some((own) => staying.has(own.one)) && { orphans: true }),
+  });
+  const awaitGone: Step[] = deleted.length === 0 ? [] : [{ type: 'awaitGone', targets: deleted.map(targetOf) }];
+  return {
+    disowned,
+    disown: [...disowned].map((one): Step => ({
+      type: 'disown',
+      target: targetOf(one),
+      owners: ownersOf(one).filter((uid) => doomed.has(uid)),
+    })),
+    claims: deleted.filter(isClaim).map(deletion),
+    others: deleted.filter((one) => !isClaim(one)).map(deletion),
+    awaitGone,
+  };
+}
+
+function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>): Step[] {
+  const [writes, owns]: [Step[], Step[]] = [[], []];
+  for (const { item, now, fields, isRecreated, claim } of moves) {
+    if (item === undefined) continue;
+    if (claim?.type === 'keep') writes.push({ type: 'keepClaim', claim: nameOf(item), why: claim.why });
+    const isCreated = now === undefined || isRecreated;
+    const fate = claim?.type === 'create' && { fate: claim.fate };
+    if (isCreated) writes.push({ type: 'create', item, ...(isRecreated && { replaces: fields }), ...fate });
+    else if (fields.length > 0) writes.push({ type: 'update', item, fields });
+    if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now)))
+      owns.push({ type: 'own', item });
+  }
+  return [...writes, ...owns];
+}
+
+function snapshotNotes({ backup, live = [], isQuiet }: RestoreFacts): string[] {
+  if (isQuiet) return [];
+  const [then, now] = [backup.objects.filter(isSnapshot), live.filter(isSnapshot)];
+  const lacking = (these: Stored[], others: Stored[]): string[] =>
+    these.filter((one) => !others.some((other) => uidOf(other) === uidOf(one))).map(nameOf);
+  return [
+    ...lacking(then, now).map((name) => `VolumeSnapshot ${name} is not restored: a backup has no content of snapshots`),
+    ...lacking(now, then).map(
+      (name) => `VolumeSnapshot ${name} is younger, and stays: its deletion could not be undone`,
+    ),
+  ];
+}
+
+function namespaceFor({ namespace }: NamespaceBackup, name: string): KubeObject {
+  const { labels: { 'kubernetes.io/metadata.name': _own, ...labels } = {}, annotations } = namespace?.metadata ?? {};
+  return { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels, ...(annotations && { annotations }) } };
+}
+
+/** The steps of `--forget`. A volume that a claim uses again is not given up. */
+export function planForgetSteps(facts: {
+  to: string;
+  saved: readonly number[];
+  volumes: readonly PersistentVolume[];
+}): Step[] {
+  const volumes = facts.volumes.flatMap((volume): Step[] => {
+    const held = setAsideOf(volume);
+    if (held === undefined || !isParked(volume, 'saved', facts.to)) return [];
+    return [{ type: 'forgetVolume', claim: held.claim, volume: volume.metadata.name ?? '', policy: held.policy }];
+  });
+  // The states first: one whose volumes are gone could not be brought back.
+  return facts.saved.length + volumes.length === 0
+    ? []
+    : [{ type: 'forgetSaved', numbers: [...facts.saved] }, ...volumes];
+}

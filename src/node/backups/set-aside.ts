@@ -1,0 +1,57 @@
+/**
+ * The PersistentVolumes that a restore holds. A volume whose claim is replaced or removed is set aside: it gets the policy Retain and is
+ * reserved for a name in kube-system, so that nothing deletes or binds it until `--undo` or `--forget`. Pure.
+ */
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+
+/** Its value is a `SetAside` as JSON. */
+export const SET_ASIDE = 'kontiki/set-aside-by-restore';
+/** On a volume that a restore has created for a claim which is still to come. */
+export const FILLED_BY_RESTORE = 'kontiki/filled-by-restore';
+
+export interface SetAside {
+  namespace: string;
+  claim: string;
+  /** The reclaim policy of before. */
+  policy: string;
+}
+
+type ClaimRef = NonNullable<NonNullable<PersistentVolume['spec']>['claimRef']>;
+
+export function setAsideOf({ metadata }: PersistentVolume): SetAside | undefined {
+  try {
+    const found = JSON.parse(metadata.annotations?.[SET_ASIDE] ?? 'null') as SetAside | null;
+    return typeof found?.policy === 'string' ? found : undefined;
+  } catch {
+    return undefined; // Somebody has overwritten it: the volume is theirs now.
+  }
+}
+
+/** The policy that its owner has chosen. */
+export const policyOf = (volume: PersistentVolume): string =>
+  setAsideOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
+
+export const claimRefOf = (namespace: string, name: string): ClaimRef => ({
+  ...{ apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name },
+});
+
+/** `kontiki volume` and `kubectl get pv` show this name. Names of namespaces have no dots. */
+export const parkedRef = (why: 'saved' | 'filling', namespace: string, claim: string): ClaimRef =>
+  claimRefOf(SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
+
+export const isParked = ({ spec }: PersistentVolume, why: 'saved' | 'filling', namespace: string): boolean =>
+  spec?.claimRef?.namespace === SETTINGS_NAMESPACE &&
+  spec.claimRef.name?.startsWith(`restore-${why}.${namespace}.`) === true;
+
+/** `claim`: NAMESPACE/NAME. */
+export const isParkedClaim = (claim: string): boolean =>
+  ['saved', 'filling'].some((why) => claim.startsWith(`${SETTINGS_NAMESPACE}/restore-${why}.`));
+
+/** An interrupted restore has filled it, and no claim was ever bound to it. */
+export function isUnusedFill(volume: PersistentVolume, namespace: string): boolean {
+  const { metadata, spec: { claimRef } = {} } = volume;
+  if (metadata.annotations?.[FILLED_BY_RESTORE] === undefined || metadata.annotations[SET_ASIDE] !== undefined)
+    return false;
+  return isParked(volume, 'filling', namespace) || (claimRef?.namespace === namespace && (claimRef.uid ?? '') === '');
+}

@@ -1,0 +1,257 @@
+/** What a restore does with claims, snapshots and saved states, and that a rehearsal touches nothing of the original. */
+import test from 'ava';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { wordsOf } from '#src/cli/commands/restore.ts';
+import { coverageOf } from '#src/node/backups/coverage.ts';
+import { storedKinds } from '#src/node/backups/namespace.ts';
+import { rehearse } from '#src/node/backups/rehearsals.ts';
+import {
+  planForget,
+  planRestore,
+  planUndo,
+  type Plan,
+  type Restore,
+  type RestoreOptions,
+} from '#src/node/backups/restore.ts';
+import type { Restores } from '#src/node/backups/restores.ts';
+import {
+  claimText,
+  dying,
+  handMadeText,
+  podSpecText,
+  RestoreWorld,
+  setText,
+  snapshotText,
+  workloadText,
+  type Backup,
+} from './restore-world.ts';
+
+async function worldWith(...texts: string[]): Promise<RestoreWorld> {
+  const world = await RestoreWorld.create();
+  await world.apply(texts.join('\n---\n'));
+  await world.plane.pass(5000);
+  await world.write('monday');
+  return world;
+}
+
+const localOf = ({ plane }: RestoreWorld) => ({ client: plane.admin, clock: plane.clock, to: 'shop' });
+const planned = (world: RestoreWorld, saved: Backup, more: Partial<RestoreOptions> = {}): Promise<Restore> =>
+  planRestore({ ...localOf(world), ...saved, uuid: world.uuid, ...more });
+
+async function done({ plane }: RestoreWorld, planning: Promise<Restore>): Promise<Plan> {
+  const restore = await plane.run(planning);
+  const troubles = await plane.run(restore.run(() => undefined));
+  if (troubles.length > 0) throw new Error(troubles.join('; '));
+  await plane.pass(8000);
+  return restore.plan;
+}
+
+const contentOf = async (world: RestoreWorld, claim: string): Promise<string | undefined> =>
+  world.content.get(await world.volumeOf(claim));
+const fatesOf = ({ volumes }: Plan): string[] =>
+  volumes.map(({ claim, fate, volume = '' }) => `${claim} ${fate} ${volume}`.trim());
+
+test('a claim that the preview keeps stays, though its StatefulSet deletes claims with itself and its Pods', async (t) => {
+  const world = await worldWith(
+    setText('s', 'persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Delete }'),
+  );
+  const saved = await world.backUp();
+  await world.write('friday');
+  const plan = await done(world, planned(world, saved));
+  t.deepEqual(
+    [await contentOf(world, 'data-s-0'), await contentOf(world, 'files-s-0')],
+    ['data-s-0 monday', 'files-s-0 friday'],
+  );
+  const words = wordsOf({ plan, backup: 'it' }).join('\n');
+  t.regex(
+    words,
+    /^files-s-0 +stays as it is +a local-path claim is in backups only with the annotation kontiki\/backup=files$/m,
+  );
+  t.regex(
+    words,
+    /^stopped meanwhile: StatefulSet s\n\nsaved first, as state 1: the objects, and the present volumes of data-s-0$/m,
+  );
+});
+
+test('claims of hand-made volumes get their own back, a copy gets none of them, and a snapshot is not taken again', async (t) => {
+  const world = await worldWith(
+    ...[handMadeText('one'), handMadeText('two'), snapshotText('monday', 'orders')],
+    ...[claimText('orders', 'hand', 'volumeName: one'), claimText('cache', 'hand', 'volumeName: two')],
+    claimText('clone', 'local-path', 'dataSource: { kind: PersistentVolumeClaim, name: orders }'),
+  );
+  const saved = await world.backUp();
+  const copy = await done(world, planned(world, saved, { to: 'copy' }));
+  t.deepEqual(fatesOf(copy), ['cache waiting two-copy', 'clone empty', 'orders waiting one-copy']);
+  await world.delete('Namespace', 'shop');
+  await world.plane.pass(30_000);
+  await world.patch('PersistentVolume', 'two', { spec: { claimRef: null } });
+  const plan = await done(world, planned(world, saved));
+  t.deepEqual(fatesOf(plan), ['cache attached two', 'clone empty', 'orders attached one']);
+  const claims = await world.list<PersistentVolumeClaim>('PersistentVolumeClaim');
+  t.deepEqual(
+    claims.map(({ spec, status }) => [spec?.volumeName, status?.phase, spec?.dataSource]),
+    [
+      ['two', 'Bound', undefined],
+      [undefined, 'Pending', undefined],
+      ['one', 'Bound', undefined],
+    ],
+  );
+  t.deepEqual(plan.notes, ['VolumeSnapshot monday is not restored: a backup has no content of snapshots']);
+  t.deepEqual(await world.list('VolumeSnapshot'), []);
+});
+
+test('each restore saves a state of its own; undo goes back one by one, and only --forget deletes data', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const saved = await world.backUp();
+  for (const day of ['tuesday', 'friday']) {
+    await world.write(day);
+    await done(world, planned(world, saved));
+  }
+  await world.write('sunday');
+  const seen: (string | undefined)[] = [];
+  for (const number of [undefined, undefined, 3]) {
+    await done(world, planUndo({ ...localOf(world), number }));
+    seen.push(await contentOf(world, 'data'));
+  }
+  t.deepEqual(seen, ['data friday', 'data tuesday', 'data sunday']);
+  await t.throwsAsync(world.plane.run(planUndo(localOf(world))), {
+    message: /^no restore in place of shop is left to undo; --saved NUMBER returns to one of 1 /,
+  });
+  const { forgets } = await done(world, planForget(localOf(world)));
+  t.deepEqual(
+    [forgets?.saved, forgets?.volumes.map(({ isDeleted }) => isDeleted)],
+    [
+      [1, 2, 3, 4, 5],
+      [true, true],
+    ],
+  );
+  t.deepEqual([...world.content.values()], ['data sunday']);
+});
+
+test('a plan that the namespace has outdated is refused before its first write', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const client = dying(world.plane.admin);
+  const saved = await world.backUp();
+  const restore = await world.plane.run(planned(world, saved, { client }));
+  await world.apply('{ apiVersion: v1, kind: ConfigMap, metadata: { name: late } }');
+  await t.throwsAsync(world.plane.run(restore.run(() => undefined)), { code: 'RESTORE_CHANGED' });
+  t.deepEqual(client.writes, []);
+
+  const late = () =>
+    world.plane.admin.create(world.kind('PersistentVolumeClaim'), JSON.parse(LATE_CLAIM) as KubeObject, {
+      namespace: 'shop',
+    });
+  const volumes = { ...saved.volumes, fill: async () => void (await late()) };
+  await t.throwsAsync(done(world, planned(world, saved, { volumes })), { message: /the claims of shop changed/ });
+  t.is(await contentOf(world, 'data'), 'data monday');
+  t.truthy(await world.get('ConfigMap', 'late'));
+});
+const LATE_CLAIM =
+  '{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"name":"late"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}}}}';
+
+test('claims whose content is in no backup are named, unless they need none', async (t) => {
+  const annotated = (value: string): string =>
+    claimText(value, 'local-path', '', `annotations: { kontiki/backup: ${value} }`);
+  const world = await worldWith(
+    ...[annotated('files'), annotated('none'), annotated('typo'), claimText('unused', 'local-path'), setText('s')],
+    workloadText('Deployment', 'web', podSpecText(['files', 'none', 'typo'])),
+  );
+  const id = await world.volumeOf('files');
+  await world.patch('PersistentVolume', id, { metadata: { annotations: { 'local-path.kontiki/used': 'yes' } } });
+  t.deepEqual(coverageOf(await world.list('PersistentVolumeClaim'), await world.list('PersistentVolume')), {
+    directories: [{ claim: 'shop/files', id, node: 'n1' }],
+    replicated: ['shop/data-s-0'],
+    uncovered: ['shop/files-s-0', 'shop/typo'],
+  });
+});
+
+test('a rehearsal writes nothing of the original, and its Pods have no way to its data', async (t) => {
+  const container = (more: string): string => `{ containers: [{ name: c, image: a, ${more} }] }`;
+  const apart =
+    'affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: a, namespaces: [shop], labelSelector: {} }] } }';
+  const world = await worldWith(
+    ...[
+      setText('db'),
+      handMadeText('disk'),
+      claimText('orders', 'hand', 'volumeName: disk'),
+      snapshotText('monday', 'orders'),
+    ],
+    workloadText('Deployment', 'web', podSpecText(['orders'], apart)),
+    workloadText(
+      'Deployment',
+      'nfs',
+      '{ containers: [{ name: c, image: a }], volumes: [{ name: v, nfs: { server: s, path: /shop } }] }',
+    ),
+    workloadText(
+      'Deployment',
+      'csi',
+      '{ containers: [{ name: c, image: a }], volumes: [{ name: v, csi: { driver: d.example.com } }] }',
+    ),
+    workloadText('Deployment', 'root', container('securityContext: { privileged: true }')),
+    workloadText('Deployment', 'admin', container('securityContext: { capabilities: { add: [SYS_ADMIN] } }')),
+    '{ apiVersion: example.com/v1, kind: Database, metadata: { name: main } }',
+    '{ apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: { name: shop }, roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit }, subjects: [{ kind: ServiceAccount, name: default, namespace: shop }] }',
+  );
+  await world.patch('PersistentVolume', await world.volumeOf('data-db-0'), {
+    spec: { persistentVolumeReclaimPolicy: 'Retain' },
+  });
+  const saved = await world.backUp();
+  // The original's volume is free, and would suit the copy's claim.
+  await world.delete('Deployment', 'web');
+  await world.delete('VolumeSnapshot', 'monday');
+  await world.delete('PersistentVolumeClaim', 'orders');
+  await world.plane.pass(5000);
+  await world.patch('PersistentVolume', 'disk', { spec: { claimRef: null } });
+  await world.write('friday');
+  await world.plane.pass(5000);
+  const { admin, clock, run } = world.plane;
+  async function original(): Promise<unknown> {
+    const kinds = storedKinds(admin.kinds()).filter(({ resource }) => resource !== 'events');
+    const all = [await world.list('PersistentVolume'), await world.list('ClusterRoleBinding')];
+    for (const kind of kinds) all.push((await run(admin.list(kind, { namespace: 'shop' }))).items);
+    return [all.flat().map(({ metadata }) => `${metadata?.name} ${metadata?.resourceVersion}`), [...world.content]];
+  }
+  const before = await original();
+  const known = new Set((await world.list<PersistentVolume>('PersistentVolume')).map(({ metadata }) => metadata.name));
+
+  const client = dying(admin);
+  const copy = { pods: [] as Pod[], claims: [] as PersistentVolumeClaim[] };
+  const open: Restores['open'] = async ({ to = '' }, more) => {
+    const restore = await planned(world, saved, { client, to, ...more });
+    const watched: Restore['run'] = async (say) => {
+      const troubles = await restore.run(say);
+      await new Promise<void>((resolve) => clock.after(5000, resolve));
+      copy.pods = (await admin.list<Pod>(world.kind('Pod'), { namespace: to })).items;
+      copy.claims = (
+        await admin.list<PersistentVolumeClaim>(world.kind('PersistentVolumeClaim'), { namespace: to })
+      ).items;
+      return troubles;
+    };
+    return { backup: 'it', restore: { plan: restore.plan, run: watched } };
+  };
+  const dataplane = { capabilities: () => Promise.resolve({ mode: 'sim' as const, limits: [], ipv6: false }) };
+  t.like(await run(rehearse('shop', { client, clock, dataplane, restores: { open, routes: [] } })), {
+    isGood: true,
+    why: undefined,
+  });
+  await world.plane.pass(10_000);
+
+  t.deepEqual(await original(), before, 'also, no volume is left behind');
+  const foreign = client.writes.filter(
+    (write) => !/ kontiki-rehearsal\/| \/kontiki-rehearsal$| persistentvolumes \/pvc-id-/.test(write),
+  );
+  t.deepEqual(foreign, []);
+  t.deepEqual(
+    copy.pods.map(({ metadata, spec }) => [metadata.labels?.['app'], spec?.affinity?.podAntiAffinity]),
+    [
+      ['db', undefined],
+      ['web', undefined],
+    ],
+  );
+  t.deepEqual(
+    copy.claims.map(({ spec, status }) => [status?.phase, known.has(spec?.volumeName)]),
+    Array.from({ length: 3 }, () => ['Bound', false]),
+  );
+});
