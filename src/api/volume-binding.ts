@@ -36,6 +36,8 @@ export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 /** The scheduler sets this on a claim that waits for its first Pod. */
 export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
+/** On a claim whose data nobody will want back: the copies of its replicated volume are not kept after its deletion. */
+export const SCRATCH_ANNOTATION = 'kontiki/scratch';
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
 export function classOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {

@@ -56,6 +56,12 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
     looks: true,
   },
+  check: {
+    summary:
+      'prove the cluster with real Pods on every node: network, Services, DNS, Ingress, volumes; exit 1 on a failure',
+    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).FLAGS }],
+    run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
+  },
   member: {
     summary: 'who votes: list, promote, demote or remove members',
     forms: async () => [

@@ -64,6 +64,20 @@ b
 
 0 errors, 1 warning`,
   },
+  check: {
+    about:
+      'Run it after an installation, an upgrade or a change of the network ([what it tests](operations.md#prove-the-cluster)).',
+    text: `
+$ kontiki check
+NODE   pods   pod-to-pod   cluster-ip   node-port   dns   policy   ingress   logs   exec   claim/local-path   claim/replicated
+n1     ✔      ✘            ✔            ✔           ✔     ✔        ✔         ✔      ✔      ✔                  ✔
+n2     ✔      ✔            ✔            ✔           ✔     ✔        ✔         ✔      ✔      ✔                  -
+
+✘ pod-to-pod failed on n1: the Pod on n2 (10.64.1.3): the connection timed out
+- claim/replicated not measured on n2: replicated volumes need /dev/fuse: load the kernel module fuse
+
+20 passed, 1 failed, 1 not measured   26.9 s`,
+  },
   member: {
     about:
       'The cluster [chooses its voters](operations.md#members) by itself, so this is mostly for a machine that does not come back. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',

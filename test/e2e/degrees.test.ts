@@ -1,6 +1,7 @@
 /** The tour's core in every degree of privilege (every degree of privilege works); root with everything is tour.test.ts. */
 import { readFileSync, readdirSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
+import type { Report } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import {
@@ -27,6 +28,8 @@ interface Degree {
   servicePort: number;
   /** What the node's condition has to say. */
   limit: RegExp;
+  /** The tests of `kontiki check` that such a node cannot do. */
+  notMeasured: string[];
 }
 
 /** Processes that carry the lab's id in their environment. */
@@ -91,6 +94,15 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
     t.regex((await lab.kubectl('logs', 'deploy/hello')).stdout, /listens on/);
     const exec = await lab.kubectl('exec', 'deploy/hello', '--', 'sh', '-c', 'exit 7');
     t.is(exec.code, 7, exec.stderr);
+    if (isLong || degree.lab.user === 'nobody') {
+      const checked = await lab.kontiki('check', '--json', '--timeout', '300');
+      t.is(checked.code, 0, checked.stdout + checked.stderr);
+      const tests = Object.entries((JSON.parse(checked.stdout) as Report).nodes['n1'] ?? {});
+      t.deepEqual(
+        tests.flatMap(([name, { outcome }]) => (outcome === 'passed' ? [] : [name])),
+        degree.notMeasured,
+      );
+    }
 
     if (degree.lab.nodes !== 1) await loseLeader(t, lab, answers);
     const down = await lab.kontiki('down');
@@ -113,6 +125,7 @@ needs('root (to become nobody), network namespaces and kubectl', canRun, { seria
       nodeIp: /^127\.\d+\.\d+\.1$/,
       servicePort: 10_080,
       limit: /not root:.*default\/hello:80 answers on \S+:10080/,
+      notMeasured: ['dns', 'policy', 'claim/replicated'],
     }),
 );
 
@@ -125,6 +138,7 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
       nodeIp: /^127\.\d+\.\d+\.1$/,
       servicePort: 80,
       limit: /the programs nft are missing/,
+      notMeasured: ['policy'],
     }),
 );
 
@@ -137,5 +151,6 @@ needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngi
       nodeIp: /^(10|172|192)\./,
       servicePort: 10_080,
       limit: /not root/,
+      notMeasured: ['cluster-ip', 'dns', 'policy', 'claim/replicated'],
     }),
 );

@@ -27,6 +27,7 @@ const NOT_RUN: [RegExp, string][] = [
   ...(isLong
     ? []
     : ([
+        [/^kontiki check\b/, 'run by check.test.ts'],
         [/^kontiki sim /, 'test/lab/sim/command.test.ts has its flags'],
         [/^kontiki lab init$/, 'test/lab/answers.test.ts has the file that it writes'],
       ] satisfies [RegExp, string][])),
@@ -81,6 +82,7 @@ async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line
   if (NOT_RUN.some(([lines]) => lines.test(line))) return;
   // npm itself costs a second a line; that the script is there is seen once.
   const command = line
+    .replace(/^kontiki check\b/, '$& --timeout 300')
     .replace(/^kontiki /, `${process.execPath} src/main.ts `)
     .replace(/--seeds \d+(?!.*--shrink)/, `--seeds 1${isLong ? '' : ' --writes 20'}`)
     .replace(FOR_EVER, (found) => found.replace(' &', ''));

@@ -253,6 +253,7 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
       await world.started();
       world.clusterIp = (await machines.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}')).stdout;
       await acrossMachines(t, world);
+      if (Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0) await passesCheck(t, machines);
       await cutLinks(t, world);
       await deaths(t, world);
       const seconds = Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0);
@@ -266,6 +267,12 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
     }
   },
 );
+
+async function passesCheck(t: ExecutionContext, { kontiki }: Machines): Promise<void> {
+  const { code, stdout, stderr } = await kontiki('check', '--timeout', '300');
+  t.is(code, 0, stdout + stderr);
+  t.notRegex(stdout, /^- .*(pod-to-pod|cluster-ip|node-port|ingress)/m);
+}
 
 const HEADLESS = `
 apiVersion: v1
@@ -341,6 +348,7 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
           return true;
         });
       t.is(await ask(one, `http://${await world.ipOn(two)}:8080/`, 1), 'm2');
+      if (Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0) await passesCheck(t, machines);
       await asksAgent(t, machines, two);
       await findsHistory(machines, two);
     } catch (error) {

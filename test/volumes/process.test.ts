@@ -570,6 +570,9 @@ test('a copy that the records name no more is kept for a day, and used again whe
   };
   const free = async (): Promise<number> => await Promise.resolve(0.5);
 
+  await make('pvc-scratch-1', 'one');
+  await removed.add('pvc-scratch-1', 0);
+  t.deepEqual(await removed.usedBytes(), [], 'the volume of a check is not kept');
   await make('a', 'one');
   await removed.add('a', 0);
   t.deepEqual(readdirSync(join(folder, 'copies')), []);

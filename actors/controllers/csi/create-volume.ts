@@ -3,6 +3,8 @@ import {
   abilitiesOf,
   capabilitiesOf,
   CSI_FINALIZER,
+  REPLICATED,
+  SCRATCH_ANNOTATION,
   SELECTED_NODE,
   VOLUME_PROTECTION,
   isBound,
@@ -32,6 +34,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { findStored } from '../pod-writes.ts';
+import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 export const DELETION_SECRET = 'volume.kubernetes.io/provisioner-deletion-secret';
@@ -56,7 +59,8 @@ export async function createVolume(
   const chosen = annotations?.[SELECTED_NODE];
   const driver = storageClass.provisioner;
   // The volume's name, by which a driver recognises a second attempt.
-  const volumeName = `pvc-${uid}`;
+  const isScratch = driver === REPLICATED && annotations?.[SCRATCH_ANNOTATION] === 'true';
+  const volumeName = `${isScratch ? SCRATCH_VOLUME : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
   const given = (key: string): string | undefined => parameters[`${PREFIX}${key}`];
   const secretRef = (purpose: string): SecretReference | undefined => {

@@ -81,3 +81,6 @@ export interface Archives {
   /** Resolves when the files are on the disk. */
   unpack(path: string, archive: AsyncIterable<Uint8Array>): Promise<void>;
 }
+
+/** Begins the name of a replicated volume whose copies are not kept after its deletion, as those of `kontiki check`. */
+export const SCRATCH_VOLUME = 'pvc-scratch-';

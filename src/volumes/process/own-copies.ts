@@ -8,6 +8,7 @@ import { LocalCopy } from './local-copy.ts';
 import { existsSync } from 'node:fs';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
 import { CopyFiles } from './copy-files.ts';
+import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 
 /** A copy is put aside when the node has not named its volume for so long. */
 const FORGOTTEN_MS = 60_000;
@@ -191,7 +192,7 @@ export class RemovedCopies {
   async add(id: string, nowMs: number): Promise<void> {
     const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
     // One that was never complete is of no use, and must not take the place of another.
-    if (await isIncomplete(from)) {
+    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
       await rm(from, { recursive: true, force: true });
       return;
     }

@@ -1,0 +1,110 @@
+/** The Kubernetes API as `kontiki check` uses it: as the administrator, at the first server that answers. */
+import { Fault, isFault } from '#src/base/fault.ts';
+import { fetchOnce } from '#src/drivers/http/client.ts';
+import { readWebSocket } from '#src/drivers/http/web-socket-client.ts';
+import { bestFirst, readCredentials } from '../local/admin.ts';
+import { addressOf, type Layout, type Shape, type ShapeNode } from '../local/layout.ts';
+
+const TIMEOUT_MS = 5000;
+const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+/** Requests under way at a time, however many nodes there are. */
+const REQUESTS_MAX = 32;
+/** Many tests wait for the same list, and share an answer for this long. */
+const SHARED_MS = 150;
+const STDOUT = 1;
+const STATUS = 3;
+
+/** Faults of all methods: HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
+export interface Api {
+  text(method: string, path: string, body?: unknown): Promise<string>;
+  get<T>(path: string): Promise<T>;
+  /** The items of a list, a moment old at most. */
+  list<T>(path: string): Promise<T[]>;
+  /** The standard output of a command in a Pod. */
+  exec(podPath: string, command: readonly string[]): Promise<string>;
+}
+
+export async function openApi(layout: Layout, shape: Shape): Promise<Api> {
+  const credentials = readCredentials(layout);
+  const servers = await bestFirst(layout, shape);
+  const lists = new Map<string, Promise<unknown[]>>();
+  const waiting: (() => void)[] = [];
+  let underWay = 0;
+  let current = 0;
+
+  /** After a server has failed to answer, the next request goes to another. */
+  async function atServer<T>(send: (address: string) => Promise<T>): Promise<T> {
+    if (underWay < REQUESTS_MAX) underWay += 1;
+    else await new Promise<void>((resolve) => waiting.push(resolve));
+    const used = current;
+    try {
+      return await send(addressOf(servers[used] as ShapeNode));
+    } catch (error) {
+      if (isFault(error, 'HTTP_UNREACHABLE') || isFault(error, 'HTTP_TIMEOUT')) current = (used + 1) % servers.length;
+      throw error;
+    } finally {
+      const next = waiting.shift();
+      if (next === undefined) underWay -= 1;
+      else next();
+    }
+  }
+
+  async function text(method: string, path: string, body?: unknown): Promise<string> {
+    const request = {
+      ...credentials,
+      method,
+      headers: { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' },
+      ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
+      timeoutMs: TIMEOUT_MS,
+      bodyBytesMax: ANSWER_BYTES_MAX,
+    };
+    const answer = await atServer((address) => fetchOnce({ ...request, url: address + path }, { isKept: true }));
+    const said = new TextDecoder().decode(answer.body);
+    if (answer.status < 300) return said;
+    const code = answer.status === 404 ? 'CLI_NOT_FOUND' : answer.status === 409 ? 'CLI_EXISTS' : 'CLI_REFUSED';
+    throw new Fault(code, messageIn(said) ?? `status ${answer.status}`, 'later');
+  }
+
+  const get = async <T>(path: string): Promise<T> => JSON.parse(await text('GET', path)) as T;
+
+  return {
+    text,
+    get,
+    async list<T>(path: string) {
+      if (!lists.has(path)) {
+        const items = get<{ items: unknown[] }>(path).then((list) => list.items);
+        lists.set(
+          path,
+          items.finally(() => setTimeout(() => lists.delete(path), SHARED_MS)),
+        );
+      }
+      return (await lists.get(path)) as T[];
+    },
+    async exec(podPath, command) {
+      const query = new URLSearchParams([['stdout', 'true'], ...command.map((word) => ['command', word])]);
+      const options = {
+        ...credentials,
+        protocol: 'v4.channel.k8s.io',
+        timeoutMs: TIMEOUT_MS,
+        bytesMax: ANSWER_BYTES_MAX,
+      };
+      const messages = await atServer((address) =>
+        readWebSocket({ ...options, url: `${address}${podPath}/exec?${query.toString()}` }),
+      );
+      const channel = (wanted: number): string =>
+        Buffer.concat(messages.filter(([first]) => first === wanted).map((one) => one.subarray(1))).toString();
+      const status = channel(STATUS);
+      if (status.includes('"Success"')) return channel(STDOUT);
+      throw new Fault('CLI_REFUSED', messageIn(status) ?? 'the session ended without an exit code', 'later');
+    },
+  };
+}
+
+/** The message of a Status. */
+function messageIn(text: string): string | undefined {
+  try {
+    return (JSON.parse(text) as { message?: string }).message;
+  } catch {
+    return undefined; // The answer is no Status.
+  }
+}

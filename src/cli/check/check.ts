@@ -1,0 +1,93 @@
+/**
+ * Proves a cluster with real Pods on every node. It uses only what users use: the Kubernetes API, the built-in image, and the
+ * addresses of the nodes.
+ * Read next: sites.ts (what runs on a node), node-tests.ts, claim-tests.ts, namespace.ts (the cleanup), probe.js (in the Pods).
+ */
+import { randomBytes } from 'node:crypto';
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
+import type { Api } from './api.ts';
+import { testClass } from './claim-tests.ts';
+import { abandonedNamespaces, createNamespace, PREFIX, removeNamespace, VOLUMES } from './namespace.ts';
+import { NODE_TESTS } from './node-tests.ts';
+import { countOf, notMeasured, type Report, type Result, type Results } from './results.ts';
+import { resultOf, type Run } from './run.ts';
+import { siteOf, startSite, type LiveSite } from './sites.ts';
+
+/** Beyond the timeout: for steps that began late, and for the cleanup. */
+const LIFE_SECONDS_MORE = 120;
+
+export interface CheckOptions {
+  /** For the tests, and once more for the cleanup. */
+  timeoutSeconds: number;
+  /** Ends the tests; the cleanup still happens. */
+  signal: AbortSignal;
+}
+
+/** Faults: those of `Api`, when the cluster does not take the first requests. Nothing is left behind then. */
+export async function checkCluster(api: Api, { timeoutSeconds, signal }: CheckOptions): Promise<Report> {
+  const beganMs = performance.now();
+  const timeoutMs = timeoutSeconds * 1000;
+  const [nodes, classes, volumes, abandoned] = await Promise.all([
+    api.list<Node>('/api/v1/nodes'),
+    api.list<StorageClass>('/apis/storage.k8s.io/v1/storageclasses'),
+    api.list<PersistentVolume>(VOLUMES),
+    abandonedNamespaces(api),
+  ]);
+  const run: Run = {
+    api,
+    signal,
+    namespace: PREFIX + randomBytes(4).toString('hex'),
+    key: randomBytes(16).toString('hex'),
+    deadlineMs: beganMs + timeoutMs,
+    lifeSeconds: timeoutSeconds + LIFE_SECONDS_MORE,
+  };
+  const removals = abandoned.map((name) => removeNamespace(api, name, timeoutMs));
+  const tested = testAll(run, { nodes, classes, volumes });
+  await Promise.allSettled([tested]);
+  const leftovers = (await Promise.all([...removals, removeNamespace(api, run.namespace, timeoutMs)])).flat();
+  const results = signal.aborted ? {} : await tested;
+  return {
+    ok: countOf(results, 'passed') > 0 && countOf(results, 'failed') === 0 && leftovers.length === 0,
+    seconds: Math.round((performance.now() - beganMs) / 100) / 10,
+    nodes: results,
+    leftovers,
+  };
+}
+
+async function testAll(
+  run: Run,
+  cluster: { nodes: Node[]; classes: StorageClass[]; volumes: PersistentVolume[] },
+): Promise<Results> {
+  const { nodes, classes, volumes } = cluster;
+  await createNamespace(run);
+  const sites = nodes.map((node, index) => siteOf(run, node, index));
+  const starts = sites.map((site) => startSite(run, site));
+  const live = Promise.all(starts.map((start) => start.catch(() => undefined)));
+
+  async function testNode(start: Promise<LiveSite>, index: number): Promise<Record<string, Result>> {
+    const pods = await resultOf(async () => void (await start));
+    const others = live.then((all) => [...all.slice(index + 1), ...all.slice(0, index)].flatMap((one) => one ?? []));
+    const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, Result]> => {
+      if (pods.outcome !== 'passed') return [name, notMeasured('the node runs no Pods')];
+      return [
+        name,
+        await resultOf(async () => await test({ run, site: await start, others, isAlone: sites.length === 1 })),
+      ];
+    });
+    return { pods, ...Object.fromEntries(await Promise.all(tests)) };
+  }
+
+  const [byNode, byClass] = await Promise.all([
+    Promise.all(starts.map(testNode)),
+    Promise.all(classes.map((storageClass, index) => testClass(run, { storageClass, index, volumes }, sites))),
+  ]);
+  return Object.fromEntries(
+    sites.map(({ node, index }) => {
+      const claims = classes.map(
+        ({ metadata }, i) => [`claim/${metadata.name}`, byClass[i]?.[index] as Result] as const,
+      );
+      return [node, { ...byNode[index], ...Object.fromEntries(claims) }];
+    }),
+  );
+}

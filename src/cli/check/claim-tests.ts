@@ -1,0 +1,103 @@
+/** The test of a StorageClass: one Pod writes a file to a new claim, and after its end another Pod reads it. */
+import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
+import {
+  classOf,
+  LOCAL_PATH,
+  NO_PROVISIONER,
+  REPLICATED,
+  SCRATCH_ANNOTATION,
+  waitsForPod,
+} from '#src/api/volume-binding.ts';
+import type { VolumesView } from '#src/node/volumes.ts';
+import { runPod } from './pods.ts';
+import { notMeasured, PASSED, type Result } from './results.ts';
+import { create, pathOf, resultOf, until, type Run } from './run.ts';
+import type { Site } from './sites.ts';
+
+/** The smallest replicated volume. */
+const OWN_SIZE = '16Mi';
+/** Most other drivers make nothing smaller. */
+const OTHER_SIZE = '1Gi';
+
+/** The machine lacks something. A volume process that fails for another cause fails the test. */
+const LACKING = /replicated volumes need /;
+
+export interface ClassTest {
+  storageClass: StorageClass;
+  /** Distinguishes the objects of this class. */
+  index: number;
+  /** The volumes that were there before the check. */
+  volumes: readonly PersistentVolume[];
+}
+
+/** The results by the index of the site. */
+export async function testClass(run: Run, test: ClassTest, sites: readonly Site[]): Promise<Result[]> {
+  const { storageClass, index, volumes } = test;
+  const name = storageClass.metadata.name ?? '';
+  const everywhere = (result: Result): Result[] => sites.map(() => result);
+  if (storageClass.provisioner === NO_PROVISIONER) return everywhere(notMeasured('the class makes no volumes'));
+  const free = volumes.find((volume) => classOf(volume) === name && volume.spec?.claimRef === undefined);
+  if (free !== undefined)
+    return everywhere(notMeasured(`a claim might take your PersistentVolume ${free.metadata.name}`));
+
+  const isOwn = [LOCAL_PATH, REPLICATED].includes(storageClass.provisioner);
+  const size = isOwn ? OWN_SIZE : OTHER_SIZE;
+  if (isOwn && waitsForPod(storageClass) && storageClass.allowedTopologies === undefined)
+    return await Promise.all(
+      sites.map(async (site) => {
+        if (site.unready !== undefined) return notMeasured('the node runs no Pods');
+        const claim = { name: `claim-${index}-${site.index}`, storageClass, size, node: site.node };
+        return (await testClaim(run, claim)).result;
+      }),
+    );
+  // The class decides where its volume can be used, and each volume may cost money.
+  const { result, node } = await testClaim(run, { name: `claim-${index}`, storageClass, size });
+  const elsewhere = notMeasured(`the class is tried with one claim, whose Pod ran on ${node}`);
+  return sites.map((site) => (node === undefined || site.node === node ? result : elsewhere));
+}
+
+interface Claim {
+  name: string;
+  storageClass: StorageClass;
+  size: string;
+  node?: string;
+}
+
+/** `node`: where the file was written. */
+async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node: string | undefined }> {
+  const { name, storageClass, size } = claim;
+  let { node } = claim;
+  const ended = new AbortController();
+  const own = { ...run, signal: AbortSignal.any([run.signal, ended.signal]) };
+  const used = resultOf(async () => {
+    await create(own, pathOf(run, 'persistentvolumeclaims'), {
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name, annotations: { [SCRATCH_ANNOTATION]: 'true' } },
+      spec: {
+        storageClassName: storageClass.metadata.name,
+        accessModes: ['ReadWriteOnce'],
+        resources: { requests: { storage: size } },
+      },
+    });
+    node = (await runPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
+    await runPod(own, { name: `${name}-read`, node, task: 'read', claim: name });
+    return PASSED;
+  });
+  const unable = storageClass.provisioner === REPLICATED ? untilUnable(own, node).catch(() => used) : used;
+  const result = await Promise.race([used, unable]);
+  ended.abort();
+  await Promise.all([used, unable]);
+  return { result, node };
+}
+
+/** A node finds out that it cannot carry replicated volumes when the first claim starts its volume process. */
+async function untilUnable(run: Run, node: string | undefined): Promise<Result> {
+  return await until(run, async () => {
+    const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');
+    const nodes = node === undefined ? (await run.api.list('/api/v1/nodes')).length : 1;
+    const own = unable.filter((one) => (node === undefined || one.node === node) && LACKING.test(one.missing));
+    if (own.length < nodes) throw new Error('a node can carry replicated volumes');
+    return notMeasured(own[0]?.missing ?? '');
+  });
+}

@@ -1,0 +1,98 @@
+/** The namespace of a check, which holds all its objects: creates it, and removes it with its volumes. */
+import { hostname } from 'node:os';
+import type { Namespace } from '#src/api/objects/namespace.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { isFault } from '#src/base/fault.ts';
+import { reasonOf } from '../local/admin.ts';
+import type { Api } from './api.ts';
+import { create, until, type Run } from './run.ts';
+
+export const PREFIX = 'kontiki-check-';
+const NAMESPACES = '/api/v1/namespaces';
+export const VOLUMES = '/api/v1/persistentvolumes';
+const LABEL = 'kontiki/check';
+/** HOST/PID of the command. */
+const OWNER = 'kontiki/check-by';
+const EXPIRES = 'kontiki/check-until';
+
+export async function createNamespace(run: Run): Promise<void> {
+  // The process runtime refuses the profile that `restricted` demands, and the cluster's default may be that.
+  const security = ['enforce', 'warn', 'audit'].map(
+    (mode) => [`pod-security.kubernetes.io/${mode}`, 'privileged'] as const,
+  );
+  await create(run, NAMESPACES, {
+    apiVersion: 'v1',
+    kind: 'Namespace',
+    metadata: {
+      name: run.namespace,
+      labels: { [LABEL]: 'true', ...Object.fromEntries(security) },
+      annotations: {
+        [OWNER]: `${hostname()}/${process.pid}`,
+        [EXPIRES]: new Date(Date.now() + run.lifeSeconds * 1000).toISOString(),
+      },
+    },
+  });
+}
+
+/** The namespaces of checks that were killed. Those of checks that still run are left alone. */
+export async function abandonedNamespaces(api: Api): Promise<string[]> {
+  const all = await api.list<Namespace>(`${NAMESPACES}?labelSelector=${LABEL}`);
+  return all.flatMap(({ metadata: { name = '', annotations = {} } }) => {
+    const [host, pid] = annotations[OWNER]?.split('/') ?? [];
+    const isOver =
+      Date.parse(annotations[EXPIRES] ?? '') < Date.now() || (host === hostname() && !isRunning(Number(pid)));
+    return name.startsWith(PREFIX) && isOver ? [name] : [];
+  });
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
+  }
+}
+
+/** Waits until the namespace and its volumes are gone, also after an interruption. Returns what is left, in words. */
+export async function removeNamespace(api: Api, name: string, timeoutMs: number): Promise<string[]> {
+  const waiting = { deadlineMs: performance.now() + timeoutMs, signal: new AbortController().signal };
+  let isDeleted = false;
+  try {
+    await until(waiting, async () => {
+      const isThere = await api.text(isDeleted ? 'GET' : 'DELETE', `${NAMESPACES}/${name}`).then(
+        () => true,
+        (error: unknown) => {
+          if (isFault(error, 'CLI_NOT_FOUND') || isFault(error, 'CLI_EXISTS')) return error.code === 'CLI_EXISTS';
+          throw error;
+        },
+      );
+      isDeleted = true;
+      // Pods on a node that has died would hold the namespace until it is back. Its kubelet removes their containers then.
+      if (isThere && performance.now() > waiting.deadlineMs - timeoutMs / 2)
+        await api.text('DELETE', `${NAMESPACES}/${name}/pods?gracePeriodSeconds=0`);
+      const volumes = await releaseVolumes(api, name);
+      if (isThere) throw new Error(`'kontiki why namespace/${name}' says what it waits for`);
+      if (volumes.length > 0) throw new Error(`it is gone, but not its PersistentVolumes ${volumes.join(', ')}`);
+    });
+    return [];
+  } catch (error) {
+    const remedy = isDeleted
+      ? 'the cluster goes on removing it'
+      : `the next check removes it, or 'kubectl delete namespace ${name}'`;
+    return [`the namespace ${name}: ${reasonOf(error)}; ${remedy}`];
+  }
+}
+
+/** The names of the volumes that were made for the namespace. They go with their claims, also in a class that retains volumes. */
+async function releaseVolumes(api: Api, namespace: string): Promise<string[]> {
+  const { items } = await api.get<{ items: PersistentVolume[] }>(VOLUMES);
+  // A volume that somebody else made is never touched.
+  const own = items.filter(
+    ({ metadata, spec }) =>
+      spec?.claimRef?.namespace === namespace && metadata.name?.endsWith(spec.claimRef.uid ?? '/'),
+  );
+  for (const { metadata, spec } of own)
+    if (spec?.persistentVolumeReclaimPolicy !== 'Delete')
+      await api.text('PATCH', `${VOLUMES}/${metadata.name}`, { spec: { persistentVolumeReclaimPolicy: 'Delete' } });
+  return own.map(({ metadata }) => metadata.name ?? '');
+}

@@ -1,0 +1,178 @@
+/** The tests of one node whose Pods run: its network, logs and exec. Each throws its cause, or says why it is not measured. */
+import type { Node } from '#src/api/objects/node.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
+import { fetchOnce } from '#src/drivers/http/client.ts';
+import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
+import { askFrom, GUARDED_PORT, logOf, OPEN_PORT, POD_LABEL, type Question } from './pods.ts';
+import { notMeasured, type Result } from './results.ts';
+import { create, pathOf, until, type Run } from './run.ts';
+import type { LiveSite } from './sites.ts';
+
+const OUTSIDE_TIMEOUT_MS = 2000;
+const OUTSIDE_BYTES_MAX = 65_536;
+
+export interface Subject {
+  run: Run;
+  site: LiveSite;
+  /** The sites of all other nodes whose Pods run, beginning with the next one. */
+  others: Promise<LiveSite[]>;
+  /** The cluster has no other node. */
+  isAlone: boolean;
+}
+
+type Test = (subject: Subject) => Promise<Result | void>;
+
+/** In the order of the table's columns. */
+export const NODE_TESTS: Readonly<Record<string, Test>> = {
+  'pod-to-pod': podToPod,
+  'cluster-ip': clusterIp,
+  'node-port': nodePort,
+  dns,
+  policy,
+  ingress,
+  logs,
+  exec,
+};
+
+/** Between machines, routes carry the addresses of Pods, or the links between nodes carry loopback addresses. */
+function isDirect(a: LiveSite, b: LiveSite): boolean {
+  const isRouted = ({ userspace }: LiveSite): boolean => userspace === undefined;
+  const isLoopback = (site: LiveSite): boolean => !isRouted(site) && !site.hasEngine;
+  return a.machine === b.machine || [a, b].every(isRouted) || [a, b].every(isLoopback);
+}
+
+/** The site behind the Service that this one asks: on another node where there is one, so that the request is forwarded. */
+async function targetOf({ site, others }: Subject): Promise<LiveSite> {
+  const isAlike = (other: LiveSite): boolean => (other.userspace === undefined) === (site.userspace === undefined);
+  return (await others).find(isAlike) ?? site;
+}
+
+/** Until the client Pod gets the expected answer to each question, by its description. */
+async function untilAnswered({ run, site }: Subject, questions: ReadonlyMap<string, Question>): Promise<void> {
+  await until(run, async () => {
+    const answers = await askFrom(run, site.client, [...questions.values()]);
+    const errors = [...questions.keys()].flatMap((what, i) =>
+      answers[i]?.error ? `${what}: ${answers[i].error}` : [],
+    );
+    if (errors.length > 0) throw new Error(errors.join('; '));
+  });
+}
+
+const toServer = ({ serverIp, server }: LiveSite, port = OPEN_PORT): Question => ({
+  host: serverIp,
+  port,
+  expected: server,
+});
+
+async function podToPod(subject: Subject): Promise<Result | void> {
+  const { site, isAlone } = subject;
+  const others = await subject.others;
+  const peers = others.filter((other) => isDirect(site, other));
+  await untilAnswered(
+    subject,
+    new Map([site, ...peers].map((peer) => [`the Pod on ${peer.node} (${peer.serverIp})`, toServer(peer)])),
+  );
+  if (isAlone || peers.length > 0) return;
+  return notMeasured(
+    others.length === 0
+      ? 'no other node runs Pods'
+      : 'without nftables on both machines, these Pods have no route to each other',
+  );
+}
+
+async function clusterIp(subject: Subject): Promise<Result | void> {
+  const { userspace, hasEngine } = subject.site;
+  if (userspace !== undefined && hasEngine)
+    return notMeasured(`Pods on the engine's network do not reach Services (${userspace})`);
+  const { node, server, service } = await targetOf(subject);
+  const host = (await service).clusterIp;
+  await untilAnswered(
+    subject,
+    new Map([
+      [`the Service ${host}:${OPEN_PORT} with its Pod on ${node}`, { host, port: OPEN_PORT, expected: server }],
+    ]),
+  );
+}
+
+async function nodePort(subject: Subject): Promise<void> {
+  const target = await targetOf(subject);
+  const port = (await target.service).nodePort;
+  await until(subject.run, () => askFromOutside(`${subject.site.address}:${port}`, target));
+}
+
+async function dns({ run, site }: Subject): Promise<Result | void> {
+  const name = `${site.server}.${run.namespace}.svc.${CLUSTER_DOMAIN}`;
+  const expected = (await site.service).clusterIp;
+  const only = site.userspace === undefined ? {} : { only: [site.address, await dnsAddressOf(run)] };
+  return await until(run, async () => {
+    const [answer] = await askFrom(run, site.client, [{ name, expected, ...only }]);
+    if (answer?.error !== undefined) throw new Error(`the name of a Service is not resolved: ${answer.error}`);
+    return answer?.isSkipped ? notMeasured(`Pods use the DNS servers of the host (${site.userspace})`) : undefined;
+  });
+}
+
+async function dnsAddressOf({ api }: Run): Promise<string> {
+  const services = await api.list<Service>('/api/v1/namespaces/kube-system/services');
+  return services.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIP ?? '';
+}
+
+/** A port that has answered must stop answering, while the port that the policy allows goes on. */
+async function policy(subject: Subject): Promise<Result | void> {
+  const { run, site } = subject;
+  if (site.userspace !== undefined) return notMeasured(`NetworkPolicies need nftables (${site.userspace})`);
+  await untilAnswered(subject, new Map([['before the policy', toServer(site, GUARDED_PORT)]]));
+  const apiVersion = 'networking.k8s.io/v1';
+  await create(run, pathOf(run, 'networkpolicies', apiVersion), {
+    apiVersion,
+    kind: 'NetworkPolicy',
+    metadata: { name: site.server },
+    spec: { podSelector: { matchLabels: { [POD_LABEL]: site.server } }, ingress: [{ ports: [{ port: OPEN_PORT }] }] },
+  });
+  await until(run, async () => {
+    const [open, guarded] = await askFrom(run, site.client, [toServer(site), toServer(site, GUARDED_PORT)]);
+    if (guarded?.isConnected !== false) throw new Error('a port that the NetworkPolicy forbids accepts connections');
+    if (open?.error !== undefined) throw new Error(`a port that the NetworkPolicy allows: ${open.error}`);
+  });
+}
+
+async function ingress(subject: Subject): Promise<void> {
+  const { run, site } = subject;
+  const target = await targetOf(subject);
+  await target.ingress;
+  await until(run, async () => {
+    const own = (await run.api.list<Node>('/api/v1/nodes')).find(({ metadata }) => metadata.name === site.node);
+    const [port] = own?.metadata.annotations?.[PORTS_ANNOTATION]?.split(',') ?? [];
+    if (port === undefined) throw new Error("the node's ingress proxy does not listen");
+    await askFromOutside(`${site.address}:${port}`, target);
+  });
+}
+
+/** Asks from the machine of this command, as a client outside of the cluster does. */
+async function askFromOutside(address: string, { host, server, node }: LiveSite): Promise<void> {
+  const url = `http://${address}/`;
+  const { status, body } = await fetchOnce({
+    method: 'GET',
+    url,
+    headers: { host },
+    timeoutMs: OUTSIDE_TIMEOUT_MS,
+    bodyBytesMax: OUTSIDE_BYTES_MAX,
+  });
+  if (new TextDecoder().decode(body) !== server)
+    throw new Error(`${url} answers ${status}, and not from the Pod on ${node}`);
+}
+
+async function logs({ run, site }: Subject): Promise<void> {
+  await until(run, async () => {
+    if (!(await logOf(run, site.server)).includes(`${site.server} serves`))
+      throw new Error('the log lacks the line that the Pod has printed');
+  });
+}
+
+/** The variable shows that the command ran in the container. */
+async function exec({ run, site }: Subject): Promise<void> {
+  await until(run, async () => {
+    const said = await run.api.exec(`${pathOf(run, 'pods')}/${site.server}`, ['sh', '-c', 'echo "$CHECK_NAME"']);
+    if (said.trim() !== site.server) throw new Error(`the command printed '${said.trim()}', not '${site.server}'`);
+  });
+}

@@ -1,0 +1,80 @@
+// The program in the Pods of `kontiki check`. Node loads it from NODE_OPTIONS in place of the server of kontiki/demo, so it runs
+// with every runtime and on nodes of every release. Plain JavaScript with nothing but Node.
+const { env } = process;
+const { CHECK_NAME: podName, CHECK_KEY: key, CHECK_TASK: task } = env;
+const WAIT_MS = 1000;
+const ANSWER_MS = 3000;
+
+process.on('SIGTERM', () => process.exit(0));
+if (task === 'serve') serve();
+else useVolume();
+// The image's own program would begin after this module.
+await new Promise(() => undefined);
+
+function useVolume() {
+  const { readFileSync, writeFileSync } = process.getBuiltinModule('node:fs');
+  // The process runtime mounts nothing, and names the volume's directory instead.
+  const file = `${env.KONTIKI_VOLUME_DATA ?? '/data'}/check`;
+  const content = key.repeat(1024);
+  try {
+    if (task === 'write') writeFileSync(file, content, { flush: true });
+    else if (readFileSync(file, 'utf8') !== content) throw new Error('the file differs from what was written');
+    process.exit(0);
+  } catch (error) {
+    console.log(error.message);
+    process.exit(1);
+  }
+}
+
+/** Both ports answer with the Pod's name. Only a request with the key of this check makes the Pod ask others. */
+function serve() {
+  const { createServer } = process.getBuiltinModule('node:http');
+  const answer = async (request, response) => {
+    if (request.url !== `/${key}`) return response.end(podName);
+    const questions = JSON.parse(Buffer.concat(await Array.fromAsync(request)).toString());
+    const answers = await Promise.all(questions.map((one) => (one.name === undefined ? get(one) : resolve(one))));
+    return response.end(JSON.stringify(answers));
+  };
+  for (const port of env.CHECK_PORTS.split(','))
+    createServer((request, response) => void answer(request, response).catch(() => response.destroy())).listen(
+      Number(port),
+      env.KONTIKI_LISTEN ?? '0.0.0.0',
+    );
+  console.log(`${podName} serves`);
+}
+
+/** `isConnected` is up to the kernel, so it tells a blocked port from a busy server. */
+function get({ host, port, expected }) {
+  const { request } = process.getBuiltinModule('node:http');
+  return new Promise((done) => {
+    let isConnected = false;
+    const end = (error) => {
+      done({ isConnected, error });
+      sent.destroy();
+    };
+    const sent = request({ host, port, agent: false, timeout: ANSWER_MS }, (response) =>
+      response.once('data', (text) => end(String(text) === expected ? undefined : 'another server answers')),
+    );
+    sent.on('socket', (socket) => socket.on('connect', () => (isConnected = true)));
+    sent.on('timeout', () => end('connected, but no answer'));
+    sent.on('error', (error) => end(error.code ?? error.message));
+    sent.on('close', () => end('closed without an answer'));
+    sent.end();
+    // After a stall, timers run before the event of a connection that was made in time.
+    setTimeout(() => setImmediate(() => isConnected || end('the connection timed out')), WAIT_MS);
+  });
+}
+
+/** Asks the servers of the Pod's resolv.conf. With `only`, asks nobody unless the first server is one of these. */
+async function resolve({ name: asked, expected, only }) {
+  const { Resolver } = process.getBuiltinModule('node:dns/promises');
+  const resolver = new Resolver({ timeout: WAIT_MS, tries: 1 });
+  const [server = 'no server'] = resolver.getServers();
+  if (only !== undefined && !only.includes(server)) return { isSkipped: true };
+  try {
+    const found = await resolver.resolve4(asked);
+    return found.includes(expected) ? {} : { error: `${server} answers ${found.join()}, not ${expected}` };
+  } catch (error) {
+    return { error: `${error.code} from ${server}` };
+  }
+}

@@ -1,0 +1,65 @@
+/** The results of `kontiki check`, and their table. Pure. */
+import { tableOf } from '../usage.ts';
+
+export type Result = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
+
+export const PASSED: Result = { outcome: 'passed' };
+export const failed = (reason: string): Result => ({ outcome: 'failed', reason });
+export const notMeasured = (reason: string): Result => ({ outcome: 'not measured', reason });
+
+/** By node, then by test. Every node has the same tests. */
+export type Results = Record<string, Record<string, Result>>;
+
+export interface Report {
+  /** No test has failed, and nothing is left behind. */
+  ok: boolean;
+  seconds: number;
+  nodes: Results;
+  /** What could not be removed, with the command that removes it. */
+  leftovers: string[];
+}
+
+const MARKS = { passed: '✔', failed: '✘', 'not measured': '-' } as const;
+
+export const countOf = (nodes: Results, wanted: Result['outcome']): number =>
+  Object.values(nodes)
+    .flatMap((tests) => Object.values(tests))
+    .filter(({ outcome }) => outcome === wanted).length;
+
+export function reportText({ nodes, seconds, leftovers }: Report): string {
+  const tests = Object.keys(Object.values(nodes)[0] ?? {});
+  const rows = Object.entries(nodes).map(([node, own]) => [
+    node,
+    ...Object.values(own).map(({ outcome }) => MARKS[outcome]),
+  ]);
+  const counts = (['passed', 'failed', 'not measured'] as const).map(
+    (outcome) => `${countOf(nodes, outcome)} ${outcome}`,
+  );
+  return [
+    tableOf([['NODE', ...tests], ...rows]),
+    [
+      ...reasonLines(nodes, 'failed'),
+      ...reasonLines(nodes, 'not measured'),
+      ...leftovers.map((one) => `✘ left behind: ${one}`),
+    ].join('\n'),
+    `${counts.join(', ')}   ${seconds.toFixed(1)} s`,
+  ]
+    .filter((part) => part !== '')
+    .join('\n\n');
+}
+
+/** One line for each reason, with all tests and nodes that have it. */
+function reasonLines(nodes: Results, wanted: 'failed' | 'not measured'): string[] {
+  const cells = Object.entries(nodes).flatMap(([node, tests]) =>
+    Object.entries(tests).flatMap(([test, result]) => (result.outcome === wanted ? [{ node, test, ...result }] : [])),
+  );
+  return [...Map.groupBy(cells, ({ reason }) => reason)].flatMap(([reason, same]) => {
+    const byNode = [...Map.groupBy(same, ({ node }) => node)].map(([node, own]) => ({
+      node,
+      tests: own.map(({ test }) => test).join(', '),
+    }));
+    return [...Map.groupBy(byNode, ({ tests }) => tests)].map(
+      ([tests, own]) => `${MARKS[wanted]} ${tests} ${wanted} on ${own.map(({ node }) => node).join(' ')}: ${reason}`,
+    );
+  });
+}

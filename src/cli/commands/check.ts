@@ -1,0 +1,59 @@
+/** `kontiki check`: proves the cluster with real Pods on every node, and prints a table of node against test. */
+import { constants } from 'node:os';
+import { openApi } from '../check/api.ts';
+import { checkCluster } from '../check/check.ts';
+import { reportText } from '../check/results.ts';
+import { askAny } from '../local/admin.ts';
+import { layoutOf, readCluster } from '../local/layout.ts';
+import { asTyped } from '../self.ts';
+import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+/** The exit code of a process that a signal ended is this much above the signal's number. */
+const SIGNALLED = 128;
+const FIRST_TIMEOUT_MS = 10_000;
+
+export const FLAGS = {
+  data: DATA_FLAG,
+  json: JSON_FLAG,
+  timeout: {
+    type: 'string',
+    value: 'SECONDS',
+    default: '25',
+    meaning: 'a test that has not passed by then has failed',
+  },
+} as const satisfies FlagTable;
+
+export async function checkCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, FLAGS);
+  const timeoutSeconds = integerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
+  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readCluster(layout);
+  // Says what to do when no node answers, or none leads.
+  await askAny(layout, shape, {
+    method: 'GET',
+    path: '/api/v1/namespaces/default',
+    body: undefined,
+    timeoutMs: FIRST_TIMEOUT_MS,
+  });
+  const api = await openApi(layout, shape);
+
+  const interruption = new AbortController();
+  let exitCode: number | undefined;
+  // Further signals do nothing: people press Ctrl-C again, and npm passes on what the terminal has sent already.
+  const interrupt = (signal: NodeJS.Signals): void => {
+    if (exitCode === undefined && signal !== 'SIGHUP')
+      console.error('kontiki check: interrupted; removing its objects');
+    exitCode ??= SIGNALLED + constants.signals[signal];
+    interruption.abort();
+  };
+  for (const signal of SIGNALS) process.on(signal, interrupt);
+  try {
+    const report = await checkCluster(api, { timeoutSeconds, signal: interruption.signal });
+    if (exitCode !== undefined) for (const one of report.leftovers) console.error(asTyped(`left behind: ${one}`));
+    else console.log(flags.values['json'] === true ? JSON.stringify(report, null, 2) : asTyped(reportText(report)));
+    return exitCode ?? (report.ok ? 0 : 1);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupt);
+  }
+}

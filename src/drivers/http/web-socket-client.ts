@@ -1,0 +1,49 @@
+/** Reads a WebSocket to its end, for commands that exec in a Pod. */
+import { WebSocket } from 'ws';
+import { Fault, messageOf } from '#src/base/fault.ts';
+
+const REFUSAL_CHARACTERS_MAX = 1000;
+
+export interface WebSocketRequest {
+  /** https://… */
+  url: string;
+  protocol: string;
+  authorityPem: string;
+  certificatePem: string;
+  privateKeyPem: string;
+  /** For the whole conversation. */
+  timeoutMs: number;
+  bytesMax: number;
+}
+
+/** All messages, once the server has closed. Faults: HTTP_UNREACHABLE, HTTP_TIMEOUT, HTTP_BODY_TOO_LARGE, HTTP_REFUSED. */
+export function readWebSocket(request: WebSocketRequest): Promise<Buffer[]> {
+  const { url, protocol, timeoutMs, bytesMax } = request;
+  return new Promise((resolve, reject) => {
+    const tls = { ca: request.authorityPem, cert: request.certificatePem, key: request.privateKeyPem };
+    const socket = new WebSocket(url, protocol, { ...tls, maxPayload: bytesMax });
+    const messages: Buffer[] = [];
+    let bytes = 0;
+    const fail = (code: string, why: string): void => {
+      reject(new Fault(code, `${url}: ${why}`, 'later'));
+      clearTimeout(timer);
+      socket.terminate();
+    };
+    const timer = setTimeout(() => fail('HTTP_TIMEOUT', `no end within ${timeoutMs} ms`), timeoutMs);
+    socket.on('error', (error) => fail('HTTP_UNREACHABLE', messageOf(error)));
+    socket.on('unexpected-response', (_sent, response) => {
+      let said = '';
+      response.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(0, REFUSAL_CHARACTERS_MAX)));
+      response.on('close', () => fail('HTTP_REFUSED', `status ${response.statusCode}: ${said.trim()}`));
+    });
+    socket.on('message', (message: Buffer) => {
+      bytes += message.length;
+      if (bytes > bytesMax) fail('HTTP_BODY_TOO_LARGE', `more than ${bytesMax} bytes`);
+      else messages.push(message);
+    });
+    socket.on('close', () => {
+      clearTimeout(timer);
+      resolve(messages);
+    });
+  });
+}
