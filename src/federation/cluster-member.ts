@@ -26,6 +26,8 @@ const isLate = (path: string): boolean => path.endsWith('/synced');
 /** The links of one opening. */
 export interface MemberLinks {
   peers: Peers;
+  /** Of the certificate by which the others know this cluster. */
+  privateKeyPem?: string;
   close(): Promise<void>;
 }
 
@@ -119,6 +121,7 @@ export class ClusterMember {
         ports,
         disk,
         peers: links.peers,
+        privateKeyPem: links.privateKeyPem,
         bond,
         times,
         isHeld: () => disk.isHeld(),

@@ -34,6 +34,8 @@ export interface Federation {
   onLeadership(handle: (term: number | undefined) => void): () => void;
   /** The certificate by which the links of another cluster are known, as this one has pinned it; undefined: it has none. */
   certificateOf?(cluster: ClusterName): string | undefined;
+  /** The key of this cluster's own certificate. A witness signs nothing, and gives none. */
+  readonly privateKeyPem?: string;
   /**
    * Asks the leader of another cluster. `body` is a value of JSON, or bytes. Faults: FEDERATION_UNKNOWN_CLUSTER, WIRE_UNREACHABLE (never
    * sent), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), or what the other side threw.

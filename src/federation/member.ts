@@ -48,6 +48,8 @@ export interface MemberOptions {
   isHeld?: () => Promise<boolean>;
   /** What the links of this member know of the others. */
   others?: () => Others;
+  /** Of the certificate by which the others know this member. */
+  privateKeyPem?: string | undefined;
   /** For experiments and tests. */
   replica?: Partial<Pick<ReplicaOptions, 'mark' | 'mutations'>>;
   /** The member has stopped by itself, for example because another node leads the cluster. */
@@ -67,7 +69,7 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   const { ports, disk, bond, isHeld, times } = options;
   const log = scopedLog(ports.log);
   const peers = ownedPeers(isHeld === undefined ? options.peers : vouchedPeers(options.peers, isHeld, log), {
-    clusterOf: (member) => clusterOf(memberRecords(opened.reads.local()), member),
+    clusterOf,
     view: () => opened.reads.local(),
     log,
     nowMs: () => ports.clock.monotonicMs(),
@@ -89,16 +91,15 @@ export async function openMember(options: MemberOptions): Promise<Member> {
     onFatal: options.onFatal,
   });
   return {
-    federation: federationOf(opened, peers, bond, { isHeld, others: options.others }),
+    federation: federationOf(opened, peers, options),
     replica: opened,
     start: () => opened.start(),
     stop: (how) => opened.stop(how),
   };
 }
 
-/** Only members have links, so the sender is one; its record may not have come here yet. */
-const clusterOf = (records: ReadonlyMap<ClusterName, MemberRecord>, member: string): ClusterName =>
-  [...records].find(([, record]) => record.member === member)?.[0] ?? member.split('.', 1)[0]!;
+/** By the member's name, which its link has proven. The records say only what the leader, or another member, has written. */
+const clusterOf = (member: string): ClusterName => member.split('.', 1)[0]!;
 
 /** The lines of this group must not look like those of the cluster's own. */
 function scopedLog(log: Log): Log {
@@ -114,11 +115,12 @@ export const addressOf = (member: string): string => `${member}:1`;
 function federationOf(
   replica: Replica,
   peers: Peers,
-  bond: Bond,
-  { isHeld, others }: Pick<MemberOptions, 'others'> & Record<'isHeld', MemberOptions['isHeld']>,
+  { bond, isHeld, others, privateKeyPem }: MemberOptions,
 ): Federation {
   const { members } = replica;
-  const records = (): Map<ClusterName, MemberRecord> => memberRecords(replica.reads.local());
+  // A record that names the member of another cluster would lend it that cluster's links and certificate.
+  const records = (): Map<ClusterName, MemberRecord> =>
+    new Map([...memberRecords(replica.reads.local())].filter(([name, { member }]) => clusterOf(`${member}`) === name));
   const asked = new Map<string, Parameters<Federation['onAsk']>[1]>();
   const streams = new Map<string, Parameters<Federation['onStream']>[1]>();
   let term: number | undefined;
@@ -139,17 +141,18 @@ function federationOf(
 
   peers.onRequest(ASK, async (from, payload) => {
     const { path, body } = askedOf(payload);
-    return await handlerOf(asked, path)(clusterOf(records(), from), body);
+    return await handlerOf(asked, path)(clusterOf(from), body);
   });
   peers.onStream(STREAM, async (from, payload, stream) => {
     const { path, body } = askedOf(payload);
-    await handlerOf(streams, path)(clusterOf(records(), from), body, stream);
+    await handlerOf(streams, path)(clusterOf(from), body, stream);
   });
 
   return {
     id: bond.federationId,
     name: bond.federationName,
     self: bond.cluster,
+    ...(privateKeyPem === undefined ? {} : { privateKeyPem }),
     proposer: replica.writes,
     reader: isHeld === undefined ? replica.reads : vouchedReader(replica.reads, isHeld),
     members: () => clustersOf({ replica, peers }, records()),
@@ -225,7 +228,8 @@ function clustersOf({ replica, peers }: Hearing, records: ReadonlyMap<ClusterNam
 /**
  * Who may write what of the shared state. A cluster tells of itself, of its own share and of objects whose home it is; for the objects of others
  * it may only ask for changes. What the leader of the federation decides, nobody else writes. The leader refuses the rest, so that a cluster
- * with a fault, or in the wrong hands, changes nothing that runs elsewhere. A cluster that leads is trusted.
+ * with a fault, or in the wrong hands, changes nothing that runs elsewhere. The leader itself can write any record, so each cluster also
+ * checks the signatures of objects (workloads/envelope.ts).
  */
 
 /** The name of a cluster follows. */

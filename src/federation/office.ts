@@ -30,6 +30,7 @@ import {
   connectClusters,
   createLinkAuthority,
   issueLinkCredentials,
+  openLinkAuthority,
   parseLinkName,
   type ClusterLinks,
   type LinkCredentials,
@@ -129,7 +130,8 @@ export class Office {
   }
 
   async #connect(bond: Bond, term: number): Promise<MemberLinks> {
-    const { ports, reader, release } = this.#options;
+    const { ports, reader, release, clusterKeys } = this.#options;
+    const { privateKeyPem } = await openLinkAuthority(ports.crypto, clusterKeys(), selfOf(reader.local())!);
     const links = await connectClusters({
       ...{ ports, bond, term, release },
       credentials: await this.#credentialsOf(selfOf(reader.local())!),
@@ -139,6 +141,7 @@ export class Office {
     this.#links = links;
     return {
       peers: links.peers,
+      privateKeyPem,
       close: async () => {
         if (this.#links === links) this.#links = undefined;
         await links.close();

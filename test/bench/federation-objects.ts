@@ -36,7 +36,9 @@ const shared = memoryReplica({ keepsLog: false });
 const rest = async (ms: number): Promise<void> => await new Promise<void>((resolve) => void clock.after(ms, resolve));
 
 const room = { cpuMillis: 1e6, memoryBytes: 1e13, pods: 10_000 };
+const { certificatePem, privateKeyPem } = await ports.crypto.createAuthority({ commonName: 'c0', validityDays: 1 });
 const federation: Federation = {
+  ...{ privateKeyPem, certificateOf: () => certificatePem },
   ...{ id: 'f', name: 'f', self: 'c0', proposer: shared.proposer, reader: shared.reader, leadingTerm: () => 1 },
   members: () =>
     CLUSTERS.map((name) => ({

@@ -91,8 +91,13 @@ export interface Crypto {
   openNow(key: Uint8Array, sealed: Uint8Array, context: string): Uint8Array;
   /** An ECDSA signature with P-256 and SHA-256 as JSON Web Tokens carry it: r ‖ s, 64 bytes (RFC 7518 §3.4). */
   sign(privateKeyPem: string, bytes: Uint8Array): Promise<Uint8Array>;
-  /** Returns true if the owner of the key signed exactly these bytes. Bytes that are no signature at all yield false. */
+  /**
+   * Returns true if the owner of the key signed exactly these bytes. A certificate may stand for its key. Bytes that are no signature at
+   * all yield false.
+   */
   verifySignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
+  /** ECDH with P-256: 32 bytes that the owner of the certificate gets too, from its key and ours. Faults: CERTIFICATE_INVALID. */
+  agree(privateKeyPem: string, certificatePem: string): Uint8Array;
   /** Faults: CERTIFICATE_INVALID. */
   describePublicKey(pem: string): PublicKeyFacts;
   sha256(bytes: Uint8Array): Uint8Array;

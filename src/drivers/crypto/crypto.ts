@@ -8,6 +8,7 @@ import {
   createHash,
   createPrivateKey,
   createPublicKey,
+  diffieHellman,
   generateKeyPair,
   randomBytes,
   sign,
@@ -44,6 +45,7 @@ export function createCrypto(): Crypto {
     openNow: unseal,
     sign: async (privateKeyPem, bytes) => signBytes(privateKeyPem, bytes),
     verifySignature: async (publicKeyPem, bytes, signature) => isSignature(publicKeyPem, bytes, signature),
+    agree,
     describePublicKey,
     sha256,
     equal: (a, b) => a.length === b.length && timingSafeEqual(a, b),
@@ -182,6 +184,15 @@ function isSignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Ar
     return verifyBytes('sha256', bytes, { key: createPublicKey(publicKeyPem), dsaEncoding }, signature);
   } catch {
     return false;
+  }
+}
+
+function agree(privateKeyPem: string, certificatePem: string): Uint8Array {
+  try {
+    const keys = { privateKey: createPrivateKey(privateKeyPem), publicKey: createPublicKey(certificatePem) };
+    return new Uint8Array(diffieHellman(keys));
+  } catch (error) {
+    throw new Fault('CERTIFICATE_INVALID', `the certificate has no usable key: ${messageOf(error)}`, 'never', error);
   }
 }
 

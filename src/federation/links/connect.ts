@@ -287,8 +287,7 @@ export async function issueLinkCredentials(
   clusterKeys: string | readonly string[],
   { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
 ): Promise<LinkCredentials> {
-  const text = await openWithAny(crypto, [clusterKeys].flat(), unhex(sealedAuthority));
-  const authority = JSON.parse(new TextDecoder().decode(text)) as Authority;
+  const authority = await openLinkAuthority(crypto, clusterKeys, { sealedAuthority });
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
     publicKeyPem,
@@ -297,6 +296,16 @@ export async function issueLinkCredentials(
     validityDays: DAYS,
   });
   return { certificatePem, privateKeyPem };
+}
+
+/** Of several keys one fits. Faults: SEAL_BROKEN. */
+export async function openLinkAuthority(
+  crypto: Crypto,
+  clusterKeys: string | readonly string[],
+  { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
+): Promise<Authority> {
+  const text = await openWithAny(crypto, [clusterKeys].flat(), unhex(sealedAuthority));
+  return JSON.parse(new TextDecoder().decode(text)) as Authority;
 }
 
 async function openWithAny(crypto: Crypto, keys: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {

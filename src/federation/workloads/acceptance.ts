@@ -6,8 +6,8 @@
  *   RoleBinding        kontiki:federation:WORLD       in each namespace that takes part
  *   ClusterRoleBinding kontiki:federation:WORLD       what a namespace that is not there yet begins with
  *
- * Changes that were made to a copy may be from anybody, and so may all that the leading cluster has written. What is accepted from one cluster
- * alone is therefore confirmed by that cluster, over its own link.
+ * Changes that were made to a copy may be from any cluster that has one, and the leading cluster can repeat an old record. What is accepted
+ * from one cluster alone is therefore confirmed by that cluster, over its own link.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';

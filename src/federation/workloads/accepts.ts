@@ -10,6 +10,7 @@ import { CLUSTER_ROLES, NAMESPACES } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
+  authorOf,
   clusterOf,
   knownBy,
   groupOf,
@@ -19,6 +20,7 @@ import {
   visitorsGroupOf,
 } from '#src/federation/identities.ts';
 import { Fault } from '#src/base/fault.ts';
+import { trustAgain } from './known-clusters.ts';
 import {
   beginNamespaces,
   CLUSTER_ROLE_BINDINGS,
@@ -143,6 +145,7 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
 /** A cluster that was removed and has joined again has another certificate, and nobody else can say that it is the same one. */
 async function knowAgain({ client, term }: LocalWriter, federation: Federation, cluster: string): Promise<void> {
   const certificate = certificateFor(federation, cluster);
+  await trustAgain({ client, term }, cluster, authorOf(cluster, certificate));
   for (const resource of [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS]) {
     for (const binding of (await client.list<RoleBinding | ClusterRoleBinding>(resource)).items) {
       const subjects = binding.subjects?.map((one) =>

@@ -43,6 +43,8 @@ export interface CarryInput {
   members: ReadonlySet<ClusterName>;
   objects: Map<ObjectKey, KubeObject>;
   records: Map<ObjectKey, ObjectRecord>;
+  /** Records whose author is not proven. What is here of them stays as it is. */
+  unproven?: { has(key: ObjectKey): boolean };
   placements: Map<ObjectKey, PlacementRecord>;
   nowMs: number;
   /** What this cluster has told of its shares. */
@@ -82,7 +84,8 @@ export function* planCarrying(input: CarryInput): Generator<undefined, Carried> 
     if (share !== undefined) told.set(key, share);
   }
   for (const [key, object] of input.objects) {
-    if (edits.has(key) || isSilenced(object, input.records.get(key), input.author)) continue;
+    if (edits.has(key) || input.unproven?.has(key) === true) continue;
+    if (isSilenced(object, input.records.get(key), input.author)) continue;
     const step = leftOver(key, object, input);
     if (step !== undefined) steps.push(step);
   }
@@ -136,7 +139,7 @@ function carry(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, i
     }
     if (record.sealed !== undefined) {
       if (object !== undefined) return shareOf(object, record, placement, input);
-      return refusal(`cluster ${record.home} has not given the key of this Secret yet`);
+      return record.isWithheld === true ? refusal(withheld(record.home, self.name)) : {};
     }
     if (why !== undefined) return unaccepted(key, why, { record, placement, object }, input);
     if (isSuspendedIn(record.policy?.spec ?? {}, self.name))
@@ -168,6 +171,9 @@ function carry(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, i
     throw error;
   }
 }
+
+const withheld = (home: ClusterName, self: ClusterName): string =>
+  `cluster ${home} does not give this Secret to cluster ${self}; if the policy names ${self}, and ${self} has joined again, 'kontiki federation accept --from ${self}' in ${home} allows it`;
 
 /** They hold no data, and what they give ends with them. */
 const GIVES_RIGHTS = new Set([
@@ -422,9 +428,9 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Car
   return { id: last.id, change: isWhole ? input.edited(key, copy, object) : editOfChanges(record.object, changes) };
 }
 
-/** A Secret was changed here, and this cluster cannot report it: it lacks the key of the record, which the home gives it. */
+/** A Secret was changed here, and this cluster cannot report that until it gets the key. */
 const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
-  record?.sealed !== undefined && unreported(copy, record, self).length > 0;
+  record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
 
 /** What a copy that is to go still has to tell. It stays until the others know. */
 function lastEdit(

@@ -1,7 +1,7 @@
 /** What a cluster gets by being in a federation: the kinds of its API, an object for each cluster, and the cluster's own name. */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
-import { ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
+import { CONFIG_MAPS, ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
 import {
   FEDERATION_MANAGER as MANAGER,
   HERE_ANNOTATION,
@@ -24,6 +24,7 @@ import {
 import { typeOf } from './records.ts';
 import { importedName, nothingOfSpec } from '#src/api/claims.ts';
 import type { Kind } from '#src/api/kinds.ts';
+import { KNOWN_CLUSTERS } from './known-clusters.ts';
 import { KEYS_SECRET } from './secret-keys.ts';
 import type { LocalWriter } from './openings.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
@@ -225,6 +226,7 @@ export async function sayFarewell(writer: LocalWriter): Promise<void> {
   await removeImports(writer);
   for (const cluster of await allOf(writer, CLUSTERS)) await remove(writer, CLUSTERS, cluster);
   await remove(writer, SECRETS, { metadata: KEYS_SECRET });
+  await remove(writer, CONFIG_MAPS, { metadata: KNOWN_CLUSTERS });
   await remove(writer, PROPERTIES, { metadata: { name: 'clusterset.k8s.io' } });
 }
 

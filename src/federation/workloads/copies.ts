@@ -26,7 +26,9 @@ function formFor(record: ObjectRecord, placement: PlacementRecord, member: Membe
   const { object, overrides } = record;
   if (share === undefined) return withSpec(object, nothingOfSpec(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
-  const changes = shareOfSpec(object, share, total, placement.ordinals?.[member.name]);
+  // The cluster that leads writes the placement, and cannot make more of an object than its home asks for.
+  const replicas = Math.min(share.replicas, replicasOf(object) ?? Infinity);
+  const changes = shareOfSpec(object, { replicas }, total, placement.ordinals?.[member.name]);
   return overridden(withSpec(object, changes), overrides, member);
 }
 
@@ -46,10 +48,18 @@ export function copyFor(record: ObjectRecord, placement: PlacementRecord, member
     ...form,
     metadata: {
       ...place,
-      labels: { ...labels, ...placement.preserved, [HOME_LABEL]: record.home },
+      labels: { ...labels, ...preservedOf(record, placement), [HOME_LABEL]: record.home },
       ...(isKept ? { annotations: { ...annotations, [KEEP_ANNOTATION]: 'true' } } : annotations && { annotations }),
     },
   };
+}
+
+/** Of the labels in a placement only those count that the policy names. */
+function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementRecord): Record<string, string> {
+  const rules = policy?.spec.failover?.application?.statePreservation?.rules ?? [];
+  return Object.fromEntries(
+    Object.entries(preserved).filter(([name]) => rules.some(({ aliasLabelName }) => aliasLabelName === name)),
+  );
 }
 
 /** How the object differs in its home cluster from what was written there; `{}` when it does not. */

@@ -5,13 +5,15 @@ import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
 import { OBJECTS, type ClusterName } from '#src/federation/own-records.ts';
+import { Fault } from '#src/base/fault.ts';
 import { inSlices } from '#src/base/slices.ts';
 import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
+import { audienceOf, type Audience } from './audience.ts';
 import { changeAtHome, patchOf, takingOf, untaken, type Untaken } from './edit-log.ts';
 import { CLUSTER_TYPE, performStep, writeEdit } from './local-objects.ts';
 import { mayRunAlone } from './placements.ts';
 import { keyOfObject, typeOf, type ObjectKey, type ObjectRecord } from './records.ts';
-import { putObject, slicesOf, type Desk, type Shared, type SharedWrites } from './round.ts';
+import { slicesOf, type Desk, type Shared, type SharedWrites } from './round.ts';
 import { asSent, FORMER_HOME_ANNOTATION } from './copies.ts';
 import { dependenciesOf } from '../placement/dependencies.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
@@ -31,17 +33,25 @@ export class Publishing {
   /** Since when objects wait for their placement, by their uid: monotonic ms; and whether it was said that this is too long. */
   #waiting = new Map<string, { sinceMs: number; isTold: boolean }>();
   #selected: Publication['selected'] = new Map();
+  /** Of the Secrets among them. */
+  #readers: ReadonlyMap<ObjectKey, readonly string[]> = new Map();
 
   /** Former copies that are not spread, as text. */
   #former = { keys: '', sinceMs: 0, isTold: false };
 
   constructor(desk: Desk) {
     this.#desk = desk;
-    desk.federation.onAsk(CONFIRM_PATH, async (_from, asked) => {
-      const { object } = (asked ?? {}) as { object?: KubeObject };
-      const mine = object && this.#selected.get(keyOfObject(object));
-      return await Promise.resolve({ isMine: isConfirmed(mine, asked) });
-    });
+    desk.federation.onAsk(CONFIRM_PATH, async (from, asked) => await Promise.resolve(this.#confirm(from, asked)));
+  }
+
+  #confirm(from: ClusterName, asked: unknown): { isMine: boolean; signs: boolean } {
+    const { signs, known } = this.#desk.envelope;
+    if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
+    const { object } = (asked ?? {}) as { object?: KubeObject };
+    const key = object === undefined ? '' : keyOfObject(object);
+    // Others could try out passwords with the answer.
+    const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
+    return { isMine: mayKnow && isConfirmed(this.#selected.get(key), asked), signs };
   }
 
   /** What this cluster spreads, as its own store has it. */
@@ -50,25 +60,16 @@ export class Publishing {
   }
 
   /** Returns the objects that run nothing until they are placed. */
-  async publish(
-    { records, placements, members }: Shared,
-    writer: LocalWriter,
-    writes: SharedWrites,
-  ): Promise<Set<ObjectKey>> {
-    const { local, federation, troubles, envelope } = this.#desk;
+  async publish(shared: Shared, writer: LocalWriter, writes: SharedWrites): Promise<Set<ObjectKey>> {
+    const { records, unproven, placements, members } = shared;
+    const { local, federation, troubles } = this.#desk;
     const { self } = federation;
     const objects = local.objects();
-    const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records };
+    const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records, unproven };
     const names = new Set(members.map(({ name }) => name));
     const plan = await inSlices(planPublication({ ...input, members: names }), slicesOf(this.#desk));
     this.#selected = plan.selected;
-    for (const [key, one] of plan.behind)
-      await troubles.apart('edit', key, () => this.#takeOver(writer, writes, { key, record: records.get(key)!, one }));
-    for (const [key, record] of plan.selected) {
-      const before = records.get(key);
-      const isStale = before !== undefined && !plan.behind.has(key) && envelope.isStale(before);
-      if (plan.put.has(key) || isStale) putObject(this.#desk, writes, { key, record, before });
-    }
+    await this.#putRecords({ plan, shared }, writer, writes);
     for (const key of plan.remove) writes.remove(OBJECTS + key);
     this.#tellTaken(plan, objects);
     this.#tellFormer(plan.former);
@@ -97,27 +98,62 @@ export class Publishing {
     return awaiting;
   }
 
-  /** Gives the object the changes that were made to its copies. What the object at home cannot be, its copies cannot be either. */
-  async #takeOver(
+  async #putRecords(
+    { plan, shared }: { plan: Publication; shared: Shared },
     writer: LocalWriter,
     writes: SharedWrites,
-    { key, record, one }: { key: ObjectKey; record: ObjectRecord; one: Behind },
   ): Promise<void> {
+    const { envelope, federation, troubles } = this.#desk;
+    const slices = slicesOf(this.#desk);
+    const hasWitness = federation.members().some(({ isWitness }) => isWitness);
+    const readers = new Map<ObjectKey, readonly string[]>();
+    /** The audience of an earlier release. */
+    const everybody = { sites: shared.members.map(({ name }) => name) };
+    for (const [key, record] of plan.selected) {
+      if (slices.isOver(1)) await slices.next();
+      const known = shared.records.get(key);
+      const origin = known && envelope.originOf(known);
+      const audience: Audience = audienceOf({
+        ...{ record, records: plan.selected, members: shared.members, hasWitness, known: envelope.known },
+        ...{ placement: shared.placements.get(key), before: origin && (origin.audience ?? everybody) },
+        hasCopy: (cluster) => shared.told.get(cluster)?.get(key)?.applied === true,
+      });
+      if (audience.keys !== undefined) readers.set(key, audience.keys.readers);
+      const behind = plan.behind.get(key);
+      const isStale = origin === undefined || origin.rejected.length > 0 || !deepEqual(origin.audience, audience);
+      if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
+      await troubles.apart('record', key, async () => {
+        const next = behind === undefined ? record : await this.#takeOver(writer, behind);
+        // Somebody has just changed the object. The next round sees it.
+        if (next === undefined) return this.#desk.again();
+        writes.put(OBJECTS + key, await envelope.close(key, next, audience));
+        for (const why of origin?.rejected ?? []) this.#tellRefused(this.#desk.local.objects().get(key), why);
+      });
+    }
+    this.#readers = readers;
+  }
+
+  #tellRefused(object: KubeObject | undefined, why: string): void {
+    this.#desk.note(object, 'Warning', 'ChangeRefused', `a change that was made in another cluster is undone: ${why}`);
+  }
+
+  /**
+   * Gives the object the changes that were made to its copies, and returns its record; undefined: somebody was faster. What the object at
+   * home cannot be, its copies cannot be either.
+   */
+  async #takeOver(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
     let { object } = one;
     const refused: object[] = [];
     for (const edit of one.edits) {
       const taken = await this.#take(writer, object, edit);
-      // Somebody has just changed the object. The next round sees it.
-      if (taken === 'conflict') return this.#desk.again();
+      if (taken === 'conflict') return undefined;
       object = taken.object;
       if (taken.refusal === undefined) continue;
       refused.push(patchOf(edit.edit));
-      const message = `a change that was made in another cluster is undone: ${taken.refusal}`;
-      this.#desk.note(object, 'Warning', 'ChangeRefused', message);
+      this.#tellRefused(object, taken.refusal);
     }
     const generation = object.metadata?.generation ?? 0;
-    const next = { ...one.without, object: asSent(object), generation, ...(refused.length > 0 && { refused }) };
-    putObject(this.#desk, writes, { key, record: next, before: record });
+    return { ...one.without, object: asSent(object), generation, ...(refused.length > 0 && { refused }) };
   }
 
   async #take(
@@ -209,6 +245,8 @@ interface Published {
   policies: PropagationPolicy[];
   overrides: OverridePolicy[];
   records: Map<ObjectKey, ObjectRecord>;
+  /** Records whose author is not proven. Those in this cluster's name are replaced or removed. */
+  unproven: ReadonlyMap<ObjectKey, { home: ClusterName }>;
   /** All clusters of the federation. */
   members?: ReadonlySet<ClusterName>;
 }
@@ -250,7 +288,8 @@ function* planPublication(input: Published): Generator<undefined, Publication> {
     yield;
     const record = recordFor(object, input, known);
     if (record === undefined) continue;
-    if (known !== undefined && known.home !== self) taken.set(key, known.home);
+    const { home = self } = known ?? input.unproven.get(key) ?? {};
+    if (home !== self) taken.set(key, home);
     else if (known === undefined && isFormerCopy(object, input)) former.set(key, formerHomeOf(object));
     else if (record === 'held') held.add(key);
     else wanted.set(key, record);
@@ -262,7 +301,9 @@ function* planPublication(input: Published): Generator<undefined, Publication> {
   return {
     behind,
     put: new Map([...wanted].filter(([key, record]) => !behind.has(key) && !isSame(record, records.get(key)))),
-    remove: own.map(([key]) => key).filter((key) => !wanted.has(key)),
+    remove: [...records, ...input.unproven].flatMap(([key, { home }]) =>
+      home === self && !wanted.has(key) ? [key] : [],
+    ),
     ...{ taken, selected: wanted, held, former },
   };
 }
@@ -276,7 +317,7 @@ function lackingEdits(
   for (const [key, record] of own) {
     const object = record.edits === undefined ? undefined : objects.get(key);
     const without = wanted.get(key);
-    if (object === undefined || without === undefined) continue;
+    if (object === undefined || without?.uid !== record.uid) continue;
     const edits = untaken(record, object);
     if (edits.length > 0) behind.set(key, { object, edits, without });
   }
@@ -319,7 +360,8 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
 
 /** Undefined: no policy has ever selected it. When its policy goes, the object stays where it is. */
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Told {
-  const own = known?.home === input.self ? known : undefined;
+  // The record of an earlier object of this name does not spread a new one.
+  const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
   const found = decidingPolicy(object, input.policies, own?.policy?.uid);
   if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';
   const generation = object.metadata?.generation ?? 0;
@@ -374,7 +416,7 @@ function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted
     const held = input.records.get(needed);
     if (object === undefined || !isPresent(object) || !mayTravel(object)) continue;
     if (held === undefined && isFormerCopy(object, input)) continue;
-    if (held !== undefined && held.home !== input.self) continue;
+    if (((held ?? input.unproven.get(needed))?.home ?? input.self) !== input.self) continue;
     const known = wanted.get(needed) ?? recordOf(object, input, held);
     wanted.set(needed, { ...known, neededBy: [...(known.neededBy ?? []), key].toSorted() });
   }

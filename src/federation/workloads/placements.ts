@@ -32,7 +32,7 @@ export class Placing {
   }
 
   async place(shared: Shared, term: number, writes: SharedWrites): Promise<void> {
-    const { current: records, placements, members } = shared;
+    const { current: records, unproven, placements, members } = shared;
     const fence = { type: 'entryTerm', term } as const;
     const slices = slicesOf(this.#desk);
     const names = new Set(members.map(({ name }) => name));
@@ -54,7 +54,9 @@ export class Placing {
         writes.put(PLACEMENTS + key, next, fence);
       });
     }
-    for (const key of placements.keys()) if (!records.has(key)) writes.remove(PLACEMENTS + key, fence);
+    for (const [key, { home }] of unproven) if (!names.has(home)) writes.remove(OBJECTS + key, fence);
+    for (const key of placements.keys())
+      if (!records.has(key) && !unproven.has(key)) writes.remove(PLACEMENTS + key, fence);
     this.#planned.keep(records);
   }
 

@@ -12,6 +12,7 @@ import { getRecord } from '#src/cluster/record-data.ts';
 import type { StoreView } from '#src/base/store/command.ts';
 import type { Health, PropagationSpec } from '../placement/member.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
+import type { Author } from '#src/federation/identities.ts';
 import { endOf, OBJECTS, PLACEMENTS, SHARES, type ClusterName } from '#src/federation/own-records.ts';
 
 export type ObjectKey = string;
@@ -37,10 +38,31 @@ export interface ObjectRecord {
   overrides: OverridePolicy[];
   /** Replicas that answered at home when a policy first selected it: they stay until others answer. */
   began?: number;
-  /** What is confidential of a Secret, encrypted (secret-keys.ts). `object` has only its name then. */
+  /** What is confidential of a Secret, encrypted (sealed-secrets.ts). `object` has only its name then. */
   sealed?: { key: string; text: string };
+  /** Never stored: the home gives this cluster no key for `sealed`. */
+  isWithheld?: true;
   /** Others need it to run: it goes where they go, too. */
   neededBy?: ObjectKey[];
+}
+
+/** As it is in the shared state (envelope.ts). Earlier releases write none of these fields, and keep them when they add an edit. */
+export interface StoredRecord extends ObjectRecord {
+  /** The other clusters that may run and change it. */
+  sites?: ClusterName[];
+  access?: Access;
+  /** Of the home. */
+  signature?: string;
+}
+
+/** The key of a Secret, masked for each cluster that may have it (sealed-secrets.ts). */
+export interface Access {
+  readers: Record<Author, string>;
+  /** By the cluster on standby, then by its helper. */
+  standby: Record<Author, Record<Author, string>>;
+  hidesOverrides: boolean;
+  /** Of the content. */
+  digest: string;
 }
 
 export interface Share {
@@ -135,7 +157,8 @@ export function records<T extends object>(view: StoreView, prefix: string): Map<
   return found;
 }
 
-export const objectRecords = (view: StoreView): Map<ObjectKey, ObjectRecord> => records(view, OBJECTS);
+/** Nothing in them is proven: that is the work of `Envelope.open`. */
+export const objectRecords = (view: StoreView): Map<ObjectKey, StoredRecord> => records(view, OBJECTS);
 export const placementRecords = (view: StoreView): Map<ObjectKey, PlacementRecord> => records(view, PLACEMENTS);
 export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectKey, ShareRecord> =>
   records(view, `${SHARES}${cluster}/`);

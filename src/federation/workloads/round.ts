@@ -1,14 +1,14 @@
 /** What the parts of a round share: how they read the records of the federation, once for each round, and how they speak to people. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { OBJECTS, type ClusterName, type ClusterView } from '#src/federation/own-records.ts';
+import type { ClusterName, ClusterView } from '#src/federation/own-records.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { StoreView, Condition, Operation, Transaction } from '#src/base/store/command.ts';
 import type { Member } from '../placement/member.ts';
 import type { Acceptance } from './acceptance.ts';
 import { labelChanges, labelled, sharedTaints, plannedMembers, type Hearing } from './cluster-labels.ts';
 import { inForce } from './edit-log.ts';
-import type { Envelope } from './secret-keys.ts';
+import type { Envelope, Opened } from './envelope.ts';
 import type { LocalObjects } from './local-objects.ts';
 import {
   objectRecords,
@@ -33,7 +33,7 @@ const TURN_OBJECTS_MAX = 500;
 export interface WorkloadsOptions extends CacheSetup {
   /** The term in which this node leads its cluster; undefined at its end. */
   term: () => number | undefined;
-  /** Encrypts the Secrets that are spread. */
+  /** Signs what is spread, and encrypts Secrets. */
   crypto: Crypto;
   /** The kinds that a cluster gets with the federation. */
   definitions: () => Promise<KubeObject[]>;
@@ -54,23 +54,11 @@ export interface Desk {
   again: () => void;
 }
 
-/** Writes the record of an object, or leaves that to the next round. `before`: the one that it follows. */
-export function putObject(
-  { envelope, again }: Desk,
-  writes: SharedWrites,
-  { key, record, before }: { key: ObjectKey; record: ObjectRecord; before: ObjectRecord | undefined },
-): void {
-  const closed = envelope.close(record, before);
-  if (closed === undefined) again();
-  else writes.put(OBJECTS + key, closed);
-}
-
 export const slicesOf = ({ options }: Desk): Slices => new Slices(options.clock, TURN_OBJECTS_MAX);
 
-export interface Shared {
+export interface Shared extends Opened {
   view: StoreView;
-  records: Map<ObjectKey, ObjectRecord>;
-  /** The same with the changes that their homes have not taken over yet. */
+  /** The records with the changes that their homes have not taken over yet. */
   current: Map<ObjectKey, ObjectRecord>;
   placements: Map<ObjectKey, PlacementRecord>;
   members: Member[];
@@ -90,7 +78,7 @@ export class SharedReader {
   async read(view: StoreView, hearing: Hearing): Promise<Shared> {
     const slices = slicesOf(this.#desk);
     const { envelope } = this.#desk;
-    const records = new Map([...objectRecords(view)].map(([key, record]) => [key, envelope.open(record)]));
+    const stored = objectRecords(view);
     const placements = placementRecords(view);
     const members = this.#members.of(plannedMembers(this.#clusters(view), hearing, sharedTaints(view)));
     const told: Shared['told'] = new Map();
@@ -99,8 +87,9 @@ export class SharedReader {
       told.set(name, shares);
       if (slices.isOver(shares.size)) await slices.next();
     }
+    const { records, unproven } = await envelope.open({ records: stored, placements, members }, slices);
     const current = new Map([...records].map(([key, record]) => [key, this.#inForce(record)]));
-    return { view, records, current, placements, members, told };
+    return { view, records, unproven, current, placements, members, told };
   }
 
   /** With the labels that people have given them. */

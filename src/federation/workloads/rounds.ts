@@ -11,8 +11,8 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import { inSlices } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/command.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { authorOf, groupOf, type Author } from '#src/federation/identities.ts';
-import { SHARES } from '#src/federation/own-records.ts';
+import { groupOf } from '#src/federation/identities.ts';
+import { OBJECTS, SHARES } from '#src/federation/own-records.ts';
 import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
 import { planCarrying, refusedShare, Warnings, type Carried, type Result } from './carried-out.ts';
 import { copyFor, isHere } from './copies.ts';
@@ -26,9 +26,10 @@ import {
   type ShownTaints,
   type ShownLabels,
 } from './cluster-labels.ts';
-import { stamped, withReport } from './edit-log.ts';
+import { admits } from './audience.ts';
+import { unreported } from './edit-log.ts';
 import { editOf, withAdded, type Step } from './edits.ts';
-import { Envelope } from './secret-keys.ts';
+import { Envelope } from './envelope.ts';
 import { giveKinds, nameCluster, showClusters } from './cluster-objects.ts';
 import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES, makeExact, performStep } from './local-objects.ts';
 import { beginNamespaces, CLUSTER_ROLE_BINDINGS, openAtFirst, ROLES, type LocalWriter } from './openings.ts';
@@ -36,7 +37,6 @@ import { Publishing } from './home-objects.ts';
 import { Placing } from './placements.ts';
 import { typeOf, type ObjectKey, type ObjectRecord, type ShareRecord, type TypeName, Remembered } from './records.ts';
 import {
-  putObject,
   SharedReader,
   slicesOf,
   SharedWrites,
@@ -48,11 +48,20 @@ import {
 import { Showing } from './home-status.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Member } from '../placement/member.ts';
 
 /** Kinds that travel along with a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
 /** A round waits so long for a majority before it does what needs none. */
 const FIRST_READ_MS = 2_000;
+const UNREADABLE: ExpiringProblemKind = {
+  part: 'federation',
+  effect: 'This cluster does not create or change its copy of the object.',
+  remedy: "See 'kontiki federation status'. A record that its home has not signed comes from the cluster that leads.",
+  afterMs: 20_000,
+  expiresMs: 30_000,
+};
 const DIGEST_DIGITS = 16;
 
 const digest = (form: string): string => toHex(sha256(new TextEncoder().encode(form))).slice(0, DIGEST_DIGITS);
@@ -149,6 +158,7 @@ export class Rounds {
     if (isCurrent) {
       await this.#carryOut({ shared, awaiting }, writer, writes);
       await this.#showing.show(shared, writer);
+      if (await this.#desk.envelope.finishUpgrade(shared, writer)) this.#pace.changed();
     }
     if (!(await writes.send()) || !isCurrent) this.#pace.changed();
   }
@@ -161,11 +171,6 @@ export class Rounds {
     const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: FIRST_READ_MS }).catch(() => undefined);
     this.#isCurrent = view !== undefined;
     return this.#isCurrent;
-  }
-
-  #author(): Author {
-    const { self } = this.#federation;
-    return authorOf(self, this.#federation.certificateOf?.(self));
   }
 
   async #give(writer: LocalWriter): Promise<void> {
@@ -249,22 +254,25 @@ export class Rounds {
     /** Why a copy could not be written. */
     const refused = new Map<ObjectKey, string>();
     const isApply = ({ type }: Step): boolean => type === 'apply';
-    for (const [key, { change, id }] of planned.edits) {
-      const record = shared.records.get(key);
-      if (record === undefined) continue;
-      const stamp = { author: this.#author(), id };
-      const next = withReport(record, stamp, change && stamped(change, stamp));
-      putObject(this.#desk, writes, { key, record: next, before: record });
-    }
+    for (const [key, edit] of planned.edits)
+      writes.put(OBJECTS + key, await this.#desk.envelope.report(key, shared.records.get(key)!, edit));
+    const awaitedKeys = this.#awaitedKeys(shared);
+    const present = awaitedKeys.length === 0 ? undefined : this.#local.objects();
+    const absent = awaitedKeys.filter((key) => present?.has(key) !== true);
+    const waiting = new Set(absent.flatMap((key) => shared.records.get(key)?.neededBy ?? []));
+    this.#reportUnreadable(shared, awaitedKeys);
     // A Pod that finds its Secret at once does not fail first.
     const isNeeded = ({ key }: Step): boolean => shared.records.get(key)?.neededBy !== undefined;
     const applied = planned.steps.filter(isApply).toSorted((a, b) => Number(isNeeded(b)) - Number(isNeeded(a)));
-    for (const step of applied) await this.#perform(writer, step, refused);
+    for (const step of applied) if (!waiting.has(step.key)) await this.#perform(writer, step, refused);
     if (!planned.steps.every(isApply)) {
       // What is taken away must be gone for a majority of the clusters, and not only in an old copy of their state.
       const view = await this.#federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
       const { steps } = await this.#carrying(await this.#read(view), awaiting);
-      for (const step of steps.filter((one) => !isApply(one))) await this.#perform(writer, step, refused);
+      for (const step of steps.filter((one) => !isApply(one))) {
+        await this.#perform(writer, step, refused);
+        this.#tellUnreported(step, shared.records.get(step.key));
+      }
     }
     const told = new Map(planned.told);
     for (const [key, message] of refused) {
@@ -297,6 +305,38 @@ export class Rounds {
     for (const key of this.#written.keys()) if (!shared.records.has(key)) this.#written.delete(key);
   }
 
+  /** Secrets that are placed here, and whose keys have not come yet. */
+  #awaitedKeys({ records, placements }: Shared): ObjectKey[] {
+    const { self } = this.#federation;
+    return [...records].flatMap(([key, { home, sealed, isWithheld }]) => {
+      if (sealed === undefined || isWithheld === true || home === self) return [];
+      const placement = placements.get(key);
+      return placement !== undefined && isHere(placement, self) ? [key] : [];
+    });
+  }
+
+  #reportUnreadable({ unproven, records }: Shared, awaitedKeys: ObjectKey[]): void {
+    const { problems } = this.#options.log;
+    for (const [key, { why }] of unproven) problems.failed(UNREADABLE, `its record is ignored: ${why}`, key);
+    for (const key of awaitedKeys)
+      problems.failed(UNREADABLE, `cluster ${records.get(key)?.home} has not given its key`, key);
+  }
+
+  /** A cluster that may not read a Secret any more cannot report what was changed in its copy. */
+  #tellUnreported(step: Step, record: ObjectRecord | undefined): void {
+    if (step.type !== 'delete' || record?.isWithheld !== true) return;
+    if (unreported(step.copy, record, this.#desk.envelope.author).length === 0) return;
+    const message = `a change that was made here is lost: cluster ${record.home} has taken this Secret away from this cluster`;
+    this.#note(step.copy, 'Warning', 'ChangeRefused', message);
+  }
+
+  /** A placement that the policy does not allow is not carried out. */
+  #misplaced(record: ObjectRecord, self: Member, records: Shared['records']): Refusal | undefined {
+    const sites = this.#desk.envelope.originOf(record).audience?.sites;
+    if (sites === undefined || sites.includes(self.name) || admits(record, self, false, records)) return undefined;
+    return { message: `it is placed in cluster ${self.name}, where its policy does not let it run`, isWaiting: true };
+  }
+
   /** What other clusters want to have here is looked at before anything of it is done, also what is here already. */
   async #judge({ records: bases, current: records, placements, members }: Shared): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
@@ -307,13 +347,15 @@ export class Rounds {
     for (const [key, placement] of placements) {
       const record = records.get(key);
       const isAsked = isHere(placement, self.name) || placement.refused?.includes(self.name) === true;
-      if (record === undefined || record.home === self.name || !isAsked) continue;
+      if (record === undefined || record.home === self.name || record.sealed !== undefined || !isAsked) continue;
       if (slices.isOver(1)) await slices.next();
       const copy = this.#copies.of(key, [record, placement, self], () => copyOrNone(record, placement, self));
       const stored = objects.get(key);
       // An override that cannot be applied is told when the copy is made.
-      const base = bases.get(key)?.object ?? record.object;
-      const why = copy && (await this.#acceptance.refusal({ key, record, base, copy, stored }));
+      const base = bases.get(key)!;
+      const why =
+        (isHere(placement, self.name) ? this.#misplaced(base, self, bases) : undefined) ??
+        (copy && (await this.#acceptance.refusal({ key, record, base: base.object, copy, stored })));
       if (why === undefined) continue;
       const before = this.#unaccepted.get(key);
       const isKnown = deepEqual(before, why);
@@ -333,7 +375,7 @@ export class Rounds {
   }
 
   async #carrying(
-    { current: records, placements, members, told }: Shared,
+    { current: records, unproven, placements, members, told }: Shared,
     awaiting: ReadonlySet<ObjectKey>,
   ): Promise<Carried> {
     const self = members.find(({ name }) => name === this.#federation.self);
@@ -341,7 +383,7 @@ export class Rounds {
     const work = planCarrying({
       ...{ self, members: new Set(members.map(({ name }) => name)), objects: this.#local.objects() },
       ...{ records, placements, awaiting, digest, remembered: this.#carried, unaccepted: this.#unaccepted },
-      ...{ own: this.#publishing.selected, author: this.#author() },
+      ...{ own: this.#publishing.selected, author: this.#desk.envelope.author, unproven },
       ...{ nowMs: this.#options.clock.wallMs(), told: told.get(self.name) ?? new Map() },
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
@@ -442,7 +484,7 @@ export class Pace {
     this.#options = options;
     const { clock, log, what } = options;
     this.#loop = createLoop({
-      ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS },
+      ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
       failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
       log,
       problem: {
@@ -472,7 +514,7 @@ export class Pace {
     if (!this.#isChanged && now === this.#seen && nowMs < this.#dueMs) return;
     this.#isChanged = false;
     this.#seen = now;
-    this.#dueMs = nowMs + RETRY_ROUND_MS;
+    this.#dueMs = nowMs;
     await round();
     this.#dueMs = nowMs + IDLE_ROUND_MS;
   }

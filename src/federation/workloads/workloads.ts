@@ -7,7 +7,7 @@
  *
  * Owns: the rounds of this work on the leader of a cluster.
  * Imports: std, ports, api, the Client, and the records of the federation. Never: consensus, links.
- * Read next: records.ts, home-objects.ts, placements.ts, carried-out.ts, home-status.ts.
+ * Read next: records.ts, envelope.ts, edit-log.ts, home-objects.ts, placements.ts, carried-out.ts, home-status.ts.
  */
 import type { FederationWork } from '#src/federation/federation.ts';
 import { Rounds } from './rounds.ts';

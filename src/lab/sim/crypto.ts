@@ -107,6 +107,10 @@ export function createSimCrypto({ clock, prng }: { clock: Pick<Clock, 'wallMs'>;
     openNow: unseal,
     sign: async (privateKeyPem, bytes) => signatureOf(publicOf(privateKeyPem), bytes),
     verifySignature: async (publicKeyPem, bytes, signature) => isSignature(publicKeyPem, bytes, signature),
+    agree: (privateKeyPem, certificatePem) => {
+      const both = [publicOf(privateKeyPem), parse(certificatePem).body.publicKey].toSorted();
+      return sha256(new TextEncoder().encode(both.join(' ')));
+    },
     describePublicKey: (pemText) => {
       const content = contentOf('PUBLIC KEY', pemText);
       return { keyId: hashText(content), x: content, y: content };
@@ -123,7 +127,9 @@ function signatureOf(publicKey: string, bytes: Uint8Array): Uint8Array {
 
 function isSignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): boolean {
   try {
-    return toHex(signatureOf(contentOf('PUBLIC KEY', publicKeyPem), bytes)) === toHex(signature);
+    const isCertificate = publicKeyPem.startsWith('-----BEGIN CERTIFICATE');
+    const publicKey = isCertificate ? parse(publicKeyPem).body.publicKey : contentOf('PUBLIC KEY', publicKeyPem);
+    return toHex(signatureOf(publicKey, bytes)) === toHex(signature);
   } catch {
     // A text that is no key cannot have signed anything.
     return false;

@@ -5,8 +5,8 @@ import type { RoleBinding } from '#src/api/objects/access.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, SECRETS } from '#src/api/resources.ts';
 import { homeGroupOf, userOf } from '#src/federation/identities.ts';
 import { accept, accepts, refuse } from '#src/federation/workloads/accepts.ts';
-import { keyOfObject } from '#src/federation/workloads/records.ts';
-import { clusters, type Cluster, type Clusters } from './clusters.ts';
+import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { clusters, shareEdit, shareSigned, type Cluster, type Clusters } from './clusters.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const rbac = (resource: string) => ({ group: RBAC, version: 'v1', resource });
@@ -22,13 +22,13 @@ type Fields = { kind: string; metadata: { name: string; namespace?: string; labe
 >;
 
 /** What a cluster writes that does not ask its own program whether it may. */
-function send(c: Clusters, object: Fields, more: object = {}): void {
+async function send(c: Clusters, object: Fields): Promise<void> {
   const record = {
     ...{ home: 'b', uid: 'u', generation: 1, overrides: [], object },
     policy: { uid: 'p', name: 'p', spec: { resourceSelectors: [], placement: {} } },
-    ...more,
+    sites: ['a', 'c'],
   };
-  c.share(`objects/${keyOfObject(object as KubeObject)}`, record);
+  await shareSigned(c, 'b', record as StoredRecord);
 }
 
 const podSpec = (spec: object = {}, container: object = {}) => ({
@@ -205,7 +205,7 @@ test('a cluster refuses what gives rights or runs on its control plane, whatever
     } as KubeObject),
   );
   const ordinary = workload('ordinary', podSpec());
-  for (const object of [ordinary, ...REFUSED.map(([, one]) => one)]) send(c, object);
+  for (const object of [ordinary, ...REFUSED.map(([, one]) => one)]) await send(c, object);
   await c.pass(10_000);
   t.true(await isThere(a, ordinary), 'ordinary workloads come, with their namespace');
   for (const [what, object] of REFUSED) {
@@ -288,9 +288,9 @@ test('what is accepted of one cluster is not accepted from others in its name', 
     metadata: { name },
     value: 7,
   });
-  // The cluster that leads the federation can write that it is of b.
+  // The cluster that leads the federation can repeat what b has once signed.
   b.cut(true);
-  send(c, priority('forged'));
+  await send(c, priority('forged'));
   await c.pass(4_000);
   t.false(await isThere(a, priority('forged')));
   t.regex(told(c, priority('forged'))?.message ?? '', /cluster b has not confirmed/);
@@ -338,10 +338,8 @@ test('others change at home what was spread, and get nothing that is beside it',
   );
   await a.run(a.admin.create(DEPLOYMENTS, { ...web, metadata } as KubeObject, { namespace }));
   await c.pass(5_000);
-  const key = 'objects/Deployment.apps/shop/web';
   const edit = async (template: object): Promise<string> => {
-    const { revision: _own, ...record } = c.record(key) as { revision?: number };
-    c.share(key, { ...record, edits: [{ spec: { template: { spec: template } } }] });
+    await shareEdit(c, 'Deployment.apps/shop/web', { spec: { template: { spec: template } } }, { signer: 'b' });
     await c.pass(5_000);
     const { spec } = await a.run(
       a.admin.get<KubeObject & { spec: { template: unknown } }>(DEPLOYMENTS, 'web', { namespace }),

@@ -3,13 +3,18 @@ import type { ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
+import type { Authority } from '#src/base/ports/crypto.ts';
 import type { StoreView, Transaction } from '#src/base/store/command.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
-import type { Federation } from '#src/federation/federation.ts';
+import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/exports.ts';
 import { shareServices } from '#src/federation/services/service-rounds.ts';
 import { giveKinds, sayFarewell } from '#src/federation/workloads/cluster-objects.ts';
 import { ROLES } from '#src/federation/workloads/openings.ts';
+import { stamped } from '#src/federation/workloads/edit-log.ts';
+import { editStatement, recordStatement } from '#src/federation/workloads/envelope.ts';
+import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { Signatures } from '#src/federation/workloads/signatures.ts';
 import { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -42,8 +47,8 @@ export interface Cluster extends ControlPlane {
   leave(): Promise<void>;
   /** None of its nodes leads the cluster. */
   stop(): void;
-  /** Another of its nodes leads the cluster from now on. */
-  leadAnew(): void;
+  /** Another of its nodes leads the cluster from now on. `spread`: the program of another release. */
+  leadAnew(spread?: typeof spreadWorkloads): void;
 }
 
 export interface Clusters {
@@ -61,6 +66,10 @@ export interface Clusters {
   /** The others remove it from the federation. */
   remove(cluster: string): void;
   joinAgain(cluster: string): void;
+  /** Its next leader has another certificate. */
+  renew(cluster: string): Promise<void>;
+  /** Signs and reads as this cluster, for what its own program would not do. */
+  signaturesOf(cluster: string): Signatures;
   stop(): void;
 }
 
@@ -97,15 +106,24 @@ function frozen(replica: MemoryReplica): StoreView {
   return view;
 }
 
-/** The first name leads the federation. */
-export async function clusters(t: ExecutionContext, names: string[]): Promise<Clusters> {
+/** The first name leads the federation. `programs`: what clusters of other releases begin with. */
+export async function clusters(
+  t: ExecutionContext,
+  names: string[],
+  programs: Record<string, typeof spreadWorkloads> = {},
+): Promise<Clusters> {
   const shared = memoryReplica();
   const silentSince = new Map<string, number>();
   const by: Record<string, Cluster> = {};
   const removed = new Set<string>();
   const stops: (() => void)[] = [];
   const answers = new Map<string, (from: string, body: unknown) => Promise<unknown>>();
+  const authorities = new Map<string, Authority>();
+  const issuer = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(9) });
+  const renew = async (name: string): Promise<void> =>
+    void authorities.set(name, await issuer.createAuthority({ commonName: name, validityDays: 1 }));
   for (const name of names) {
+    await renew(name);
     let hasLeft = false;
     const plane = await controlPlane({}, {}, { isFederated: () => !hasLeft });
     const { admin, clock, log } = plane;
@@ -161,21 +179,24 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
         if (answer === undefined || silentSince.has(name) || silentSince.has(cluster)) throw new Error('no link');
         return await answer(name, body);
       },
-      certificateOf: (cluster) => `the certificate of ${cluster}`,
+      certificateOf: (cluster) => authorities.get(cluster)?.certificatePem,
+      get privateKeyPem() {
+        return authorities.get(name)!.privateKeyPem;
+      },
       onAsk: (path, answer) => void answers.set(`${name} ${path}`, answer),
       openStream: async () => await Promise.reject(new Error('no streams in this test')),
       onStream: () => undefined,
     };
-    const random = createSimRandom(createPrng(3));
+    const random = createSimRandom(createPrng(3, name));
     const tables: (RelayTable | undefined)[] = [];
     const crypto = createSimCrypto({ clock, prng: createPrng(names.indexOf(name)) });
     const services = { client: admin, clock, log, random, crypto, term: () => 1, addressOf: () => '10.0.0.1' };
     const keepTable = async (table: RelayTable | undefined): Promise<void> =>
       void (await Promise.resolve(tables.push(table)));
     const kinds = async (): Promise<KubeObject[]> => await Promise.resolve(definitions());
-    const works = [
+    const works = (spread = spreadWorkloads): FederationWork[] => [
       shareServices({ ...services, keepTable }),
-      spreadWorkloads({
+      spread({
         ...{
           client: admin,
           clock,
@@ -188,7 +209,7 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
         definitions: kinds,
       }),
     ];
-    let ends = works.map((work) => work(federation));
+    let ends = works(programs[name]).map((work) => work(federation));
     const stop = (): void => ends.forEach((end) => end());
     stops.push(stop);
     by[name] = {
@@ -202,10 +223,10 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
         hasLeft = true;
         await plane.run(sayFarewell({ client: admin, term: 1 }));
       },
-      leadAnew() {
+      leadAnew(spread) {
         stop();
         hasLeft = false;
-        ends = works.map((work) => work(federation));
+        ends = works(spread).map((work) => work(federation));
       },
       loseWrites: (isOn) => void (isLosing = isOn),
       lag: (isOn) => void (lagging = isOn ? frozen(shared) : undefined),
@@ -239,6 +260,12 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
       removed.add(cluster);
       by[cluster]?.cut(true);
     },
+    renew,
+    signaturesOf(cluster) {
+      const signatures = new Signatures(issuer, by[cluster]!.federation);
+      signatures.refresh();
+      return signatures;
+    },
     joinAgain(cluster) {
       removed.delete(cluster);
       by[cluster]?.cut(false);
@@ -250,6 +277,34 @@ export async function clusters(t: ExecutionContext, names: string[]): Promise<Cl
   // Until the clusters have the kinds of the federation.
   await found.pass(3_000);
   return found;
+}
+
+/** Writes the record of an object with the signature of `signer`, whatever it says. */
+export async function shareSigned(c: Clusters, signer: string, record: StoredRecord): Promise<void> {
+  const key = keyOfObject(record.object);
+  const signature = await c.signaturesOf(signer).sign(recordStatement(key, record));
+  c.share(`objects/${key}`, { ...record, signature });
+}
+
+export function storedRecord(c: Clusters, key: string): StoredRecord {
+  const { revision: _own, ...record } = c.record(`objects/${key}`) as StoredRecord & { revision: number };
+  return record;
+}
+
+let editId = 1_000_000;
+
+/** Adds an edit that `signer` has signed in the name of `author`. */
+export async function shareEdit(
+  c: Clusters,
+  key: string,
+  patch: object,
+  by: { signer: string; author?: string },
+): Promise<void> {
+  const record = storedRecord(c, key);
+  const signatures = c.signaturesOf(by.signer);
+  const stamp = { author: signatures.authorOf(by.author ?? by.signer)!, id: String((editId += 1)) };
+  const signature = await signatures.sign(editStatement(key, record, patch, stamp));
+  c.share(`objects/${key}`, { ...record, edits: [...(record.edits ?? []), stamped(patch, { ...stamp, signature })] });
 }
 
 export async function createWeb({ run, admin }: Cluster, replicas: number, container: object = {}): Promise<void> {

@@ -1,83 +1,194 @@
-/** Secrets of several clusters: all can use them, and the shared state does not tell them. */
+/** Secrets of several clusters: those that run one can use it, and no other can read it. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { KEYS_SECRET } from '#src/federation/workloads/secret-keys.ts';
-import { clusters, NAMESPACE, type Cluster } from './clusters.ts';
+import { CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
+import { accept } from '#src/federation/workloads/accepts.ts';
+import { bytesOf, SealedSecrets, type SecretKey } from '#src/federation/workloads/sealed-secrets.ts';
+import { createSimCrypto } from '#src/lab/sim/crypto.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import {
+  clusters,
+  createPolicy,
+  createWeb,
+  GRACE_MS,
+  NAMESPACE,
+  shareSigned,
+  storedRecord,
+  type Cluster,
+  type Clusters,
+} from './clusters.ts';
 
 const namespace = NAMESPACE;
+const LOGIN = 'Secret./default/login';
 const POLICIES = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'propagationpolicies' };
+const resourceSelectors = [{ apiVersion: 'v1', kind: 'Secret', name: 'login' }];
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
+const only = (...clusterNames: string[]): object => ({ clusterAffinity: { clusterNames } });
 
-async function dataOf({ run, admin }: Cluster): Promise<unknown> {
-  return (await run(admin.get<KubeObject & { data?: unknown }>(SECRETS, 'login', { namespace }))).data;
+/** Undefined: the cluster has no such Secret. */
+async function passwordIn({ run, admin }: Cluster): Promise<string | undefined> {
+  const { items } = await run(admin.list<KubeObject & { data: { password: string } }>(SECRETS, { namespace }));
+  return items[0] && Buffer.from(items[0].data.password, 'base64').toString();
 }
 
-async function change({ run, admin }: Cluster, data: object): Promise<void> {
-  await run(admin.patch(SECRETS, 'login', { type: 'merge', body: { data } }, { namespace }));
+async function change({ run, admin }: Cluster, password: string): Promise<void> {
+  await run(admin.patch(SECRETS, 'login', { type: 'merge', body: { stringData: { password } } }, { namespace }));
 }
 
-test('Secrets are encrypted in the shared state, also after changes, and by a new key when a cluster is removed', async (t) => {
-  const c = await clusters(t, ['a', 'b', 'c']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
-  const resourceSelectors = [{ apiVersion: 'v1', kind: 'Secret', name: 'login' }];
-  await a.run(
-    a.admin.create(POLICIES, { metadata: { name: 's', namespace }, spec: { resourceSelectors } } as KubeObject),
-  );
+async function createLogin({ run, admin }: Cluster, placement?: object): Promise<void> {
+  const policy = { metadata: { name: 's', namespace }, spec: { resourceSelectors, placement } };
+  if (placement !== undefined) await run(admin.create(POLICIES, policy as KubeObject));
   const secret = { metadata: { name: 'login', namespace }, data: { password: base64('first-password') } };
-  await a.run(a.admin.create(SECRETS, secret as KubeObject));
-  await c.pass(6_000);
-  t.deepEqual(await dataOf(b), { password: base64('first-password') });
-  await change(b, { password: base64('second-password') });
-  await c.pass(6_000);
-  for (const name of ['a', 'b', 'c'])
-    t.deepEqual(await dataOf(c.by[name]!), { password: base64('second-password') }, name);
-  const text = c.shared();
-  t.true(text.includes('"sealed"'));
-  t.false(text.includes(base64('first-password')) || text.includes(base64('second-password')));
-  const keyIn = (shared: string): string | undefined => /"sealed":\{"key":"(\w+)"/u.exec(shared)?.[1];
-  c.remove('c');
-  await c.pass(6_000);
-  t.not(keyIn(c.shared()), keyIn(text));
-  await change(a, { user: base64('me') });
-  await c.pass(8_000);
-  t.deepEqual(await dataOf(b), { password: base64('second-password'), user: base64('me') });
-});
+  await run(admin.create(SECRETS, secret as KubeObject));
+}
 
-test('a new leader of a cluster finds the keys, and a cluster that has lost them asks the others', async (t) => {
-  const c = await clusters(t, ['a', 'b']);
-  const [a, b] = [c.by['a']!, c.by['b']!];
-  const resourceSelectors = [{ apiVersion: 'v1', kind: 'Secret', name: 'login' }];
-  await a.run(
-    a.admin.create(POLICIES, { metadata: { name: 's', namespace }, spec: { resourceSelectors } } as KubeObject),
-  );
-  const secret = { metadata: { name: 'login', namespace }, data: { password: base64('one') } };
-  await a.run(a.admin.create(SECRETS, secret as KubeObject));
-  await c.pass(5_000);
-  const { name } = KEYS_SECRET;
-  await b.run(b.admin.delete(SECRETS, name, { namespace: KEYS_SECRET.namespace }));
-  a.leadAnew();
-  b.leadAnew();
+async function place({ run, admin }: Cluster, placement: object): Promise<void> {
+  await run(admin.patch(POLICIES, 's', { type: 'merge', body: { spec: { placement } } }, { namespace }));
+}
+
+/** Whether a cluster gets at the content with its key, all that the record has, and all that the others answer. */
+async function canRead(c: Clusters, name: string, stored = storedRecord(c, LOGIN)): Promise<boolean> {
+  const prng = createPrng(1);
+  const ports = { crypto: createSimCrypto({ clock: { wallMs: () => 0 }, prng }), random: createSimRandom(prng) };
+  const secrets = new SealedSecrets(ports, c.signaturesOf(name));
+  const { home, access } = stored;
+  const id = stored.sealed!.key;
+  const entries = [access!.readers, ...Object.values(access!.standby)].flatMap((of) => Object.values(of));
+  const keys: (SecretKey | undefined)[] = entries.map((entry) => secrets.keyOfReader(home, id, entry));
+  for (const other of Object.keys(c.by).filter((one) => one !== name)) {
+    const asked = c.by[name]!.federation.ask(other, 'workloads.secret-key', { id });
+    const { key, help } = (await asked.catch(() => ({}))) as { key?: string; help?: string };
+    const bytes = bytesOf(key);
+    keys.push(bytes && { id, bytes }, ...entries.map((entry) => secrets.keyOfStandby(home, id, { entry, help })));
+  }
+  return keys.some((key) => {
+    try {
+      return key !== undefined && secrets.open(LOGIN, stored, key).object.kind === 'Secret';
+    } catch {
+      return false;
+    }
+  });
+}
+
+test('a site that the policy does not name cannot read a Secret, also when it leads', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c']);
+  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const plaintext = [{ path: '/data/user', operator: 'add', value: base64('user-of-c') }];
+  const overrides = { resourceSelectors, overrideRules: [{ overriders: { plaintext } }] };
+  const override = { metadata: { name: 'o', namespace }, spec: overrides } as KubeObject;
+  await b.run(b.admin.create({ ...POLICIES, resource: 'overridepolicies' }, override));
+  await createLogin(b, only('b', 'c'));
   await c.pass(3_000);
-  await change(a, { password: base64('two') });
-  await c.pass(6_000);
-  t.deepEqual(await dataOf(b), { password: base64('two') });
+  await change(third, 'second-password');
+  b.loseWrites(true);
+  await c.pass(1_000);
+  for (const text of ['first-password', 'second-password', 'user-of-c']) t.false(c.shared().includes(base64(text)));
+  b.loseWrites(false);
+  await c.pass(3_000);
+  t.deepEqual(await Promise.all([a, b, third].map(passwordIn)), [undefined, 'second-password', 'second-password']);
+  t.like(await third.run(third.admin.get(SECRETS, 'login', { namespace })), { data: { user: base64('user-of-c') } });
+  t.deepEqual([await canRead(c, 'a'), await canRead(c, 'c')], [false, true]);
+
+  a.stop();
+  const placement = { ...c.record(`placements/${LOGIN}`), revision: undefined };
+  c.share(`placements/${LOGIN}`, { ...placement, shares: { a: { replicas: 0 }, c: { replicas: 0 } } });
+  await c.pass(2_000);
+  t.false(await canRead(c, 'a'), 'it places the Secret in itself');
+
+  b.cut(true);
+  const real = storedRecord(c, LOGIN);
+  const readers = { ...real.access!.readers, [c.signaturesOf('a').authorOf('a')!]: '' };
+  const widened = { ...real, access: { ...real.access!, readers } };
+  c.share(`objects/${LOGIN}`, widened);
+  t.false(await canRead(c, 'a', real), 'it adds itself to the readers');
+  await shareSigned(c, 'a', { ...widened, home: 'a' });
+  t.false(await canRead(c, 'a', real), 'it calls the Secret its own');
 });
 
-test('what an earlier release has shared in clear is encrypted when all clusters can read it', async (t) => {
-  const c = await clusters(t, ['a', 'b']);
+test('a site cannot try out the content of a Secret by asking its home to confirm it', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c']);
+  await createLogin(c.by['b']!, only('c'));
+  await c.pass(3_000);
+  const [metadata, data] = [{ name: 'login', namespace }, { password: base64('first-password') }];
+  const guess = { object: { apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' }, overrides: [] };
+  t.like(await c.by['c']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: true });
+  t.like(await c.by['a']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: false });
+});
+
+test('a site that could run a Secret cannot read it until it does, and gets it while the home is lost', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c']);
+  const [a, b, third] = [c.by['a']!, c.by['b']!, c.by['c']!];
+  const clusterAffinities = ['b', 'c'].map((name) => ({ affinityName: name, clusterNames: [name] }));
+  await createPolicy(b, { clusterAffinities }, { propagateDeps: true });
+  await createLogin(b);
+  await createWeb(b, 1, { envFrom: [{ secretRef: { name: 'login' } }] });
+  await c.pass(3_000);
+  t.deepEqual([await canRead(c, 'a'), await canRead(c, 'c')], [false, false]);
+  b.cut(true);
+  await c.pass(GRACE_MS + 8_000);
+  t.is((await c.pods())['c'], 1);
+  t.deepEqual([await passwordIn(a), await passwordIn(third)], [undefined, 'first-password']);
+  t.false(await canRead(c, 'a'), 'the helper has learnt nothing');
+  third.leadAnew();
+  await change(third, 'second-password');
+  await c.pass(2_000);
+  b.cut(false);
+  await c.pass(4_000);
+  t.is(await passwordIn(b), 'second-password');
+});
+
+test('a site that the policy has left, or that was removed, cannot read what a Secret has since', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c', 'd']);
   const a = c.by['a']!;
-  const resourceSelectors = [{ apiVersion: 'v1', kind: 'Secret', name: 'login' }];
-  const policy = { metadata: { name: 's', namespace }, spec: { resourceSelectors } };
-  await a.run(a.admin.create(POLICIES, policy as KubeObject));
-  const data = { password: base64('old-password') };
-  const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'login', namespace }, type: 'Opaque', data };
-  const { metadata } = await a.run(a.admin.create(SECRETS, secret as KubeObject));
-  const { uid = '', generation = 0 } = metadata ?? {};
-  const told = { uid: 'p', name: 's', namespace, spec: { resourceSelectors } };
-  c.share('objects/Secret./default/login', { home: 'a', object: secret, uid, generation, policy: told, overrides: [] });
-  t.true(c.shared().includes(data.password));
-  await c.pass(6_000);
-  t.false(c.shared().includes(data.password));
-  t.deepEqual(await dataOf(c.by['b']!), data);
+  await createLogin(a, only('b', 'c', 'd'));
+  await c.pass(3_000);
+  t.deepEqual([await canRead(c, 'c'), await canRead(c, 'd')], [true, true]);
+  // It keeps its copy, and goes on to report it.
+  c.by['c']!.stop();
+  await place(a, only('b', 'd'));
+  c.remove('d');
+  await change(a, 'second-password');
+  await c.pass(3_000);
+  t.is(await passwordIn(c.by['b']!), 'second-password');
+  t.deepEqual([await canRead(c, 'c'), await canRead(c, 'd')], [false, false]);
+  await change(c.by['c']!, 'too-late');
+  c.by['c']!.leadAnew();
+  await c.pass(3_000);
+  t.deepEqual([await passwordIn(a), await passwordIn(c.by['c']!)], ['second-password', undefined]);
+});
+
+test('a site that joins under the name of another cannot read its Secrets until the home accepts it', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c']);
+  const [b, third] = [c.by['b']!, c.by['c']!];
+  await createLogin(b, only('c'));
+  await c.pass(3_000);
+  c.remove('c');
+  await third.leave();
+  await third.run(third.admin.delete(SECRETS, 'login', { namespace }));
+  await c.renew('c');
+  c.joinAgain('c');
+  b.leadAnew();
+  await c.pass(4_000);
+  t.deepEqual([await canRead(c, 'c'), await passwordIn(third)], [false, undefined]);
+  t.regex(JSON.stringify(c.record(`shares/c/${LOGIN}`)), /'kontiki federation accept --from c' in b/);
+  await b.run(accept({ client: b.admin, term: 1 }, b.federation, { from: 'c' }));
+  await c.pass(8_000);
+  t.is(await passwordIn(third), 'first-password');
+});
+
+test('a site cannot have Secrets shared in clear, and damage to one holds up nothing', async (t) => {
+  const c = await clusters(t, ['a', 'b', 'c']);
+  const b = c.by['b']!;
+  // As a member that cannot decrypt.
+  c.by['a']!.stop();
+  c.share('openers/a', { version: 0 });
+  await createLogin(b, only('c'));
+  await c.pass(1_000);
+  t.false(c.shared().includes(base64('first-password')));
+  const real = storedRecord(c, LOGIN);
+  c.share(`objects/${LOGIN}`, { ...real, sealed: { ...real.sealed, text: 'AAAA' } });
+  c.by['a']!.leadAnew();
+  await c.pass(3_000);
+  t.is(await passwordIn(c.by['c']!), 'first-password');
 });

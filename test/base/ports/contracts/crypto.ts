@@ -100,6 +100,21 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.false(await crypto.verifySignature('nonsense', bytes, signature));
   });
 
+  test(`${name}: a certificate stands for its key, in signatures and in a secret that two share`, async (t) => {
+    const { crypto } = make();
+    const authority = () => crypto.createAuthority({ commonName: 'site', validityDays: 1 });
+    const [a, b, c] = [await authority(), await authority(), await authority()];
+    const bytes = new TextEncoder().encode('record');
+    const signature = await crypto.sign(a.privateKeyPem, bytes);
+    t.true(await crypto.verifySignature(a.certificatePem, bytes, signature));
+    t.false(await crypto.verifySignature(b.certificatePem, bytes, signature));
+    const shared = crypto.agree(a.privateKeyPem, b.certificatePem);
+    t.is(shared.length, 32);
+    t.deepEqual(crypto.agree(b.privateKeyPem, a.certificatePem), shared);
+    t.notDeepEqual(crypto.agree(c.privateKeyPem, a.certificatePem), shared);
+    t.throws(() => crypto.agree(a.privateKeyPem, 'nonsense'), { code: 'CERTIFICATE_INVALID' });
+  });
+
   test(`${name}: a public key has a name of its own and two coordinates`, async (t) => {
     const { crypto } = make();
     const [own, other] = [await crypto.generateKeyPair(), await crypto.generateKeyPair()];

@@ -1,0 +1,326 @@
+/**
+ * The one door between the rounds and the records of objects. What goes out is signed, and encrypted if it is a Secret. What comes in
+ * reaches the rounds only with its author proven, and only with the edits of clusters that may have a copy. The cluster that leads the
+ * federation can write any record, so this is decided by each cluster for itself.
+ * Read next: audience.ts (who may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do not sign yet).
+ */
+import type { KubeObject } from '#src/api/object.ts';
+import { isFields } from '#src/api/patch/merge-patch.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Slices } from '#src/base/slices.ts';
+import type { StoreView } from '#src/base/store/command.ts';
+import type { Federation } from '#src/federation/federation.ts';
+import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import type { ClusterName } from '#src/federation/own-records.ts';
+import type { Member } from '../placement/member.ts';
+import { admits, type Acquaintance, type Audience } from './audience.ts';
+import { isHere } from './copies.ts';
+import { patchOf, stamped, stampOf, withReport } from './edit-log.ts';
+import type { Edit } from './edits.ts';
+import { KeyExchange } from './key-exchange.ts';
+import { KnownClusters } from './known-clusters.ts';
+import type { LocalWriter } from './openings.ts';
+import { keyOfObject, type ObjectKey, type ObjectRecord, type PlacementRecord, type StoredRecord } from './records.ts';
+import { holdersIn, SealedSecrets, shellOf, type SecretKey } from './sealed-secrets.ts';
+import { EarlierKeys } from './secret-keys.ts';
+import { Signatures, type Statement } from './signatures.ts';
+
+/** Records that are opened at the same time. Some of them wait for another cluster. */
+const LOT_RECORDS = 8;
+
+/** A record that counts as not there, except that nothing is removed because of it. */
+export interface Unproven {
+  /** As it claims. */
+  home: ClusterName;
+  why: string;
+}
+
+export interface Opened {
+  records: Map<ObjectKey, ObjectRecord>;
+  unproven: Map<ObjectKey, Unproven>;
+}
+
+export interface Stored {
+  records: ReadonlyMap<ObjectKey, StoredRecord>;
+  placements: ReadonlyMap<ObjectKey, PlacementRecord>;
+  members: readonly Member[];
+}
+
+/** What is known of a record besides its content. */
+export interface Origin {
+  /** Undefined: an earlier release has written it. */
+  audience: Audience | undefined;
+  /** Why edits were left out. */
+  rejected: string[];
+  /** An edit names an author whose certificate is not known yet. */
+  isUndecided: boolean;
+}
+
+interface Reading extends Origin {
+  stored: StoredRecord;
+  record: ObjectRecord;
+  /** With the edits that were left out: the home may know better. */
+  whole: ObjectRecord;
+  key?: SecretKey;
+}
+
+export class Envelope {
+  readonly known: Acquaintance;
+  readonly #federation: Federation;
+  readonly #signatures: Signatures;
+  readonly #clusters: KnownClusters;
+  readonly #secrets: SealedSecrets;
+  readonly #earlier = new EarlierKeys();
+  readonly #exchange: KeyExchange;
+  /** Records with a proven author, still encrypted and with all edits. */
+  readonly #proven = new WeakMap<StoredRecord, ObjectRecord>();
+  /** Readings that nothing can change any more. */
+  readonly #final = new WeakMap<StoredRecord, Reading>();
+  readonly #readings = new WeakMap<ObjectRecord, Reading>();
+
+  constructor(options: { crypto: Crypto; clock: Clock; random: Random }, federation: Federation) {
+    const { crypto, clock } = options;
+    const signatures = new Signatures(crypto, federation);
+    const clusters = new KnownClusters(clock, federation, signatures);
+    this.#federation = federation;
+    this.#signatures = signatures;
+    this.#clusters = clusters;
+    this.#secrets = new SealedSecrets(options, signatures);
+    this.#exchange = new KeyExchange({
+      ...{ clock, federation, signatures, secrets: this.#secrets, earlier: this.#earlier },
+      isSigned: (key, stored) => this.#isSigned(key, stored),
+    });
+    this.known = {
+      authorOf: (cluster) => signatures.authorOf(cluster),
+      isStranger: (cluster) => clusters.isStranger(cluster),
+      isEarlier: (cluster) => clusters.isEarlier(cluster),
+    };
+  }
+
+  /** Whether all that this cluster has written is signed; undefined: not known yet. */
+  get signs(): boolean | undefined {
+    const { hasUnsigned } = this.#earlier;
+    return hasUnsigned === undefined ? undefined : !hasUnsigned;
+  }
+
+  get author(): Author {
+    return this.#signatures.authorOf(this.#federation.self) ?? '';
+  }
+
+  /** Before each round. Returns true when another cluster has given a key. */
+  async prepare(
+    view: StoreView,
+    writer: LocalWriter,
+    writes: { put(key: string, record: object): void },
+  ): Promise<boolean> {
+    this.#signatures.refresh();
+    await this.#earlier.load(writer);
+    await this.#clusters.learn(view, writer);
+    if (this.signs === true) await this.#clusters.announce(view, writes);
+    return await this.#exchange.fetchEarlier(writer);
+  }
+
+  /** Ends the upgrade of this cluster when these records, which must be current, have nothing unsigned of it. Returns true then. */
+  async finishUpgrade({ records }: Opened, writer: LocalWriter): Promise<boolean> {
+    if (this.signs !== false) return false;
+    const { self } = this.#federation;
+    for (const record of records.values()) {
+      if (record.home === self && this.originOf(record).audience === undefined) return false;
+      if (record.heard?.[self] !== undefined && record.edits?.some((one) => stampOf(one) === undefined)) return false;
+    }
+    await this.#earlier.retire(writer);
+    return true;
+  }
+
+  // ── in ────────────────────────────────────────────────────────────────────
+
+  async open(state: Stored, slices: Slices): Promise<Opened> {
+    this.#signatures.refresh();
+    this.#exchange.keep(state.records);
+    const found = new Map<ObjectKey, Reading | string>();
+    const due = [...state.records].filter(([, stored]) => !this.#final.has(stored));
+    for (let at = 0; at < due.length; at += LOT_RECORDS) {
+      const lot = due.slice(at, at + LOT_RECORDS).map(async ([key, stored]) => {
+        // Other clusters can write anything.
+        found.set(key, await this.#read(key, stored, state).catch((error: unknown) => messageOf(error)));
+      });
+      await Promise.all(lot);
+      if (slices.isOver(lot.length)) await slices.next();
+    }
+    const opened: Opened = { records: new Map(), unproven: new Map() };
+    for (const [key, stored] of state.records) {
+      const reading = found.get(key) ?? this.#final.get(stored)!;
+      if (typeof reading === 'string') opened.unproven.set(key, { home: stored.home, why: reading });
+      else opened.records.set(key, reading.record);
+    }
+    return opened;
+  }
+
+  /** `record` is one that `open` has returned. */
+  originOf(record: ObjectRecord): Origin {
+    return this.#readings.get(record)!;
+  }
+
+  /** A text says why it does not count. */
+  async #read(objectKey: ObjectKey, stored: StoredRecord, state: Stored): Promise<Reading | string> {
+    const proven = this.#proven.get(stored) ?? (await this.#prove(objectKey, stored));
+    if (typeof proven === 'string') return proven;
+    const audience = audienceIn(stored);
+    let whole = proven;
+    let key: SecretKey | undefined;
+    if (stored.sealed !== undefined) {
+      const placement = state.placements.get(objectKey);
+      key = await this.#exchange.keyFor(objectKey, stored, {
+        isPlacedHere: placement !== undefined && isHere(placement, this.#federation.self),
+        fits: (one) => this.#unseal(objectKey, stored, one) !== undefined,
+      });
+      whole = (key && this.#unseal(objectKey, stored, key)) ?? proven;
+    }
+    const { edits: all, ...rest } = whole;
+    const { edits, ...verdict } = await this.#judgeEdits(objectKey, whole, { audience, members: state.members });
+    const isComplete = edits.length === (all?.length ?? 0);
+    const record = isComplete ? whole : { ...rest, ...(edits.length > 0 && { edits }) };
+    const reading = { stored, record, whole, audience, ...verdict, ...(key && { key }) };
+    this.#readings.set(record, reading);
+    if (isComplete && (record.sealed === undefined || record.isWithheld === true)) this.#final.set(stored, reading);
+    return reading;
+  }
+
+  async #prove(key: ObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
+    const { signature, sites, access, isWithheld: _local, ...record } = stored;
+    const { home, sealed } = record;
+    if (!isWellFormed(stored)) return 'it is damaged';
+    if (signature !== undefined) {
+      if (!(await this.#isSigned(key, stored))) return `its signature is not that of cluster ${home}`;
+    } else if (sites !== undefined || access !== undefined || !(await this.#mayBeUnsigned(home))) {
+      return `cluster ${home} has not signed it`;
+    }
+    const { edits: _edits, refused: _refused, ...outside } = record;
+    const proven: ObjectRecord =
+      sealed === undefined
+        ? record
+        : {
+            ...{ ...outside, object: shellOf(record.object) },
+            ...(this.#exchange.isWithheld(stored) && { isWithheld: true }),
+          };
+    this.#proven.set(stored, proven);
+    return proven;
+  }
+
+  async #isSigned(key: ObjectKey, stored: StoredRecord): Promise<boolean> {
+    // The name of a Secret is signed as part of its key only.
+    if (stored.sealed !== undefined && (stored.access === undefined || keyOfObject(stored.object) !== key))
+      return false;
+    return await this.#signatures.verify(stored.home, recordStatement(key, stored), stored.signature);
+  }
+
+  async #mayBeUnsigned(cluster: ClusterName): Promise<boolean> {
+    return cluster === this.#federation.self ? this.signs === false : await this.#clusters.mayBeUnsigned(cluster);
+  }
+
+  /** Undefined: the key does not fit, or the content is not what the home has signed. The home then writes it again. */
+  #unseal(objectKey: ObjectKey, stored: StoredRecord, key: SecretKey): ObjectRecord | undefined {
+    try {
+      const record = this.#secrets.open(objectKey, this.#proven.get(stored)!, key);
+      const isIntact = stored.access === undefined || this.#secrets.digestOf(record, key) === stored.access.digest;
+      return isIntact && isWellFormed(record) ? record : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  async #judgeEdits(
+    key: ObjectKey,
+    record: ObjectRecord,
+    { audience, members }: { audience: Audience | undefined; members: readonly Member[] },
+  ): Promise<Pick<Origin, 'rejected' | 'isUndecided'> & { edits: object[] }> {
+    const { edits = [] } = record;
+    const verdict = { edits: [] as object[], rejected: [] as string[], isUndecided: false };
+    // A home of an earlier release takes the edits of everybody.
+    if (audience === undefined || edits.length === 0) return { ...verdict, edits };
+    const editors = members
+      .filter((one) => audience.sites.includes(one.name) || admits(record, one, this.known.isStranger(one.name)))
+      .map(({ name }) => name)
+      .filter((name) => name !== record.home);
+    for (const edit of edits) {
+      const stamp = stampOf(edit);
+      verdict.isUndecided ||= stamp !== undefined && this.#signatures.isArriving(clusterOfAuthor(stamp.author));
+      const why = await this.#whyRejected(key, record, edit, editors);
+      if (why === undefined) verdict.edits.push(edit);
+      else verdict.rejected.push(why);
+    }
+    return verdict;
+  }
+
+  async #whyRejected(
+    key: ObjectKey,
+    record: ObjectRecord,
+    edit: object,
+    editors: ClusterName[],
+  ): Promise<string | undefined> {
+    const stamp = stampOf(edit);
+    if (stamp === undefined) {
+      const may = await Promise.all(editors.map((name) => this.#mayBeUnsigned(name)));
+      return may.includes(true) ? undefined : 'no cluster has signed it';
+    }
+    const cluster = clusterOfAuthor(stamp.author);
+    const statement = editStatement(key, record, patchOf(edit), stamp);
+    const isAuthor = this.#signatures.authorOf(cluster) === stamp.author;
+    if (!isAuthor || !(await this.#signatures.verify(cluster, statement, stamp.signature)))
+      return 'its signature is not that of a cluster of the federation';
+    return editors.includes(cluster) ? undefined : `the policy does not let the object run in cluster ${cluster}`;
+  }
+
+  // ── out ───────────────────────────────────────────────────────────────────
+
+  /** The stored form of a record of this cluster. */
+  async close(key: ObjectKey, record: ObjectRecord, { sites, keys }: Audience): Promise<StoredRecord> {
+    const stored = { ...(keys === undefined ? record : this.#secrets.sealAnew(key, record, keys)), sites };
+    return { ...stored, signature: await this.#signatures.sign(recordStatement(key, stored)) };
+  }
+
+  /** The stored form of another cluster's record with a report of this one. `record` is one that `open` has returned, in clear. */
+  async report(objectKey: ObjectKey, record: ObjectRecord, { change, id }: Edit): Promise<StoredRecord> {
+    const { stored, whole, key } = this.#readings.get(record)!;
+    const stamp = { author: this.author, id };
+    const signature = change && (await this.#signatures.sign(editStatement(objectKey, record, change, stamp)));
+    const next = withReport(whole, stamp, change && stamped(change, { ...stamp, signature: signature! }));
+    const { heard = {}, edits } = next;
+    if (key === undefined) return { ...stored, heard, ...(edits && { edits }) };
+    const { sealed } = this.#secrets.seal(objectKey, next, key, stored.access?.hidesOverrides === true);
+    return { ...stored, heard, sealed: sealed! };
+  }
+}
+
+const audienceIn = ({ sites, access }: StoredRecord): Audience | undefined =>
+  sites && { sites, ...(access && { keys: holdersIn(access) }) };
+
+/** Other clusters write these, and the store the last one. */
+const UNSIGNED = ['edits', 'heard', 'signature', 'revision'];
+/** Of a Secret they are covered by `access.digest`. */
+const UNSIGNED_OF_SECRETS = [...UNSIGNED, 'sealed', 'object', 'overrides'];
+
+export function recordStatement(key: ObjectKey, stored: StoredRecord): Statement {
+  const unsigned = stored.sealed === undefined ? UNSIGNED : UNSIGNED_OF_SECRETS;
+  const fields = Object.entries(stored).filter(([name, value]) => value !== undefined && !unsigned.includes(name));
+  return ['object', key, stored.sealed?.key ?? null, fields.toSorted(([a], [b]) => (a < b ? -1 : 1))];
+}
+
+export const editStatement = (
+  key: ObjectKey,
+  { uid }: ObjectRecord,
+  patch: object,
+  { author, id }: { author: Author; id: string },
+): Statement => ['edit', key, uid, author, id, patch];
+
+function isWellFormed({ home, object, overrides, edits = [], heard = {}, sealed }: ObjectRecord): boolean {
+  const { apiVersion, kind, metadata } = (isFields(object) ? object : {}) as KubeObject;
+  const texts = [home, apiVersion, kind, ...(sealed === undefined ? [] : [sealed.key, sealed.text])];
+  return (
+    texts.every((text) => typeof text === 'string') &&
+    [metadata, heard].every(isFields) &&
+    [overrides, edits].every((list) => Array.isArray(list) && list.every(isFields))
+  );
+}

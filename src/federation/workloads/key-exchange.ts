@@ -1,0 +1,160 @@
+/** How a cluster gets the key of a Secret that the record does not give it at once, and to whom it gives what it has. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import { getRecord } from '#src/cluster/record-data.ts';
+import type { Federation } from '#src/federation/federation.ts';
+import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import { OBJECTS, PLACEMENTS, type ClusterName } from '#src/federation/own-records.ts';
+import { isHere } from './copies.ts';
+import type { LocalWriter } from './openings.ts';
+import type { ObjectKey, PlacementRecord, StoredRecord } from './records.ts';
+import { bytesOf, objectOfKeyId, type SealedSecrets, type SecretKey } from './sealed-secrets.ts';
+import type { EarlierKeys } from './secret-keys.ts';
+import type { Signatures } from './signatures.ts';
+
+const PATH = 'workloads.secret-key';
+const ASK_TIMEOUT_MS = 3_000;
+/** A key that nobody has given is asked for again after this time. */
+const ASK_AGAIN_MS = 1_000;
+/** A cluster that did not answer is left out for this time. */
+const SILENT_MS = 5_000;
+
+/** `key`: the whole key, in base64. `help`: a helper's pad (sealed-secrets.ts). */
+interface Answer {
+  key?: unknown;
+  help?: unknown;
+}
+
+export interface KeyExchangeParts {
+  clock: Clock;
+  federation: Federation;
+  signatures: Signatures;
+  secrets: SealedSecrets;
+  earlier: EarlierKeys;
+  /** Whether the home has signed this record. */
+  isSigned: (key: ObjectKey, stored: StoredRecord) => Promise<boolean>;
+}
+
+export class KeyExchange {
+  readonly #parts: KeyExchangeParts;
+  /** Keys that this cluster has got while on standby. */
+  readonly #released = new Map<ObjectKey, SecretKey>();
+  /** By the id of a key. */
+  readonly #askedMs = new Map<string, number>();
+  readonly #silentMs = new Map<ClusterName, number>();
+  /** Keys of earlier releases that records need, with their homes. */
+  readonly #missing = new Map<string, ClusterName>();
+
+  constructor(parts: KeyExchangeParts) {
+    this.#parts = parts;
+    parts.federation.onAsk(PATH, async (from, body) => {
+      const { id } = (body ?? {}) as { id?: unknown };
+      return typeof id === 'string' ? await this.#answer(from, id) : {};
+    });
+  }
+
+  async #answer(from: ClusterName, id: string): Promise<Answer> {
+    const { federation, signatures, secrets, earlier, isSigned } = this.#parts;
+    const objectKey = objectOfKeyId(id);
+    if (objectKey === undefined) return { key: earlier.find(id)?.bytes.toBase64() };
+    const view = federation.reader.local();
+    const stored = getRecord<StoredRecord>(view, OBJECTS + objectKey);
+    const placement = getRecord<PlacementRecord>(view, PLACEMENTS + objectKey);
+    const asker = signatures.authorOf(from);
+    if (asker === undefined || stored?.access === undefined || stored.sealed?.key !== id) return {};
+    if (!(await isSigned(objectKey, stored))) return {};
+    const { readers, standby } = stored.access;
+    const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isHere(placement, from);
+    // A reader asks when a node of an earlier release leads it.
+    if (!takesOver && !Object.hasOwn(readers, asker)) return {};
+    const key = this.#ownKey(objectKey, stored);
+    if (key !== undefined) return { key: key.bytes.toBase64() };
+    return takesOver ? { help: secrets.helpFor(stored.home, id, asker) } : {};
+  }
+
+  #self(): Author {
+    return this.#parts.signatures.authorOf(this.#parts.federation.self) ?? '';
+  }
+
+  #ownKey(objectKey: ObjectKey, { home, sealed, access }: StoredRecord): SecretKey | undefined {
+    const released = this.#released.get(objectKey);
+    if (released?.id === sealed!.key) return released;
+    return this.#parts.secrets.keyOfReader(home, sealed!.key, access!.readers[this.#self()]);
+  }
+
+  /** The home gives this cluster neither the key nor a way to get it. */
+  isWithheld({ access }: StoredRecord): boolean {
+    return access !== undefined && [access.readers, access.standby].every((of) => !Object.hasOwn(of, this.#self()));
+  }
+
+  /** The key of an encrypted record whose origin is proven. `fits`: whether a key that another cluster gives opens it. */
+  async keyFor(
+    objectKey: ObjectKey,
+    stored: StoredRecord,
+    { isPlacedHere, fits }: { isPlacedHere: boolean; fits: (key: SecretKey) => boolean },
+  ): Promise<SecretKey | undefined> {
+    const { secrets, earlier } = this.#parts;
+    const { home, access } = stored;
+    const id = stored.sealed!.key;
+    if (access === undefined) {
+      const key = earlier.find(id);
+      // The key of a single Secret must never get among those that every member is given.
+      if (key === undefined && objectOfKeyId(id) === undefined) this.#missing.set(id, home);
+      return key;
+    }
+    const own = this.#ownKey(objectKey, stored);
+    const entries = access.standby[this.#self()];
+    if (own !== undefined || entries === undefined || !isPlacedHere || !this.#isDue(id)) return own;
+    for (const [helper, entry] of Object.entries(entries)) {
+      const { key, help } = await this.#ask(clusterOfAuthor(helper), id);
+      const bytes = bytesOf(key);
+      const found = bytes === undefined ? secrets.keyOfStandby(home, id, { entry, help }) : { id, bytes };
+      if (found === undefined || !fits(found)) continue;
+      this.#released.set(objectKey, found);
+      return found;
+    }
+    return undefined;
+  }
+
+  /** Asks for the keys of earlier releases that were missing: first their homes. Returns true when it has got one. */
+  async fetchEarlier(writer: LocalWriter): Promise<boolean> {
+    const { federation, earlier } = this.#parts;
+    const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));
+    this.#missing.clear();
+    const found: SecretKey[] = [];
+    for (const [id, home] of wanted) {
+      const others = federation.members().flatMap(({ name, isSelf, isWitness }) => (isSelf || isWitness ? [] : [name]));
+      for (const name of others.toSorted((a, b) => Number(b === home) - Number(a === home))) {
+        const bytes = bytesOf((await this.#ask(name, id)).key);
+        if (bytes === undefined) continue;
+        found.push({ id, bytes });
+        break;
+      }
+    }
+    if (found.length > 0) await earlier.add(writer, found);
+    return found.length > 0;
+  }
+
+  /** Forgets what concerns other objects than these. */
+  keep(keys: { has(key: ObjectKey): boolean }): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    for (const key of this.#released.keys()) if (!keys.has(key)) this.#released.delete(key);
+    for (const [id, atMs] of this.#askedMs) if (nowMs - atMs >= ASK_AGAIN_MS) this.#askedMs.delete(id);
+  }
+
+  #isDue(id: string): boolean {
+    if (this.#askedMs.has(id)) return false;
+    this.#askedMs.set(id, this.#parts.clock.monotonicMs());
+    return true;
+  }
+
+  async #ask(cluster: ClusterName, id: string): Promise<Answer> {
+    const { clock, federation } = this.#parts;
+    if (clock.monotonicMs() - (this.#silentMs.get(cluster) ?? -Infinity) < SILENT_MS) return {};
+    try {
+      return ((await federation.ask(cluster, PATH, { id }, { timeoutMs: ASK_TIMEOUT_MS })) as Answer | null) ?? {};
+    } catch {
+      this.#silentMs.set(cluster, clock.monotonicMs());
+      return {};
+    }
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * What this cluster remembers of the others in its own store, where the cluster that leads cannot take it back: the certificate that each
+ * name had first, and which clusters sign what they write. Once a cluster is known to sign, nothing unsigned counts in its name, unless it
+ * says itself, over its link, that a node of an earlier release leads it.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { StoreView } from '#src/base/store/command.ts';
+import { getRecord } from '#src/cluster/record-data.ts';
+import type { Federation } from '#src/federation/federation.ts';
+import type { Author } from '#src/federation/identities.ts';
+import type { ClusterName } from '#src/federation/own-records.ts';
+import { CONFIRM_PATH } from './acceptance.ts';
+import type { LocalWriter } from './openings.ts';
+import type { Signatures } from './signatures.ts';
+
+export const KNOWN_CLUSTERS = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
+/** `openers/CLUSTER`: how a cluster reads and writes records. Version 1 does not sign. */
+const OPENERS = 'openers/';
+const ASK_TIMEOUT_MS = 3_000;
+/** A cluster that did not answer is not asked again for this time. */
+const SILENT_MS = 10_000;
+/** Entries of the ConfigMap, two for each name. A name that finds no room counts as one with a new certificate. */
+const ENTRIES_MAX = 4_000;
+
+interface Opener {
+  version: number;
+  author?: Author;
+  signature?: string;
+}
+
+/** `federation`: its id. `first.NAME`: the author that is trusted with this name. `signs.NAME`: the author that is known to sign. */
+type Entries = Record<string, string>;
+
+export class KnownClusters {
+  readonly #federation: Federation;
+  readonly #signatures: Signatures;
+  readonly #clock: Clock;
+  #stored: Entries | undefined;
+  /** With what has been learnt since. */
+  #entries: Entries = {};
+  #earlier = new Set<ClusterName>();
+  /** Of this round. */
+  readonly #answers = new Map<ClusterName, Promise<boolean>>();
+  readonly #silentMs = new Map<ClusterName, number>();
+
+  constructor(clock: Clock, federation: Federation, signatures: Signatures) {
+    this.#clock = clock;
+    this.#federation = federation;
+    this.#signatures = signatures;
+  }
+
+  /** Before each round. */
+  async learn(view: StoreView, writer: LocalWriter): Promise<void> {
+    this.#answers.clear();
+    const names = this.#federation.members().flatMap(({ name, isWitness }) => (isWitness ? [] : [name]));
+    // The administrator may have accepted a new certificate.
+    if (this.#stored === undefined || names.some((name) => this.isStranger(name))) await this.#load(writer);
+    const earlier = new Set<ClusterName>();
+    for (const name of names) {
+      const author = this.#signatures.authorOf(name);
+      if (author === undefined || name === this.#federation.self) continue;
+      if (Object.keys(this.#entries).length < ENTRIES_MAX) this.#entries[`first.${name}`] ??= author;
+      if (this.signs(name)) continue;
+      const opener = getRecord<Opener>(view, OPENERS + name);
+      if (await this.#signatures.verify(name, ['signs', author], opener?.signature)) this.#noteSigner(name);
+      else if (opener?.version === 1) earlier.add(name);
+    }
+    this.#earlier = earlier;
+    if (deepEqual(this.#entries, this.#stored)) return;
+    const entries = { ...this.#entries };
+    await writeEntries(writer, entries);
+    this.#stored = entries;
+  }
+
+  async #load({ client }: LocalWriter): Promise<void> {
+    let data: Entries = {};
+    try {
+      const { name, namespace } = KNOWN_CLUSTERS;
+      data = (await client.get<KubeObject & { data?: Entries }>(CONFIG_MAPS, name, { namespace })).data ?? {};
+    } catch (error) {
+      if (!isApiError(error, 'NotFound')) throw error;
+    }
+    const federation = this.#federation.id;
+    this.#stored = data;
+    this.#entries = { ...this.#entries, ...(data['federation'] === federation && data), federation };
+  }
+
+  /** Tells the others that this cluster signs all that it writes. */
+  async announce(view: StoreView, writes: { put(key: string, record: object): void }): Promise<void> {
+    const { self } = this.#federation;
+    const author = this.#signatures.authorOf(self);
+    if (author === undefined || getRecord<Opener>(view, OPENERS + self)?.author === author) return;
+    const signature = await this.#signatures.sign(['signs', author]);
+    writes.put(OPENERS + self, { version: 2, author, signature } satisfies Opener);
+  }
+
+  /** It has the name of a cluster that had another certificate, and the administrator has not said that it is the same one. */
+  isStranger(cluster: ClusterName): boolean {
+    const author = this.#signatures.authorOf(cluster);
+    return cluster !== this.#federation.self && author !== undefined && this.#entries[`first.${cluster}`] !== author;
+  }
+
+  signs(cluster: ClusterName): boolean {
+    const author = this.#signatures.authorOf(cluster);
+    return author !== undefined && this.#entries[`signs.${cluster}`] === author;
+  }
+
+  /** It runs an earlier release, and has never run a later one. */
+  isEarlier(cluster: ClusterName): boolean {
+    return this.#earlier.has(cluster);
+  }
+
+  /** Whether something without a signature may be of this other cluster. */
+  mayBeUnsigned(cluster: ClusterName): Promise<boolean> {
+    let answer = this.#answers.get(cluster);
+    if (answer === undefined) this.#answers.set(cluster, (answer = this.#ask(cluster)));
+    return answer;
+  }
+
+  async #ask(cluster: ClusterName): Promise<boolean> {
+    if (this.#signatures.authorOf(cluster) === undefined) return false;
+    if (this.#clock.monotonicMs() - (this.#silentMs.get(cluster) ?? -Infinity) < SILENT_MS) return !this.signs(cluster);
+    try {
+      const answer = await this.#federation.ask(cluster, CONFIRM_PATH, {}, { timeoutMs: ASK_TIMEOUT_MS });
+      if ((answer as { signs?: unknown }).signs !== true) return true;
+      this.#noteSigner(cluster);
+    } catch {
+      // The workloads of a lost cluster must move, also when it runs an earlier release.
+      this.#silentMs.set(cluster, this.#clock.monotonicMs());
+    }
+    return !this.signs(cluster);
+  }
+
+  #noteSigner(cluster: ClusterName): void {
+    const author = this.#signatures.authorOf(cluster);
+    if (author !== undefined) this.#entries[`signs.${cluster}`] = author;
+  }
+}
+
+/** The administrator says that this author is the cluster that had its name before. */
+export async function trustAgain({ client, term }: LocalWriter, cluster: ClusterName, author: Author): Promise<void> {
+  const { name, namespace } = KNOWN_CLUSTERS;
+  const body = { data: { [`first.${cluster}`]: author } };
+  try {
+    await client.patch(
+      CONFIG_MAPS,
+      name,
+      { type: 'merge', body },
+      { namespace, term, fieldManager: FEDERATION_MANAGER },
+    );
+  } catch (error) {
+    // Then no certificate is remembered, and the present ones are taken.
+    if (!isApiError(error, 'NotFound')) throw error;
+  }
+}
+
+async function writeEntries({ client, term }: LocalWriter, data: Entries): Promise<void> {
+  const { name, namespace } = KNOWN_CLUSTERS;
+  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: KNOWN_CLUSTERS, data };
+  const options = { namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
+  await client.patch(CONFIG_MAPS, name, { type: 'apply', body }, options);
+}

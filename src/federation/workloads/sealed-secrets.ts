@@ -1,0 +1,132 @@
+/**
+ * The encryption of Secrets in the shared state. Each version has a key of its own, which the record carries once for each cluster that
+ * may have it, masked with pads that only the home and that cluster can compute (signatures.ts):
+ *
+ *   reader    key ⊕ pad(home, reader)
+ *   standby   key ⊕ pad(home, standby) ⊕ pad(home, helper)
+ *
+ * A helper gives its pad to a cluster on standby when the Secret is placed there. So a workload can move while its home is lost, and no
+ * single cluster that does not run it can read it.
+ */
+import type { KubeObject } from '#src/api/object.ts';
+import type { Random } from '#src/base/ports/clock.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import type { ClusterName } from '#src/federation/own-records.ts';
+import type { KeyHolders } from './audience.ts';
+import type { Access, ObjectKey, ObjectRecord } from './records.ts';
+import type { Signatures, Statement } from './signatures.ts';
+
+const KEY_BYTES = 32;
+const ID_BYTES = 16;
+const ID = /^object:[0-9a-f]+:(?<key>.*)$/su;
+
+export interface SecretKey {
+  id: string;
+  bytes: Uint8Array;
+}
+
+/** The object whose key has this id; undefined: it is the key of a whole cluster, from an earlier release. */
+export const objectOfKeyId = (id: string): ObjectKey | undefined => ID.exec(id)?.groups?.['key'];
+
+export const holdersIn = ({ readers, standby, hidesOverrides }: Access): KeyHolders => ({
+  readers: Object.keys(readers),
+  standby: Object.fromEntries(Object.entries(standby).map(([author, helpers]) => [author, Object.keys(helpers)])),
+  hidesOverrides,
+});
+
+type Confidential = Pick<ObjectRecord, 'object' | 'edits' | 'refused'> & Partial<Pick<ObjectRecord, 'overrides'>>;
+
+export class SealedSecrets {
+  readonly #crypto: Crypto;
+  readonly #random: Random;
+  readonly #signatures: Signatures;
+
+  constructor({ crypto, random }: { crypto: Crypto; random: Random }, signatures: Signatures) {
+    this.#crypto = crypto;
+    this.#random = random;
+    this.#signatures = signatures;
+  }
+
+  /** At home: the record encrypted by a new key. */
+  sealAnew(objectKey: ObjectKey, record: ObjectRecord, holders: KeyHolders): ObjectRecord & { access: Access } {
+    const id = `object:${this.#random.bytes(ID_BYTES).toHex()}:${objectKey}`;
+    const key = { id, bytes: this.#random.bytes(KEY_BYTES) };
+    const padOf = (author: Author, statement: Statement): Uint8Array | undefined =>
+      this.#signatures.padWith(clusterOfAuthor(author), statement);
+    const each = <T>(authors: Author[], entry: (author: Author) => T): Record<Author, T> =>
+      Object.fromEntries(authors.map((author) => [author, entry(author)]));
+    const masked = (...pads: (Uint8Array | undefined)[]): string => xor(key.bytes, ...pads)?.toBase64() ?? '';
+    const access: Access = {
+      readers: each(holders.readers, (reader) => masked(padOf(reader, ['reader', id]))),
+      standby: each(Object.keys(holders.standby), (standby) =>
+        each(holders.standby[standby]!, (helper) =>
+          masked(padOf(standby, ['standby', id]), padOf(helper, ['helper', id, standby])),
+        ),
+      ),
+      hidesOverrides: holders.hidesOverrides,
+      digest: this.digestOf(record, key),
+    };
+    return { ...this.seal(objectKey, record, key, holders.hidesOverrides), access };
+  }
+
+  seal(objectKey: ObjectKey, record: ObjectRecord, key: SecretKey, hidesOverrides: boolean): ObjectRecord {
+    const { object, edits, refused, overrides, ...open } = record;
+    const hidden = JSON.stringify({ object, edits, refused, ...(hidesOverrides && { overrides }) });
+    const text = this.#crypto.sealNow(key.bytes, new TextEncoder().encode(hidden), contextOf(objectKey)).toBase64();
+    const sealed = { key: key.id, text };
+    return { ...open, overrides: hidesOverrides ? [] : overrides, object: shellOf(object), sealed };
+  }
+
+  /** Throws when the key does not fit, or the text is damaged. */
+  open(objectKey: ObjectKey, record: ObjectRecord, key: SecretKey): ObjectRecord {
+    const { sealed, edits: _edits, refused: _refused, ...open } = record;
+    const bytes = this.#crypto.openNow(key.bytes, Uint8Array.fromBase64(sealed!.text), contextOf(objectKey));
+    // Every reader can write this part, so nothing else is taken from it.
+    const { object, edits, refused, overrides } = JSON.parse(new TextDecoder().decode(bytes)) as Confidential;
+    return { ...open, object, ...(edits && { edits }), ...(refused && { refused }), ...(overrides && { overrides }) };
+  }
+
+  /** What the home signs in the place of the content. The key is part of it, so that nobody can try out passwords. */
+  digestOf({ object, overrides }: ObjectRecord, key: SecretKey): string {
+    const text = JSON.stringify([key.bytes.toBase64(), object, overrides]);
+    return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
+  }
+
+  /** Undefined: this cluster is no reader. */
+  keyOfReader(home: ClusterName, id: string, entry: unknown): SecretKey | undefined {
+    const bytes = xor(bytesOf(entry), this.#signatures.padWith(home, ['reader', id]));
+    return bytes && { id, bytes };
+  }
+
+  /** What a helper gives to a cluster on standby. */
+  helpFor(home: ClusterName, id: string, standby: Author): string | undefined {
+    return this.#signatures.padWith(home, ['helper', id, standby])?.toBase64();
+  }
+
+  keyOfStandby(
+    home: ClusterName,
+    id: string,
+    { entry, help }: { entry: unknown; help: unknown },
+  ): SecretKey | undefined {
+    const bytes = xor(bytesOf(entry), bytesOf(help), this.#signatures.padWith(home, ['standby', id]));
+    return bytes && { id, bytes };
+  }
+}
+
+/** Undefined: it is not 32 bytes in base64. */
+export const bytesOf = (text: unknown): Uint8Array | undefined =>
+  typeof text === 'string' && /^[A-Za-z\d+/]{43}=$/u.test(text) ? Uint8Array.fromBase64(text) : undefined;
+
+function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
+  if (parts.includes(undefined)) return undefined;
+  return (parts as Uint8Array[]).reduce((sum, part) => sum.map((byte, at) => byte ^ part[at]!));
+}
+
+const contextOf = (key: ObjectKey): string => `federation/${key}`;
+
+/** What everybody needs to place it. */
+export const shellOf = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
+  const { name, namespace } = metadata;
+  return { apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } } as KubeObject;
+};

@@ -1,0 +1,86 @@
+/**
+ * What a cluster proves with the key by which it joined: that it wrote something, and a secret that it shares with one other cluster.
+ * The other side is the certificate that this cluster has pinned, so neither depends on the cluster that leads.
+ */
+import { assert, isFault } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Federation } from '#src/federation/federation.ts';
+import { authorOf, type Author } from '#src/federation/identities.ts';
+import type { ClusterName } from '#src/federation/own-records.ts';
+
+/** Values of JSON. The first says what kind of statement it is, so that none can pass for another. */
+export type Statement = readonly [kind: string, ...content: unknown[]];
+
+type Signer = Pick<Federation, 'id' | 'members' | 'certificateOf' | 'privateKeyPem'>;
+
+interface Pinned {
+  certificatePem: string;
+  author: Author;
+  shared?: Uint8Array;
+}
+
+export class Signatures {
+  readonly #crypto: Crypto;
+  readonly #federation: Signer;
+  readonly #privateKeyPem: string;
+  #pinned = new Map<ClusterName, Pinned | undefined>();
+
+  constructor(crypto: Crypto, federation: Signer) {
+    assert(federation.privateKeyPem !== undefined, 'a cluster that runs workloads has its key');
+    this.#crypto = crypto;
+    this.#federation = federation;
+    this.#privateKeyPem = federation.privateKeyPem;
+  }
+
+  /** Takes the members and their certificates as they are now. */
+  refresh(): void {
+    const pinned = (name: ClusterName): Pinned | undefined => {
+      const certificatePem = this.#federation.certificateOf?.(name);
+      if (typeof certificatePem !== 'string') return undefined;
+      const known = this.#pinned.get(name);
+      return known?.certificatePem === certificatePem
+        ? known
+        : { certificatePem, author: authorOf(name, certificatePem) };
+    };
+    this.#pinned = new Map(this.#federation.members().map(({ name }) => [name, pinned(name)]));
+  }
+
+  /** Undefined: it is no member, or has just joined. */
+  authorOf(cluster: ClusterName): Author | undefined {
+    return this.#pinned.get(cluster)?.author;
+  }
+
+  /** A member whose certificate is not pinned yet: nothing can be said of its signatures. */
+  isArriving(cluster: ClusterName): boolean {
+    return this.#pinned.has(cluster) && this.#pinned.get(cluster) === undefined;
+  }
+
+  async sign(statement: Statement): Promise<string> {
+    return (await this.#crypto.sign(this.#privateKeyPem, this.#bytesOf(statement))).toBase64();
+  }
+
+  async verify(cluster: ClusterName, statement: Statement, signature: unknown): Promise<boolean> {
+    const pinned = this.#pinned.get(cluster);
+    if (pinned === undefined || typeof signature !== 'string' || !/^[A-Za-z\d+/]{86}==$/u.test(signature)) return false;
+    const bytes = Uint8Array.fromBase64(signature);
+    return await this.#crypto.verifySignature(pinned.certificatePem, this.#bytesOf(statement), bytes);
+  }
+
+  /** 32 bytes for this statement that only this cluster and the other one can compute. Undefined: it has no usable certificate. */
+  padWith(cluster: ClusterName, statement: Statement): Uint8Array | undefined {
+    const pinned = this.#pinned.get(cluster);
+    if (pinned === undefined) return undefined;
+    try {
+      pinned.shared ??= this.#crypto.agree(this.#privateKeyPem, pinned.certificatePem);
+    } catch (error) {
+      if (isFault(error, 'CERTIFICATE_INVALID')) return undefined;
+      throw error;
+    }
+    return this.#crypto.sha256(Uint8Array.of(...pinned.shared, ...this.#bytesOf(statement)));
+  }
+
+  /** The key also signs certificates. These begin with the byte 0x30, and a statement never does. */
+  #bytesOf(statement: Statement): Uint8Array {
+    return new TextEncoder().encode(JSON.stringify(['kontiki federation', this.#federation.id, ...statement]));
+  }
+}
