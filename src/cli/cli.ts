@@ -239,11 +239,9 @@ const COMMANDS: Record<string, Command> = {
     summary:
       'replicated volumes: where their copies are, and what the loss of a node would cost; adds and moves copies',
     forms: async () => {
-      const { FLAGS } = await import('./commands/volume.ts');
-      return ['', 'add CLAIM [NODE]', 'remove CLAIM NODE', 'move CLAIM FROM TO'].map((names) => ({
-        names,
-        flags: FLAGS,
-      }));
+      const { FLAGS, TASKS } = await import('./commands/volume.ts');
+      const tasks = Object.entries(TASKS).map(([task, { names, flags }]) => ({ names: `${task} ${names}`, flags }));
+      return [{ names: '', flags: FLAGS }, ...tasks];
     },
     run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
   },

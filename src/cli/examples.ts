@@ -550,7 +550,13 @@ default/data-db-0   64 MiB   n1           n1, n2   any node may be lost
 $ kontiki volume move data-db-0 n2 n3
 the copy on n3 is being filled
 CLAIM               SIZE     WRITTEN ON   COPIES   IF A NODE IS LOST
-default/data-db-0   64 MiB   n1           n1, n3   any node may be lost`,
+default/data-db-0   64 MiB   n1           n1, n3   any node may be lost
+$ kontiki volume use data-db-0 n2
+CLAIM               SIZE     WRITTEN ON   COPIES            IF A NODE IS LOST
+default/data-db-0   64 MiB   n1           n2, n1 (behind)   the loss of n2 loses the data
+$ kontiki volume discard data-db-0 n1
+CLAIM               SIZE     WRITTEN ON   COPIES   IF A NODE IS LOST
+default/data-db-0   64 MiB   n1           n2, n1   any node may be lost`,
   },
   volumes: {
     text: `

@@ -30,6 +30,8 @@ import { operate, parseMemberRequest } from '#src/cluster/operations.ts';
 import { requireReachable } from '#src/cluster/findings.ts';
 import { heardNow } from './silence.ts';
 import { leaderlessAt } from './status.ts';
+import { nodeOf } from '#src/cluster/record-data.ts';
+import type { ServerVolumes } from './volumes.ts';
 
 /** The pause between two chunks of 1 MiB. */
 const BACKUP_REST_MS = 5;
@@ -53,7 +55,7 @@ interface RouteOptions {
   sealing: Sealing;
   kinds: Registry['kinds'];
   rotator: Rotator;
-  volumes: { view: () => Promise<unknown>; order: (asked: unknown) => Promise<unknown> };
+  volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
   restores: Restores;
   rights: AccessRights;
   name: string;
@@ -86,9 +88,13 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     clusterRoute('GET status', 'administrator', () => options.status()),
     clusterRoute('GET overview', 'administrator', () => options.overview()),
     // Promote, demote, remove, transfer, command-version.
-    clusterRoute('POST members', 'administrator', async ({ request }) => ({
-      message: await members.change(await jsonOf(request)),
-    })),
+    clusterRoute('POST members', 'administrator', async ({ request }) => {
+      const body = await jsonOf(request);
+      const { action, name } = parseMemberRequest(body);
+      const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
+      const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeOf(name), isAccepted) : [];
+      return { message: await members.change(body), ...(volumesLeft.length > 0 && { volumesLeft }) };
+    }),
     clusterRoute('GET snapshot', 'administrator', ({ response }) => answerBackup(response, options)),
     clusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
     clusterRoute('GET volumes', 'administrator', () => volumes.view()),

@@ -12,7 +12,7 @@ import type {
 } from '#src/api/objects/storage.ts';
 import { findCondition } from '#src/api/object.ts';
 import { NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { classOf, isBound, REPLICATED } from '#src/api/volume-binding.ts';
+import { classOf, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
@@ -33,14 +33,33 @@ import {
   UNUSED,
 } from '#src/volumes/records/records.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
-import { createLoop } from '#src/base/loop.ts';
+import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
+import { createLoop, pause } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
 import type { Ground } from './ground.ts';
 import type { NodeOptions } from './options.ts';
+import { createVolumeNotices } from './volume-notices.ts';
 
 const MEND_MS = 10_000;
 const NAME = isText(512);
-const ORDER = { claim: NAME, add: optional(NAME), remove: optional(NAME) };
+const ORDER = {
+  claim: NAME,
+  add: optional(NAME),
+  remove: optional(NAME),
+  use: optional(NAME),
+  discard: optional(NAME),
+};
+/** A node reports on a changed record within this time. */
+const REPORT_MS = 750;
+
+interface Order {
+  claim: string;
+  add?: string;
+  remove?: string;
+  use?: string;
+  discard?: string;
+  force?: unknown;
+}
 
 export interface VolumesView {
   volumes: VolumeView[];
@@ -58,8 +77,13 @@ export interface ServerVolumes {
   /** The nodes with a whole copy; undefined: it is no replicated volume. */
   wholeCopies(volume: PersistentVolume): readonly string[] | undefined;
   view(): Promise<VolumesView>;
-  /** `asked`: `{claim, add}` or `{claim, remove}`, with the names of nodes. An empty one lets the cluster choose. Faults: VOLUME_*. */
+  /**
+   * `asked`: `claim`, and the name of a node in one of `add`, `remove` (with `force`), `use` and `discard`. With an empty name `add` lets the
+   * cluster choose, and `discard` deletes a volume that was found after a restore. Faults: VOLUME_*.
+   */
   order(asked: unknown): Promise<void>;
+  /** A node is about to leave the cluster. Returns the data that only it has. Faults: VOLUME_LAST_COPY, unless that `isAccepted`. */
+  beforeRemoval(node: string, isAccepted: boolean): Promise<string[]>;
   /** What is known here without asking the nodes of the copies; undefined: it is no replicated volume. */
   copiesOf(volume: PersistentVolume): CopiesNow | undefined;
 }
@@ -93,8 +117,9 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const attachments = cache.whole<VolumeAttachment>(VOLUME_ATTACHMENTS);
   const copies = [nodes, claims, classes, volumes, attachments];
   const records = createVolumeRecords({ proposer: replica.writes, reader: replica.reads });
+  const { clusterId } = own.identity;
   const keeper = createVolumesKeeper({
-    ...{ records, peers, log },
+    ...{ records, peers, log, cluster: clusterId },
     zoneOf: (node) => nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
     isAgent: (node) => presentMember(replica.members.status(), node) === undefined,
     isAttached: (id, node) =>
@@ -103,9 +128,18 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
         return spec.nodeName === node && spec.attacher === REPLICATED && volume?.spec?.csi?.volumeHandle === id;
       }),
   });
+  const client = ground.clientOf('system:kube-controller-manager');
   const events = createEventRecorder({
-    ...{ clock, log, random: options.ports.random, component: 'replicated-volumes' },
-    client: ground.clientOf('system:kube-controller-manager'),
+    clock,
+    log,
+    client,
+    random: options.ports.random,
+    component: 'replicated-volumes',
+  });
+  const notices = createVolumeNotices({
+    ...{ client, clock, events },
+    claimOf: (key) => claims.get(key.split('/')[0], key.split('/')[1] ?? ''),
+    nodeOf: (name) => nodes.get(undefined, name),
   });
   let isLeading = false;
   let unsubscribe: (() => void) | undefined;
@@ -144,7 +178,11 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   }
 
   const copiesNow = (record: VolumeRecord): CopiesNow => ({
-    copies: record.copies.map(({ node, state }) => ({ node, state, isThere: awayMs(node) === 0 })),
+    copies: record.copies.map(({ node, state, isEmpty }) => ({
+      node,
+      state: isEmpty ? 'behind' : state,
+      isThere: awayMs(node) === 0,
+    })),
     wanted: record.wanted,
     loss: costOfLoss(record, (node) => awayMs(node) === 0),
     snapshots: record.snapshots.length,
@@ -192,10 +230,54 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     if (!isLeading) return;
     const state = records.local();
     if (isWanted(state)) tellClaims();
-    if (state.records.length === 0) return;
+    // After a restore nodes may have volumes without records.
+    if (cluster.mark() === undefined) return;
     // Nodes that are not known yet would count as gone.
     await nodes.caughtUp();
+    const rooms = await keeper.audit(awayMs);
     await keeper.mend(awayMs);
+    // Reports from before a change say nothing about the changed record: it is told next time.
+    if (records.local().mark === state.mark) await notices.tell(viewsOf(state.records, rooms));
+  }
+
+  function viewsOf(all: readonly VolumeRecord[], rooms: Rooms): VolumeView[] {
+    const claimed = claimsOf(volumes.list());
+    return all.map((record) => ({
+      ...viewOf(record, rooms, clusterId),
+      ...(claimed.has(record.id) && { claim: claimed.get(record.id)! }),
+    }));
+  }
+
+  async function view(): Promise<VolumesView> {
+    const { records: all, places } = await records.confirmed();
+    let rooms: Rooms = all.length === 0 ? new Map() : await keeper.rooms();
+    if (all.some((record) => lateNodes(record, rooms).length > 0)) {
+      await pause(clock, REPORT_MS);
+      rooms = await keeper.rooms([...rooms.keys()]);
+    }
+    const views = viewsOf(all, rooms);
+    if (views.some((one) => one.lostSnapshots !== undefined || one.copies.some((copy) => copy.lastSnapshots))) {
+      // Their ids will do.
+      const nameOf = await notices.snapshotNames().catch(() => (_volume: string, id: string) => id);
+      for (const one of views) {
+        one.lostSnapshots &&= one.lostSnapshots.map((id) => nameOf(one.id, id));
+        for (const copy of one.copies) copy.lastSnapshots &&= copy.lastSnapshots.map((id) => nameOf(one.id, id));
+      }
+    }
+    return {
+      volumes: views,
+      unable: [...places].flatMap(([node, { missing }]) => (missing === undefined ? [] : [{ node, missing }])),
+    };
+  }
+
+  async function discardFound({ id, isFound }: VolumeRecord): Promise<void> {
+    if (isFound !== true || volumes.list().some(({ spec }) => spec?.csi?.volumeHandle === id))
+      throw new Fault(
+        'VOLUME_COPIES',
+        `${id} is deleted with its PersistentVolume; to discard a copy that is set aside, name its node`,
+        'never',
+      );
+    await records.remove(id);
   }
 
   const { volumeProcess } = options.ports;
@@ -237,11 +319,10 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     },
     async order(asked) {
       const wrong = misfit(asked, ORDER);
-      const { claim, add, remove } = asked as { claim: string; add?: string; remove?: string };
-      if (wrong !== undefined || (add === undefined) === (remove === undefined)) {
-        const why = wrong === undefined ? 'either `add` or `remove` must be given' : `${wrong} must be a name`;
-        throw new Fault('VOLUME_COPIES', why, 'never');
-      }
+      if (wrong !== undefined) throw new Fault('VOLUME_COPIES', `${wrong} must be a name`, 'never');
+      const { claim, add, remove, use, discard, force } = asked as Order;
+      if ([add, remove, use, discard].filter((node) => node !== undefined).length !== 1)
+        throw new Fault('VOLUME_COPIES', 'one of `add`, `remove`, `use` and `discard` must be given', 'never');
       const { records: all } = await records.confirmed();
       const claimed = claimsOf(volumes.list());
       const found = all.find(({ id }) => id === claim || claimed.get(id) === claim);
@@ -251,32 +332,28 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
           `the claim ${claim} has no replicated volume: 'kontiki volume' lists them`,
           'never',
         );
-      await keeper.order(found.id, remove === undefined ? { add: add! } : { remove });
+      if (discard === '') await discardFound(found);
+      else if (discard !== undefined) await keeper.choose(found, { discard });
+      else if (use !== undefined) await keeper.choose(found, { use });
+      else await keeper.order(found.id, remove === undefined ? { add: add! } : { remove, force: force === true });
     },
-    async view() {
-      const { records: all, places } = await records.confirmed();
-      const rooms = all.length === 0 ? new Map<string, never>() : await keeper.rooms();
-      const claimed = claimsOf(volumes.list());
-      return {
-        volumes: all.map((record): VolumeView => {
-          const { id, bytes, wanted, generation, writer } = record;
-          const claim = claimed.get(id);
-          const missing = rooms.get(writer ?? '')?.states[id]?.missing;
-          return {
-            ...{ id, bytes, wanted, generation },
-            ...(claim === undefined ? {} : { claim }),
-            ...(writer === undefined ? {} : { writer }),
-            ...(record.snapshots.length > 0 && { snapshots: record.snapshots.length }),
-            ...(record.isDeleted && { isDeleted: true }),
-            copies: record.copies.map(({ node, state }) => {
-              const lacks = state === 'behind' && rooms.has(node) ? missing?.[node] : undefined;
-              return { node, state, isThere: rooms.has(node), ...(lacks === undefined ? {} : { missingMiB: lacks }) };
-            }),
-            loss: costOfLoss(record, (node) => rooms.has(node)),
-          };
-        }),
-        unable: [...places].flatMap(([node, { missing }]) => (missing === undefined ? [] : [{ node, missing }])),
-      };
+    view,
+    async beforeRemoval(node, isAccepted) {
+      const lost =
+        records.local().records.length === 0 ? [] : (await view()).volumes.flatMap((one) => lostWith(node, one));
+      if (lost.length > 0 && !isAccepted)
+        throw new Fault(
+          'VOLUME_LAST_COPY',
+          `${node} has ${lost.join(', ')}. Move the data first ('kontiki volume move'), or add --leave-volumes if it is lost already or the node will join anew with its disk`,
+          'never',
+        );
+      const local = volumes.list().flatMap(({ spec }) => {
+        const isHere = spec?.csi?.driver === LOCAL_PATH && spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] === node;
+        return isHere && spec.claimRef
+          ? [`the local-path volume of ${spec.claimRef.namespace}/${spec.claimRef.name}`]
+          : [];
+      });
+      return [...lost, ...local];
     },
   };
 }

@@ -24,8 +24,25 @@ export interface VolumeRecord {
   snapshots: VolumeSnapshot[];
   /** No claim has it any more. It goes with its last snapshot. */
   isDeleted?: boolean;
+  /** The cluster in which the record was last compared with the copies. Absent in records of earlier releases. */
+  cluster?: string;
+  /** Absent: the volume has never gone on from an older state. */
+  lineage?: Lineage;
+  /** Copies that were set aside, and that their nodes are to delete. */
+  discarded?: { node: string; name: string }[];
+  /** The record was made from copies that a restored cluster did not know. */
+  isFound?: boolean;
   /** Not stored: of the state that was read. */
   revision?: number;
+}
+
+/** Which history a volume has (records/lineage.ts). */
+export interface Lineage {
+  epoch: string;
+  /** The last generation before this epoch. */
+  generation: number;
+  /** The oldest first, each with the mark up to which its writes are part of this history. */
+  earlier: { epoch: string; even: number }[];
 }
 
 /** The content of a volume at one moment: a cut. */
@@ -35,7 +52,7 @@ export interface VolumeSnapshot {
   at: string;
   /** Size of the volume then. */
   bytes: number;
-  /** Nodes whose copies have it; absent while it is made. A copy that is made anew later has none. */
+  /** Nodes whose copies have it; absent while it is made, empty when it is lost. A copy that is made anew later has none. */
   nodes?: string[];
   /** All writes with an older mark are in it. */
   mark?: number;
@@ -43,10 +60,14 @@ export interface VolumeSnapshot {
 
 export interface VolumeCopy {
   node: string;
-  /** A whole copy has every acknowledged write. Only the writer changes this. */
+  /** A whole copy has every acknowledged write. While there is a writer, it alone changes this. */
   state: 'whole' | 'behind';
   /** The mark from which a copy that is behind may differ; absent for a new copy. */
   since?: number;
+  /** Its node has found the files of this whole copy gone, and it cannot be called behind yet. */
+  isEmpty?: boolean;
+  /** The name of the set-aside copy that its node is to put in its place. */
+  from?: string;
 }
 
 /** Backups name their snapshots `backup-MS` (src/node/backups/volumes.ts). */
@@ -59,8 +80,40 @@ export interface VolumeView extends Pick<VolumeRecord, 'id' | 'bytes' | 'wanted'
   snapshots?: number;
   /** Its claim was deleted, and its snapshots are still wanted. */
   isDeleted?: boolean;
-  /** `missingMiB`: what a copy that is behind still has to get, as far as the writer says so. */
-  copies: { node: string; state: 'whole' | 'behind'; isThere: boolean; missingMiB?: number }[];
+  isFound?: boolean;
+  /** The node of the writer answers, and does not serve the volume. */
+  isUnmounted?: boolean;
+  copies: CopyView[];
+  setAside?: SetAsideView[];
+  /** Nodes with a copy that may be newer than the record, and is not compared or set aside yet. */
+  undecided?: string[];
+  /** Snapshots that no copy has any more. */
+  lostSnapshots?: string[];
   /** What the loss of a node would cost. */
   loss: string;
+}
+
+export interface CopyView {
+  node: string;
+  state: 'whole' | 'behind';
+  isThere: boolean;
+  /** What a copy that is behind still has to get, as far as the writer says so. */
+  missingMiB?: number;
+  /** Its files are gone. */
+  isEmpty?: boolean;
+  /** The record calls it whole, and its node has not confirmed that. */
+  isUnconfirmed?: boolean;
+  /** Why its node cannot open it. */
+  trouble?: string;
+  /** Snapshots that no other copy has. */
+  lastSnapshots?: string[];
+}
+
+/** A copy with writes that the volume in use may not have. */
+export interface SetAsideView {
+  node: string;
+  name: string;
+  /** ISO 8601: its last write. */
+  writtenAt: string;
+  usedBytes: number;
 }

@@ -261,7 +261,8 @@ export class VolumeWorld {
   readonly records = new Map<string, VolumeRecord>();
   readonly certificates = new Map<string, Certificates>();
   readonly nodes: VolumeNode[] = [];
-  #revision = 1;
+  cluster = 'cluster';
+  #revision = 100;
 
   static async start(...names: string[]): Promise<VolumeWorld> {
     return await VolumeWorld.startIn({}, ...names);
@@ -285,7 +286,7 @@ export class VolumeWorld {
 
   tellAll(): void {
     const { peers } = this;
-    for (const node of this.nodes) node.tell({ peers, records: [...this.records.values()] });
+    for (const node of this.nodes) node.tell({ peers, cluster: this.cluster, records: [...this.records.values()] });
   }
 
   get peers(): Record<string, string> {

@@ -24,11 +24,12 @@ import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
 import { CopyFiles, reuse } from '#src/volumes/process/copy-files.ts';
 import { RequestMemory } from '#src/volumes/process/fuse.ts';
-import { RemovedCopies } from '#src/volumes/process/own-copies.ts';
+import { RemovedCopies } from '#src/volumes/process/removed-copies.ts';
 import type { Piece } from '#src/base/ports/companions.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { Links, type LinkEvents } from '#src/volumes/process/links.ts';
+import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
 import { inFolders, sh, SHARED_STORIES } from './shared-mounts.ts';
@@ -459,7 +460,7 @@ real('CSI: a snapshot outlives its volume, and a larger one begins with it; a cl
   }),
 );
 
-for (const [title, play] of Object.entries(SHARED_STORIES)) real(title, play);
+for (const [title, play] of Object.entries({ ...HISTORY_STORIES, ...SHARED_STORIES })) real(title, play);
 
 real(
   'another program takes over without a gap, also for files that several nodes use and for who waits for a lock',

@@ -16,6 +16,7 @@ import {
   type News,
   type Room,
 } from '#src/volumes/records/records.ts';
+import { lostWith, viewOf } from '#src/volumes/records/reports.ts';
 import { Fault } from '#src/base/fault.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';
@@ -85,6 +86,12 @@ const CHANGES: [string, VolumeRecord, VolumeRecord, RegExp | undefined][] = [
   ['a generation does not fall', RECORD, { ...RECORD, generation: 3 }, /generation/],
   ['a new volume was given to a Pod', RECORD, { ...RECORD, formatted: true }, undefined],
   ['a used volume does not become new', { ...RECORD, formatted: true }, RECORD, /never new again/],
+  [
+    'a process begins no epoch',
+    RECORD,
+    { ...RECORD, lineage: { epoch: 'own', generation: 4, earlier: [] } },
+    /history/,
+  ],
   ['a volume does not shrink', RECORD, { ...RECORD, bytes: 5 }, /only grows/],
   [
     'a process gives itself no copy',
@@ -124,6 +131,21 @@ const ORDERS: [string, VolumeRecord, CopiesOrder, string[], string[] | RegExp][]
     ['a', 'b'],
     /only b has its snapshot s/,
   ],
+  [
+    '… also if it was on a node whose copy has moved since',
+    { ...RECORD, snapshots: [{ ...snapshots[0]!, nodes: ['b', 'gone'] }] },
+    { remove: 'b' },
+    ['a', 'b'],
+    /only b has its snapshot s/,
+  ],
+  ['… unless it is given up', { ...RECORD, snapshots }, { remove: 'b', force: true }, ['a', 'b'], ['a']],
+  [
+    'the snapshot of a backup keeps no copy',
+    { ...RECORD, snapshots: [{ ...snapshots[0]!, id: 'backup-1' }] },
+    { remove: 'b' },
+    ['a', 'b'],
+    ['a'],
+  ],
 ];
 for (const [title, record, order, there, want] of ORDERS)
   test(`orders: ${title}`, (t) => {
@@ -142,6 +164,13 @@ const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] |
   ['nobody is away', RECORD, {}, ['a', 'b', 'c'], undefined],
   ['a node that is away for a moment keeps its copy', behind, { b: 1000 }, ['a', 'c'], undefined],
   ['one that is away for long is replaced', behind, { b: REPLACE_MS }, ['a', 'c'], ['a', 'c']],
+  [
+    '… and stays, too, if it alone has a snapshot',
+    { ...behind, snapshots },
+    { b: REPLACE_MS },
+    ['a', 'c'],
+    ['a', 'c', 'b'],
+  ],
   ['… not where there is no other node', behind, { b: REPLACE_MS }, ['a'], undefined],
   ['a node that has left the cluster holds no copy', behind, { b: Infinity }, ['a'], ['a']],
   ['a whole copy stays until the writer has said that it is behind', RECORD, { b: Infinity }, ['a', 'c'], undefined],
@@ -180,12 +209,16 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
   const peers = {
     async request(node: string): Promise<unknown> {
       if (rooms[node] === undefined) throw new Fault('WIRE_UNREACHABLE', 'away', 'later');
-      return await Promise.resolve({ freeBytes: rooms[node] * GB, states: states[node] ?? {} } satisfies Room);
+      return await Promise.resolve({
+        freeBytes: rooms[node] * GB,
+        states: states[node] ?? {},
+        reportsCopies: node in states,
+      } satisfies Room);
     },
   };
   const attached = new Set<string>();
   const keeper = createVolumesKeeper({
-    ...{ records, peers, zoneOf: () => undefined, log: memoryLog() },
+    ...{ records, peers, zoneOf: () => undefined, log: memoryLog(), cluster: 'now' },
     isAgent: (node) => node.startsWith('agent'),
     isAttached: (id, node) => attached.has(`${id} ${node}`),
   });
@@ -274,6 +307,60 @@ test('a volume is created once, changed by whoever saw its newest state, and rem
     (await t.throwsAsync(keeper.answer('a', big))).message,
     /no node has room for 20\.0 GiB: a has 5\.0 GiB, b has 9\.0 GiB/,
   );
+});
+
+const FACTS = { bytes: GB, generation: 4, even: 4 * 2 ** 32 + 5, cluster: 'before', cuts: [] };
+
+test('a volume of a restored cluster gets no writer before its copies have reported, and goes on from the newest', async (t) => {
+  const states: Record<string, Room['states']> = { a: {}, c: {} };
+  const { records, keeper } = cluster({ a: 5, c: 5 }, states);
+  for (const node of ['a', 'b', 'c']) await keeper.answer(node, { place: { address: `${node}:1` } });
+  const { revision = 0, ...stored } = await records.create({ ...FREE, formatted: true, cluster: 'before' });
+  const claim = { change: { id: 'pvc-1', revision, to: { ...stored, generation: 5, writer: 'a' } } };
+  await t.throwsAsync(keeper.answer('a', claim), { message: /waits until a has reported on its copy/ });
+  await t.throwsAsync(keeper.order('pvc-1', { remove: 'b' }), { message: /not compared with the restored cluster/ });
+  states['a'] = { 'pvc-1': { revision, copy: FACTS } };
+  // The copy has moved there, and grown, since the record was written.
+  states['c'] = { 'pvc-1': { copy: { ...FACTS, bytes: 2 * GB, generation: 7, even: 7 * 2 ** 32 + 2 } } };
+  await keeper.audit(() => 1000);
+  t.is(records.localRecord('pvc-1')?.revision, revision, 'while nobody needs it, it waits for b');
+  await t.throwsAsync(keeper.answer('a', claim), { code: 'VOLUME_CHANGED' });
+  const copies = [
+    { node: 'c', state: 'whole' },
+    { node: 'a', state: 'behind' },
+  ];
+  t.like(records.localRecord('pvc-1'), { cluster: 'now', bytes: 2 * GB, generation: 8, copies });
+});
+
+test('a volume that a restored cluster does not know gets a record from its copies; a deleted one does not', async (t) => {
+  const states = { a: { younger: { copy: FACTS }, deleted: { copy: { ...FACTS, cluster: 'now' } } } };
+  const { records, keeper } = cluster({ a: 5 }, states);
+  await keeper.answer('a', { place: { address: 'a:1' } });
+  await keeper.audit(() => 0);
+  t.like(records.local().records, [{ id: 'younger', isFound: true, bytes: GB, copies: [{ node: 'a' }] }, undefined]);
+});
+
+test('a node that leaves takes with it what no confirmed copy elsewhere has', (t) => {
+  const record = { ...FREE, snapshots, formatted: true, revision: 1 };
+  const roomWith = (copy: typeof FACTS | object): Room => ({
+    ...{ freeBytes: 0, reportsCopies: true },
+    states: { 'pvc-1': { revision: 1, copy: { ...FACTS, ...copy } } },
+  });
+  const lost = (node: string, a: object, b: object): string[] =>
+    lostWith(
+      node,
+      viewOf(
+        record,
+        new Map([
+          ['a', roomWith(a)],
+          ['b', roomWith(b)],
+        ]),
+        'now',
+      ),
+    );
+  t.deepEqual(lost('a', {}, { cuts: ['s'] }), []);
+  t.deepEqual(lost('b', {}, { cuts: ['s'] }), ['the snapshot s of pvc-1']);
+  t.deepEqual(lost('a', {}, { even: 0 }), ['the last whole copy of pvc-1']);
 });
 
 test('the process of a node ends five minutes after the last volume of the cluster, and starts again for the next one', async (t) => {

@@ -13,7 +13,8 @@ import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, type Flags 
 const CHANGE_TIMEOUT_MS = 20_000;
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 const force = { type: 'boolean', meaning: 'remove a member that runs and answers' } as const;
-export const REMOVE_FLAGS = { ...FLAGS, force };
+const leave = { type: 'boolean', meaning: 'remove it although it has the last copy of a replicated volume' } as const;
+export const REMOVE_FLAGS = { ...FLAGS, force, 'leave-volumes': leave };
 
 const GOING_BACK =
   "Before you go back to an older program, set the highest that it knows: there 'kontiki version' tells it, " +
@@ -74,11 +75,17 @@ async function change(flags: Flags, action: MemberAction, name: string): Promise
   const answer = await askAny(layout, shape, {
     method: 'POST',
     path: '/cluster/v1/members',
-    body: { action, name, ...(flags.values['force'] === true ? { force: true } : {}) },
+    body: {
+      action,
+      name,
+      ...(flags.values['force'] === true ? { force: true } : {}),
+      ...(flags.values['leave-volumes'] === true && { leaveVolumes: true }),
+    },
     timeoutMs: CHANGE_TIMEOUT_MS,
   });
-  const { message } = answer as { message: string };
+  const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
   console.log(flags.values['json'] === true ? JSON.stringify({ message }) : asTyped(message));
+  if (volumesLeft.length > 0) console.error(`keep the disk of ${nodeOf(name)}: it has ${volumesLeft.join(', ')}`);
   const left = action === 'remove' ? await podsOn(layout, shape, nodeOf(name)) : 0;
   if (left > 0) console.error(leftBehind(nodeOf(name), left));
   return 0;

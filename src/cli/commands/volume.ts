@@ -1,11 +1,12 @@
-/** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds and moves copies. */
+/** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds and moves copies, and chooses between two histories. */
 import type { VolumesView } from '#src/node/volumes.ts';
 import { askNode, readCredentials, askNewer } from '../local/admin.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
+import { asTyped } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
-import type { VolumeView } from '#src/volumes/record.ts';
+import type { CopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
 const STATUS_MS = 3000;
@@ -13,6 +14,17 @@ const PATH = '/cluster/v1/volumes';
 const MEBIBYTE = 1024 ** 2;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+const force = { type: 'boolean', meaning: 'also if snapshots are lost that only this copy has' } as const;
+const FORCE_FLAGS = { ...FLAGS, force };
+
+/** `nodes`: how many may be named, at least and at most. */
+export const TASKS = {
+  add: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
+  remove: { names: 'CLAIM NODE', nodes: [1, 1], flags: FORCE_FLAGS },
+  move: { names: 'CLAIM FROM TO', nodes: [2, 2], flags: FORCE_FLAGS },
+  use: { names: 'CLAIM NODE', nodes: [1, 1], flags: FLAGS },
+  discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
+} as const;
 
 /** While a copy is filled. */
 const FILL_POLL_MS = 2000;
@@ -20,7 +32,7 @@ const FILL_POLL_MS = 2000;
 const STILL_MS = 5 * 60_000;
 
 export async function volumeCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'any');
+  const flags = readFlags(args, FORCE_FLAGS, 'any');
   const [task, claim = '', ...nodes] = flags.positionals;
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readCluster(layout);
@@ -29,7 +41,8 @@ export async function volumeCommand(args: string[]): Promise<number> {
       ...{ method: body === undefined ? 'GET' : 'POST', path: PATH, timeoutMs: TIMEOUT_MS },
       body: body ?? {},
     })) as VolumesView;
-  const view = task === undefined ? await ask() : await changeCopies({ task, claim, nodes }, ask);
+  const isForced = flags.values['force'] === true;
+  const view = task === undefined ? await ask() : await changeCopies({ task, claim, nodes, isForced }, ask);
   if (flags.values['json'] === true) {
     console.log(JSON.stringify(view, null, 2));
     return 0;
@@ -39,32 +52,44 @@ export async function volumeCommand(args: string[]): Promise<number> {
     console.log(
       tableOf([['CLAIM', 'SIZE', 'WRITTEN ON', 'COPIES', 'IF A NODE IS LOST'], ...view.volumes.map(cellsOf)]),
     );
+  for (const line of view.volumes.flatMap(notesOf)) console.log(asTyped(line));
   for (const { node, missing } of view.unable) console.log(`${node} carries none: ${missing}`);
   return 0;
 }
 
 /** A copy moves in two steps, so that no copy is missing in between, and an end of this command leaves one too many. */
 async function changeCopies(
-  given: { task: string; claim: string; nodes: string[] },
+  given: { task: string; claim: string; nodes: string[]; isForced: boolean },
   ask: (body?: object) => Promise<VolumesView>,
 ): Promise<VolumesView> {
-  const task = taskOf(given.task, ['add', 'remove', 'move']);
+  const task = taskOf(given.task, ['add', 'remove', 'move', 'use', 'discard']);
   const [first = '', second = ''] = given.nodes;
-  const [least, most] = { add: [0, 1], remove: [1, 1], move: [2, 2] }[task] as [number, number];
+  const [least, most] = TASKS[task].nodes;
   if (given.claim === '' || given.nodes.length < least || given.nodes.length > most)
-    throw new UsageError(
-      `the form is 'volume ${task} ${{ add: 'CLAIM [NODE]', remove: 'CLAIM NODE', move: 'CLAIM FROM TO' }[task]}'`,
-    );
+    throw new UsageError(`the form is 'volume ${task} ${TASKS[task].names}'`);
   const claim = given.claim.includes('/') || given.claim.startsWith('pvc-') ? given.claim : `default/${given.claim}`;
-  if (task !== 'move') return await ask({ claim, [task]: first });
-  const copyOn = (view: VolumesView, node: string): VolumeView['copies'][number] | undefined =>
+  if (task !== 'move' && task !== 'remove') return await ask({ claim, [task]: first });
+  const copyOn = (view: VolumesView, node: string): CopyView | undefined =>
     view.volumes.find((one) => one.claim === claim || one.id === claim)?.copies.find((copy) => copy.node === node);
   let view = await ask();
+  const { lastSnapshots = [] } = copyOn(view, first) ?? {};
+  if (lastSnapshots.length > 0 && !given.isForced)
+    throw new Fault(
+      'VOLUME_COPIES',
+      `only ${first} has the snapshot ${lastSnapshots.join(' and ')}, and snapshots do not move: make a claim from it or delete it, or add --force to lose it`,
+      'never',
+    );
+  const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
+  if (task === 'remove') return await ask(removal);
   if (copyOn(view, first) === undefined) throw new UsageError(`${first} has no copy of ${claim}`);
   // An earlier attempt may have begun.
   if (copyOn(view, second) === undefined) view = await ask({ claim, add: second });
   let [told, toldMs] = ['', performance.now()];
-  for (let copy = copyOn(view, second); copy?.state !== 'whole'; copy = copyOn((view = await ask()), second)) {
+  for (
+    let copy = copyOn(view, second);
+    copy?.state !== 'whole' || copy.isUnconfirmed === true;
+    copy = copyOn((view = await ask()), second)
+  ) {
     if (copy === undefined)
       throw new Fault('VOLUME_COPIES', `the copy on ${second} was removed meanwhile; that on ${first} stays`, 'never');
     const { missingMiB } = copy;
@@ -80,23 +105,49 @@ async function changeCopies(
       );
     await sleep(FILL_POLL_MS);
   }
-  return await ask({ claim, remove: first });
+  return await ask(removal);
 }
 
 function cellsOf({ id, claim, bytes, writer, copies, wanted, loss, ...more }: VolumeView): string[] {
   const { snapshots = 0, isDeleted = false } = more;
   const kept = `${snapshots} ${snapshots === 1 ? 'snapshot' : 'snapshots'}`;
   const name = isDeleted ? `${id} (deleted, kept for ${kept})` : (claim ?? id);
-  const told = copies.map(({ node, state, isThere, missingMiB }) => {
-    const behind = !missingMiB ? 'behind' : `${missingMiB} MiB behind`;
-    const notes = [...(state === 'whole' ? [] : [behind]), ...(isThere ? [] : ['no answer'])];
+  const told = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed }) => {
+    const behind = isEmpty ? 'empty' : !missingMiB ? 'behind' : `${missingMiB} MiB behind`;
+    const notes = [
+      ...(state === 'whole' ? [] : [behind]),
+      ...(isThere ? [] : ['no answer']),
+      ...(isUnconfirmed ? ['not confirmed'] : []),
+    ];
     return notes.length === 0 ? node : `${node} (${notes.join(', ')})`;
   });
   const few = copies.length < wanted ? ` of ${wanted}` : '';
-  return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, writer ?? '-', told.join(', ') + few, loss];
+  const written = writer === undefined ? '-' : `${writer}${more.isUnmounted ? ' (not mounted)' : ''}`;
+  return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, written, told.join(', ') + few, loss];
 }
 
-/** For `kontiki status`: volumes that miss a copy. `node`: the leader, or another one that answers. */
+/** What an administrator has to know or decide beyond the table. */
+function notesOf({ id, claim, copies, setAside = [], lostSnapshots = [], isFound }: VolumeView): string[] {
+  const name = claim ?? id;
+  return [
+    ...setAside.map(
+      ({ node, writtenAt, usedBytes }) =>
+        `${name}: a copy on ${node} is set aside (${Math.ceil(usedBytes / MEBIBYTE)} MiB, last written ${writtenAt.slice(0, 19)}Z); it may have ` +
+        `writes that the volume in use lacks. 'kontiki volume use ${name} ${node}' goes on from it, 'kontiki volume discard ${name} ${node}' deletes it`,
+    ),
+    ...copies.flatMap(({ node, trouble }) =>
+      trouble === undefined ? [] : [`${name}: the copy on ${node} cannot be opened: ${trouble}`],
+    ),
+    ...lostSnapshots.map((snapshot) => `${name}: the snapshot ${snapshot} is lost, since no copy has it any more`),
+    ...(isFound === true && claim === undefined
+      ? [
+          `${id}: the restored cluster did not know this volume. A PersistentVolume with this volumeHandle uses it, 'kontiki volume discard ${id}' deletes it`,
+        ]
+      : []),
+  ];
+}
+
+/** For `kontiki status`: volumes that miss a copy, or need a decision. `node`: the leader, or another one that answers. */
 export async function poorVolumes(layout: Layout, shape: Shape, node: string): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
@@ -107,7 +158,11 @@ export async function poorVolumes(layout: Layout, shape: Shape, node: string): P
     timeoutMs: STATUS_MS,
   }).catch(() => undefined);
   const { volumes = [] } = (found ?? {}) as Partial<VolumesView>;
-  return volumes
-    .filter(({ copies, wanted }) => copies.filter(({ state, isThere }) => state === 'whole' && isThere).length < wanted)
-    .map(({ id, claim, loss }) => `volume ${claim ?? id}: ${loss}`);
+  return volumes.flatMap((volume) => {
+    const { id, claim, copies, wanted, loss } = volume;
+    const whole = copies.filter(({ state, isThere, isUnconfirmed }) => state === 'whole' && isThere && !isUnconfirmed);
+    return [...(whole.length < wanted ? [`${claim ?? id}: ${loss}`] : []), ...notesOf(volume)].map(
+      (line) => `volume ${line}`,
+    );
+  });
 }

@@ -7,6 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { chmod, rm } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { CopyState } from '#src/volumes/records/records.ts';
 import type { Certificates } from './links.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
@@ -17,6 +18,8 @@ const ANSWER_MS = 30_000;
 export interface FromNode {
   hello?: { node: string; tls: Certificates; listen: number };
   records?: VolumeRecord[];
+  /** With `records`: the id of the cluster. Servers of earlier releases do not name it. */
+  cluster?: string;
   /** `HOST:PORT` of the processes of other nodes. */
   peers?: Record<string, string>;
   /** Another program takes over all volumes, without a gap: its path and its first arguments, as in `[execPath, main]`. A node asks for it after an upgrade. */
@@ -45,18 +48,7 @@ export type Question =
   /** A volume may be asked for on a node that has no copy of it. */
   | { record: string };
 
-export interface VolumeState {
-  /** Bytes that the copy on this node takes on its disk. */
-  used?: number;
-  /** Bytes that each cut takes beside it. */
-  cuts?: Record<string, number>;
-  /** Bytes of a copy that was put aside: they become free when they are needed. */
-  removed?: number;
-  /** Of the writer: regions of 1 MiB that each copy lacks; 0: none. */
-  missing?: Record<string, number>;
-  /** Of the writer. */
-  state?: string;
-}
+export type VolumeState = CopyState;
 
 export class Control {
   readonly #take: (message: FromNode) => void;
@@ -115,6 +107,7 @@ export class Control {
 
   #accept(socket: Socket): void {
     this.#socket?.destroy();
+    this.#giveUp();
     this.#socket = socket;
     let text = '';
     socket.setEncoding('utf8');
@@ -122,8 +115,7 @@ export class Control {
     socket.on('close', () => {
       if (this.#socket !== socket) return;
       this.#socket = undefined;
-      for (const { reject } of this.#waiting.values())
-        reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
+      this.#giveUp();
     });
     socket.on('data', (chunk: string) => {
       text += chunk;
@@ -132,6 +124,12 @@ export class Control {
       if (text.length > LINE_CHARS_MAX) socket.destroy();
       for (const line of lines) this.#line(line, socket);
     });
+  }
+
+  /** Questions are answered only on the connection that they were asked on. */
+  #giveUp(): void {
+    for (const { reject } of this.#waiting.values())
+      reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }
 
   #line(line: string, socket: Socket): void {

@@ -11,6 +11,7 @@ import {
   existsSync,
   fdatasync,
   fdatasyncSync,
+  fstat,
   open,
   read,
   readSync,
@@ -292,9 +293,11 @@ export class CopyFiles<Head extends object = object> {
     if ((await stat(path)).size < bytes) await truncate(path, bytes);
   }
 
-  /** The room that the data takes on the disk. */
-  async usedBytes(): Promise<number> {
-    return (await stat(join(this.folder, 'data'))).blocks * 512;
+  /** The size of the data, and the room that it takes. `isGone`: the open file was deleted, or another is in its place. */
+  async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
+    const { size, blocks, dev, ino } = await promisify(fstat)(this.#data);
+    const named = await stat(join(this.folder, 'data')).catch(() => undefined);
+    return { bytes: size, usedBytes: blocks * 512, isGone: named?.dev !== dev || named.ino !== ino };
   }
 
   async close(): Promise<void> {

@@ -12,7 +12,7 @@ import { FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
 import { isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { cloneName, copy, drop, snapshot } from './cuts.ts';
+import { cloneName, copy, drop, lostSnapshot, snapshot } from './cuts.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const DRIVER = 'replicated.kontiki';
@@ -36,6 +36,7 @@ const CODES: Record<string, status> = {
   VOLUME_NODE_AWAY: status.UNAVAILABLE,
   VOLUME_LATE: status.UNAVAILABLE,
   VOLUME_EMPTY: status.DATA_LOSS,
+  VOLUME_CUT_LOST: status.DATA_LOSS,
   VOLUME_REFUSED: status.RESOURCE_EXHAUSTED,
   VOLUME_ARGUMENT: status.INVALID_ARGUMENT,
   VOLUME_CUTS: status.RESOURCE_EXHAUSTED,
@@ -135,7 +136,7 @@ function shown(volume: string, one: VolumeSnapshot): object {
     sourceVolumeId: volume,
     sizeBytes: one.bytes,
     creationTime: { seconds: Math.floor(atMs / 1000), nanos: (atMs % 1000) * 1_000_000 },
-    readyToUse: one.nodes !== undefined,
+    readyToUse: (one.nodes?.length ?? 0) > 0,
   };
 }
 
@@ -156,6 +157,7 @@ async function sourceOf(
   const taken = record?.snapshots.find(({ id }) => id === name);
   if (record === undefined || (source.snapshot && taken === undefined))
     throw new Fault('VOLUME_UNKNOWN', `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`, 'never');
+  if (taken?.nodes?.length === 0) throw lostSnapshot(volume, name);
   return taken === undefined
     ? { from: { volume }, bytes: record.bytes }
     : { from: { volume, snapshot: name }, bytes: taken.bytes };

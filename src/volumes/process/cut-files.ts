@@ -165,6 +165,10 @@ export class CutFiles {
 
   // ── reads ───────────────────────────────────────────────────────────────────────────────────
 
+  get names(): string[] {
+    return this.#chain.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
+  }
+
   has(name: string): boolean {
     return this.#chain.find(name) !== undefined;
   }
@@ -249,6 +253,17 @@ export class CutFiles {
 }
 
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no cut ${name} on this node`, 'elsewhere');
+
+/** Of a copy that is not open. */
+export async function cutNamesIn(copy: string): Promise<string[]> {
+  const names: string[] = [];
+  for (const mark of await readdir(join(copy, 'cuts')).catch(() => [])) {
+    const cut = await openCut(join(copy, 'cuts', mark));
+    await cut?.data.close();
+    if (cut?.isDropped === false) names.push(cut.name);
+  }
+  return names;
+}
 
 async function openCut(folder: string): Promise<StoredCut | undefined> {
   const whole = await readFile(join(folder, 'head')).catch(() => undefined);

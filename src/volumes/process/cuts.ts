@@ -86,6 +86,13 @@ async function* make(process: VolumesProcess, asked: CutQuestion): AsyncGenerato
   return await process.lend(volume, (served) => makeHere(process, served, name));
 }
 
+export const lostSnapshot = (volume: string, name: string): Fault =>
+  new Fault(
+    'VOLUME_CUT_LOST',
+    `the snapshot ${name} of ${volume} is lost: no copy of the volume has it any more`,
+    'never',
+  );
+
 const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshot | undefined =>
   snapshots.find(({ id }) => id === name);
 
@@ -105,6 +112,8 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });
   const known = findIn(record, name);
+  // To take it again would give the name to other content.
+  if (known?.nodes?.length === 0) throw lostSnapshot(id, name);
   if (known?.nodes !== undefined) return known;
   try {
     await process.syncFiles(id);
@@ -130,6 +139,7 @@ async function* read(process: VolumesProcess, asked: CutQuestion): AsyncGenerato
   if (cut?.nodes === undefined) throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > cut.mark!))
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${since} that is older than ${name}`, 'never');
+  if (cut.nodes.length === 0) throw lostSnapshot(volume, name);
   const cuts = (await process.copyOf(volume))?.cuts;
   if (cuts?.has(name) === true) {
     yield* cuts.read(name, older && { name: older.id, mark: older.mark! });

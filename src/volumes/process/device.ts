@@ -130,6 +130,8 @@ export async function format(device: string, type: string): Promise<void> {
   await FORMATS[type]!(device, command);
 }
 
+const EXT4_MAGIC = 0xef53;
+
 /** The size of an ext4 file system by its superblock (linux/fs/ext4/ext4.h), which lies in the first block. */
 const ext4Bytes = (first: Buffer): number =>
   (first.readUInt32LE(1024 + 4) + first.readUInt32LE(1024 + 0x150) * 2 ** 32) *
@@ -137,6 +139,13 @@ const ext4Bytes = (first: Buffer): number =>
 
 /** The file system grows to the device, where it could not do so while it was mounted. `first`: the first block of the device. */
 export async function growUnmounted(device: string, type: string, first: Buffer, bytes: number): Promise<void> {
+  // e2fsck would take the missing part for damage, and write that into the superblock.
+  if (type === 'ext4' && first.readUInt16LE(1024 + 0x38) === EXT4_MAGIC && ext4Bytes(first) > bytes)
+    throw new Fault(
+      'VOLUME_SMALL',
+      `the file system has ${ext4Bytes(first)} bytes and its volume only ${bytes}: enlarge the claim to that size`,
+      'later',
+    );
   if (type !== 'ext4' || ext4Bytes(first) >= bytes) return;
   await command('e2fsck', ['-f', '-p', device], [0, 1], FILE_SYSTEM_MS);
   await command('resize2fs', [device], [0], FILE_SYSTEM_MS);

@@ -53,6 +53,10 @@ export class LocalCopy {
     return new LocalCopy(files, { sums, cuts }, bytes);
   }
 
+  get head(): CopyHead {
+    return this.#copy.head;
+  }
+
   receive(from: string, message: ToCopy, answer: Answer): void {
     this.#ways.set(from, answer);
     this.#copy.receive(from, message, performance.now());

@@ -1,63 +1,105 @@
-/** The copies of volumes that lie on this node: opened when a record names them, and put aside when none does any more. */
-import { readdir, mkdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
-import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
-import { LocalCopy } from './local-copy.ts';
+/**
+ * The copies of volumes that lie on this node. Each is compared with its record when that changes and at regular times, and no writer reaches
+ * it before. One with writes that the record does not know is set aside; one that the record names no more is removed.
+ * Read next: ../records/lineage.ts (the comparison), copy-label.ts, set-aside.ts, removed-copies.ts.
+ */
 import { existsSync } from 'node:fs';
-import type { CopyHead } from '#src/volumes/replication/copy.ts';
-import { CopyFiles } from './copy-files.ts';
-import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import { createSequences } from '#src/base/loop.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
+import type { CopyState } from '#src/volumes/records/records.ts';
+import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
+import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
+import { LocalCopy } from './local-copy.ts';
+import { RemovedCopies } from './removed-copies.ts';
+import { SetAsideCopies } from './set-aside.ts';
 
-/** A copy is put aside when the node has not named its volume for so long. */
+/** A copy is removed when the node has not named its volume for so long. */
 const FORGOTTEN_MS = 60_000;
-/** How often copies that were put aside are looked at. */
-const CLEAN_MS = 10_000;
+/** How often all copies are compared with their records. */
+const COMPARE_MS = 10_000;
 const EARLY_MAX = 10_000;
 /** Each copy takes a step of its check so often: while regions lack checksums, and afterwards. It reads 1 MiB at most. */
 const [CHECK_SOON_MS, CHECK_MS] = [250, 5000];
 
 export interface OwnCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
+  /** Asks the cluster; the answer also comes by `learn`. Undefined: there is no such volume. */
+  newest(id: string): Promise<VolumeRecord | undefined>;
+  /** Undefined: the servers are of an earlier release. */
+  cluster(): string | undefined;
   /** False while nobody tells this process about the records. */
   isKnowing(): boolean;
   opened(id: string): void;
-  /** What the copies take on the disk. */
+  /** Something that `states` tells may have changed. */
   changed(): void;
   log(message: string): void;
+}
+
+interface Held {
+  copy: LocalCopy;
+  label: CopyLabel | undefined;
+  /** The epoch of the record that it last agreed with. */
+  epoch?: string | undefined;
 }
 
 export class OwnCopies {
   readonly #folder: string;
   readonly #on: OwnCopiesEvents;
-  readonly #opening = new Map<string, Promise<LocalCopy>>();
+  readonly #held = new Map<string, Held>();
+  /** Those of them that writers may use. */
   readonly open = new Map<string, LocalCopy>();
-  readonly removed: RemovedCopies;
+  /** The outcome of the last comparison, with the revision of the record. */
+  readonly #compared = new Map<string, { revision: number; trouble?: string }>();
+  /** Of copies that no record names, and whose files therefore do not change. */
+  readonly #unnamed = new Map<string, CopyFacts>();
+  readonly #removed: RemovedCopies;
+  readonly #setAside: SetAsideCopies;
+  /** The files of one volume are opened, closed and moved by one work at a time. */
+  readonly #inTurn = createSequences();
   /** What the writer of a volume said that is not known here yet. */
   readonly #early = new Map<string, () => void>();
+  /** Since when each copy is named by no record. */
+  readonly #unnamedMs = new Map<string, number>();
   #node = '';
-  #forgetting: NodeJS.Timeout | undefined;
-  #cleaning: NodeJS.Timeout | undefined;
+  #isClosed = false;
+  #comparing: NodeJS.Timeout | undefined;
   #checking: NodeJS.Timeout | undefined;
-  /** Ends when a copy that the records name no more has been put aside. */
-  #forgotten: Promise<void> = Promise.resolve();
 
   /** `folder`: `volumes` in the data directory. */
   constructor(folder: string, on: OwnCopiesEvents) {
-    this.#folder = folder;
+    this.#folder = join(folder, 'copies');
     this.#on = on;
-    this.removed = new RemovedCopies(folder);
+    this.#removed = new RemovedCopies(folder);
+    this.#setAside = new SetAsideCopies(folder);
   }
 
   start(): void {
-    this.#cleaning = setInterval(() => {
-      this.removed.clean(Date.now()).then(
-        (hasDeleted) => hasDeleted && this.#on.changed(),
-        (error: unknown) => this.#on.log(messageOf(error)),
-      );
-    }, CLEAN_MS).unref();
+    this.#compareLater();
     this.#check(CHECK_MS);
+  }
+
+  #compareLater(): void {
+    this.#comparing = setTimeout(() => {
+      void this.#compareAll()
+        .catch((error: unknown) => this.#on.log(messageOf(error)))
+        .then(() => this.#isClosed || this.#compareLater());
+    }, COMPARE_MS).unref();
+  }
+
+  async #compareAll(): Promise<void> {
+    await this.#removed.clean(Date.now());
+    const stored = [...(await readdir(this.#folder).catch(() => [])), ...(await this.#setAside.list()).keys()];
+    for (const id of new Set([...stored, ...this.#compared.keys()])) {
+      if (this.#isNamed(this.#on.recordOf(id))) await this.#settle(id);
+      if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
+      else if (!this.#unnamedMs.has(id)) this.#unnamedMs.set(id, performance.now());
+      else if (performance.now() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS) await this.#forget(id);
+    }
+    this.#on.changed();
   }
 
   /** Copies take their steps one after the other: at the same time, each would need memory of its own for what it reads. */
@@ -76,89 +118,212 @@ export class OwnCopies {
   }
 
   async close(): Promise<void> {
-    clearTimeout(this.#forgetting);
-    clearInterval(this.#cleaning);
+    this.#isClosed = true;
+    clearTimeout(this.#comparing);
     clearTimeout(this.#checking);
-    for (const copy of this.open.values()) await copy.close();
+    for (const id of [...this.#held.keys()]) await this.#inTurn(id, () => this.#close(id));
   }
 
   /** Also one that is being opened. */
   async of(id: string): Promise<LocalCopy | undefined> {
-    return await this.#opening.get(id)?.catch(() => undefined);
+    return await this.#inTurn(id, async () => await Promise.resolve(this.open.get(id)));
   }
 
   learn(record: VolumeRecord, node: string): void {
+    const { id, lineage, discarded = [] } = record;
     this.#node = node;
-    if (record.copies.some((copy) => copy.node === node)) void this.#open(record);
-    this.#takeEarly(record.id);
+    const held = this.#held.get(id);
+    if (held !== undefined && (this.#isUncompared(record, held) || held.epoch !== lineage?.epoch)) this.open.delete(id);
+    if (this.#compared.get(id)?.revision !== record.revision && this.#isNamed(record)) void this.#settle(id);
+    for (const { name } of discarded.filter((one) => one.node === node))
+      void this.#inTurn(id, () => this.#setAside.discard(id, name)).then(
+        () => this.#on.changed(),
+        (error: unknown) => this.#on.log(`a copy of ${id} is not discarded: ${messageOf(error)}`),
+      );
+    this.#takeEarly(id);
   }
 
-  async #open(record: VolumeRecord): Promise<void> {
-    const { id, bytes } = record;
-    const known = this.#opening.get(id);
-    try {
-      const opening = known ?? this.#openFiles(record);
-      this.#opening.set(id, opening);
-      const copy = await opening;
-      await copy.grow(bytes);
-      copy.cuts.learn(this.#on.recordOf(id) ?? record);
-      if (this.open.has(id)) return;
-      this.open.set(id, copy);
-      this.#on.opened(id);
-      this.#takeEarly(id);
-    } catch (error) {
-      this.#opening.delete(id);
-      this.#on.log(`the copy of ${id} cannot be opened: ${messageOf(error)}`);
-    }
+  #isNamed(record: VolumeRecord | undefined): record is VolumeRecord {
+    return record?.copies.some(({ node }) => node === this.#node) === true;
   }
 
-  async #openFiles(record: VolumeRecord): Promise<LocalCopy> {
-    const { id, bytes } = record;
-    await this.#forgotten;
-    if (await this.removed.takeBack(record, this.#node))
-      this.#on.log(`the copy of ${id} that was put aside is used again`);
-    return await LocalCopy.open(join(this.#folder, 'copies', id), bytes, (message) => this.#on.log(message));
+  /** The cluster was restored, and has yet to compare this record with the copies. Until then none of them changes. */
+  #isUncompared(record: VolumeRecord, { label }: Pick<Held, 'label'>): boolean {
+    const cluster = this.#on.cluster();
+    return cluster !== undefined && (record.cluster ?? label?.cluster ?? cluster) !== cluster;
   }
 
-  /** The node has named all volumes that concern it. */
-  forgetLater(): void {
-    clearTimeout(this.#forgetting);
-    this.#forgetting = setTimeout(() => void this.#forget(), FORGOTTEN_MS);
-    this.#forgetting.unref();
-  }
-
-  /** Copies of volumes that are deleted, or have their copies elsewhere. */
-  async #forget(): Promise<void> {
-    if (!this.#on.isKnowing()) return;
-    const folder = join(this.#folder, 'copies');
-    for (const id of await readdir(folder).catch(() => [])) {
-      if (this.#on.recordOf(id)?.copies.some(({ node }) => node === this.#node) === true) continue;
-      const opening = this.of(id);
-      this.#opening.delete(id);
-      this.open.delete(id);
-      // Nobody opens it meanwhile.
-      this.#forgotten = (async () => {
-        await (await opening)?.close();
-        await this.removed.add(id, Date.now());
-      })().catch((error: unknown) => this.#on.log(`the copy of ${id} cannot be put aside: ${messageOf(error)}`));
-      await this.#forgotten;
+  /** Brings the copy in line with the newest record. Never rejects. */
+  async #settle(id: string): Promise<void> {
+    await this.#inTurn(id, async () => {
+      const record = this.#on.recordOf(id);
+      if (this.#isClosed || !this.#isNamed(record)) return;
+      const { revision = 0 } = record;
+      try {
+        await this.#admit(record);
+        this.#compared.set(id, { revision });
+      } catch (error) {
+        const trouble = messageOf(error);
+        if (this.#compared.get(id)?.trouble !== trouble) this.#on.log(`the copy of ${id} cannot be opened: ${trouble}`);
+        this.#compared.set(id, { revision, trouble });
+      }
       this.#on.changed();
+    });
+  }
+
+  async #admit(record: VolumeRecord): Promise<void> {
+    const { id, bytes, lineage, copies } = record;
+    const { from } = copies.find(({ node }) => node === this.#node)!;
+    if (from !== undefined && this.#setAside.has(id, from)) {
+      await this.#moveAside(id, 'another one was chosen');
+      await this.#setAside.takeBack(id, from);
     }
+    let held = await this.#hold(record);
+    if (this.#isUncompared(record, held)) return;
+    const isOther = (held.label?.volume ?? id) !== id;
+    if (isOther || (!this.open.has(id) && !isKnown(await this.#factsOf(held), record, this.#node))) {
+      await this.#moveAside(
+        id,
+        isOther ? `it is of ${held.label!.volume}` : 'it has writes that the cluster does not know',
+      );
+      held = await this.#hold(record);
+    }
+    const label = labelOf(record);
+    const isGone = (await held.copy.files.measure()).isGone;
+    if (label !== undefined && !isGone && JSON.stringify(label) !== JSON.stringify(held.label)) {
+      await writeLabel(held.copy.files.folder, label);
+      held.label = label;
+    }
+    if (!isGone) await held.copy.grow(bytes);
+    held.copy.cuts.learn(record);
+    held.epoch = lineage?.epoch;
+    const now = this.#on.recordOf(id) ?? record;
+    if (this.open.has(id) || now.lineage?.epoch !== held.epoch || this.#isUncompared(now, held)) return;
+    this.open.set(id, held.copy);
+    this.#on.opened(id);
+    this.#takeEarly(id);
+  }
+
+  /** Opens the files, which are made if they are not there. */
+  async #hold(record: VolumeRecord): Promise<Held> {
+    const { id, bytes, copies } = record;
+    const hasOther = copies.some(({ node, state, isEmpty }) => node !== this.#node && state === 'whole' && !isEmpty);
+    const known = this.#held.get(id);
+    const folder = join(this.#folder, id);
+    if (known !== undefined) {
+      // The open files may be all that is left of the volume.
+      const isPutBack = record.writer === undefined && existsSync(join(folder, 'marks'));
+      const isLast = !hasOther && known.copy.head.even > 0 && !isPutBack;
+      if (!(await known.copy.files.measure()).isGone || isLast) return known;
+      this.#on.log(`the files of ${id} on this node were deleted or replaced`);
+      await this.#close(id);
+    }
+    this.#unnamed.delete(id);
+    if (await this.#removed.takeBack(record, this.#node)) this.#on.log(`the removed copy of ${id} is used again`);
+    const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
+    await factsIn(folder).catch(async (error: unknown) => {
+      if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
+      await this.#moveAside(id, messageOf(error));
+    });
+    const label = await readLabel(folder);
+    const held = { label, copy: await LocalCopy.open(folder, bytes, (message) => this.#on.log(message)) };
+    this.#held.set(id, held);
+    return held;
+  }
+
+  async #close(id: string): Promise<void> {
+    const held = this.#held.get(id);
+    this.open.delete(id);
+    this.#held.delete(id);
+    await held?.copy.close();
+  }
+
+  /** Afterwards this node has no copy of the volume. */
+  async #moveAside(id: string, why: string): Promise<void> {
+    await this.#close(id);
+    const folder = join(this.#folder, id);
+    if (!existsSync(folder)) return;
+    // Damaged files may still have the data.
+    const facts = await factsIn(folder).catch(() => undefined);
+    if (facts?.even === 0) await this.#removed.add(id, Date.now());
+    else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
+  }
+
+  /** The volume is deleted, has its copies elsewhere, or is not known to a cluster that was restored. */
+  async #forget(id: string): Promise<void> {
+    const record = await this.#on.newest(id);
+    const cluster = this.#on.cluster();
+    await this.#inTurn(id, async () => {
+      if (this.#isClosed || this.#isNamed(this.#on.recordOf(id))) return;
+      await this.#close(id);
+      this.#compared.delete(id);
+      this.#unnamed.delete(id);
+      this.#unnamedMs.delete(id);
+      if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
+      if (!existsSync(join(this.#folder, id))) return;
+      const facts = await factsIn(join(this.#folder, id)).catch(() => undefined);
+      // The cluster finds it by this node's report (../records/audit.ts).
+      const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
+      if (isOfOther && facts?.even !== 0) return;
+      if (record === undefined || facts === undefined || isKnown(facts, record, this.#node))
+        await this.#removed.add(id, Date.now());
+      else await this.#moveAside(id, 'it has writes that the cluster does not know');
+    });
+  }
+
+  async #factsOf({ copy, label }: Held): Promise<CopyFacts> {
+    const { bytes, isGone } = await copy.files.measure();
+    return factsFrom(
+      label,
+      isGone ? { head: undefined, bytes, cuts: [] } : { head: copy.head, bytes, cuts: copy.cuts.names },
+    );
+  }
+
+  /** What this node has of each volume. */
+  async states(): Promise<Record<string, CopyState>> {
+    const states: Record<string, CopyState> = {};
+    for (const id of new Set([...(await readdir(this.#folder).catch(() => [])), ...this.#compared.keys()]))
+      states[id] = await this.#inTurn(id, () => this.#stateOf(id));
+    for (const [id, removed] of await this.#removed.usedBytes()) states[id] = { ...states[id], removed };
+    for (const [id, setAside] of await this.#setAside.list()) states[id] = { ...states[id], setAside };
+    return states;
+  }
+
+  async #stateOf(id: string): Promise<CopyState> {
+    const [held, compared] = [this.#held.get(id), this.#compared.get(id)];
+    if (held === undefined && compared !== undefined) return compared;
+    if (held === undefined) {
+      const copy = this.#unnamed.get(id) ?? (await factsIn(join(this.#folder, id)).catch(() => undefined));
+      if (copy !== undefined) this.#unnamed.set(id, copy);
+      return { ...(copy && { copy }) };
+    }
+    const { usedBytes: used } = await held.copy.files.measure();
+    // A cut may be removed meanwhile.
+    const cuts = await held.copy.cuts.usedBytes().catch(() => ({}));
+    return { ...compared, used, copy: await this.#factsOf(held), ...(Object.keys(cuts).length > 0 && { cuts }) };
   }
 
   /** From the writer of a volume, on whatever node. */
-  received(from: string, id: string, message: ToCopy, answer: (message: FromCopy) => void): void {
+  received(from: string, id: string, message: ToCopy, answer: (message: FromCopy) => void, mayAsk = true): void {
     const record = this.#on.recordOf(id);
     const copy = this.open.get(id);
-    // The copy itself refuses older writers.
+    const { generation } = message;
+    // A writer from before this epoch, which the copy may not have heard of yet.
+    if (record?.lineage !== undefined && generation <= record.lineage.generation) {
+      answer({ type: 'refused', generation: record.generation });
+      return;
+    }
+    // The copy itself refuses older writers. The record of a newer one may say that this copy must be set aside.
     const isFromWriter = (newest: VolumeRecord): boolean =>
-      message.generation < newest.generation ||
-      (message.generation === newest.generation && newest.writer === from) ||
-      newest.copies.some(({ node }) => node === from);
+      generation < newest.generation ||
+      (generation === newest.generation && (newest.writer === from || newest.copies.some(({ node }) => node === from)));
     if (record !== undefined && copy !== undefined && isFromWriter(record)) copy.receive(from, message, answer);
     // The record is still on its way here. A writer says hello once for each link.
-    else if (message.type === 'hello' && this.#early.size < EARLY_MAX)
-      this.#early.set(id, () => this.received(from, id, message, answer));
+    else if (message.type === 'hello' && this.#early.size < EARLY_MAX) {
+      this.#early.set(id, () => this.received(from, id, message, answer, false));
+      // If the node is away, it tells all records when it is back.
+      if (mayAsk && record !== undefined && generation > record.generation) this.#on.newest(id).catch(() => undefined);
+    }
   }
 
   #takeEarly(id: string): void {
@@ -167,100 +332,3 @@ export class OwnCopies {
     early?.();
   }
 }
-
-const KEPT_MS = 24 * 60 * 60 * 1000;
-/** Below this part of the disk, the oldest ones go earlier. */
-const FREE_LEAST = 0.1;
-/** In the folder of a copy that was made anew since: what was put aside is old. */
-const OUTDATED = 'outdated';
-
-/**
- * Copies that the records name no more, in volumes/removed/ID. A cluster that was restored from an older backup does not know the newest
- * volumes: their data must not go before somebody can notice.
- */
-export class RemovedCopies {
-  readonly #copies: string;
-  readonly #removed: string;
-
-  /** `folder`: `volumes` in the data directory. */
-  constructor(folder: string) {
-    this.#copies = join(folder, 'copies');
-    this.#removed = join(folder, 'removed');
-  }
-
-  /** The copy must be closed. */
-  async add(id: string, nowMs: number): Promise<void> {
-    const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
-    // One that was never complete is of no use, and must not take the place of another.
-    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
-      await rm(from, { recursive: true, force: true });
-      return;
-    }
-    await mkdir(this.#removed, { recursive: true, mode: 0o700 });
-    await rm(to, { recursive: true, force: true });
-    await rename(from, to);
-    await utimes(to, nowMs / 1000, nowMs / 1000);
-  }
-
-  /** Before the copy of this node is opened: its files come back, unless newer ones are there or the volume has gone on without them. */
-  async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
-    const [from, to] = [join(this.#removed, id), join(this.#copies, id)];
-    const head = await headOf(from);
-    if (head === undefined || !(await isIncomplete(to))) return false;
-    // A new writer may have begun already. It counts on this copy while the record calls it whole.
-    const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
-    if (existsSync(join(from, OUTDATED))) return false;
-    if (generation > head.generation && !isWhole) {
-      const { mtime } = await stat(from);
-      await writeFile(join(from, OUTDATED), '');
-      // It still says since when the copy is here.
-      await utimes(from, mtime, mtime);
-      return false;
-    }
-    await rm(to, { recursive: true, force: true });
-    await mkdir(this.#copies, { recursive: true, mode: 0o700 });
-    await rename(from, to);
-    return true;
-  }
-
-  /** The room that each takes on the disk, which new volumes may have. */
-  async usedBytes(): Promise<[id: string, bytes: number][]> {
-    const ids = await readdir(this.#removed).catch(() => []);
-    return await Promise.all(
-      ids.map(async (id): Promise<[string, number]> => {
-        const data = await stat(join(this.#removed, id, 'data')).catch(() => undefined);
-        return [id, (data?.blocks ?? 0) * 512];
-      }),
-    );
-  }
-
-  /** Deletes what was put aside a day ago, and the oldest ones while the disk is nearly full. True if there was something. */
-  async clean(nowMs: number, freePart = (): Promise<number> => freePartOf(this.#removed)): Promise<boolean> {
-    const ids = await readdir(this.#removed).catch(() => []);
-    const aside = await Promise.all(
-      ids.map(async (id) => ({ id, atMs: (await stat(join(this.#removed, id))).mtimeMs })),
-    );
-    let hasDeleted = false;
-    for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
-      if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_LEAST) continue;
-      await rm(join(this.#removed, id), { recursive: true, force: true });
-      hasDeleted = true;
-    }
-    return hasDeleted;
-  }
-}
-
-async function freePartOf(folder: string): Promise<number> {
-  const { bavail, blocks } = await statfs(folder);
-  return bavail / blocks;
-}
-
-const headOf = async (folder: string): Promise<CopyHead | undefined> =>
-  await CopyFiles.headIn<CopyHead>(folder).catch(() => undefined);
-
-/** Nothing is there, or files that were never filled. Damaged ones may still have the data. */
-const isIncomplete = async (folder: string): Promise<boolean> =>
-  await CopyFiles.headIn<CopyHead>(folder).then(
-    (head) => head === undefined || head.even === 0,
-    () => false,
-  );

@@ -5,7 +5,7 @@
  * mount-points.ts (where Pods see a volume), cuts.ts (snapshots, and volumes that are filled) with cut-files.ts.
  * Imports: std, the protocol in ../replication, the schema of CSI. A program of its own: sockets, files and mounts are its work.
  *
- * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/files/ID/disk (the file that the kernel sees),
+ * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees),
  * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
  */
 import { closeSync } from 'node:fs';
@@ -17,6 +17,7 @@ import { answer as answerPieces, type Answerer } from '#src/drivers/pieces.ts';
 import { shortPath } from '#src/drivers/plugins/folder.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
+import { isOfEarlierCluster } from '#src/volumes/records/reports.ts';
 import { TICK_MS } from '#src/volumes/replication/core.ts';
 import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
 import * as device from './device.ts';
@@ -34,7 +35,9 @@ import { handOver, type Inherited } from './succession.ts';
 
 /** The kubelet waits 120 s for a call; it should hear the reason. */
 const SERVE_MS = 90_000;
-const STATE_MS = 1000;
+const STATE_MS = 100;
+/** While volumes are written, their state changes all the time. */
+const BUSY_STATE_MS = 1000;
 /** How many generations one call tries, until the copies know none that is newer. The kubelet calls again. */
 const GENERATIONS_MAX = 50;
 /** How often the room of deleted files is given back. */
@@ -83,7 +86,7 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
   return new Fault(
     'VOLUME_EMPTY',
     `the volume ${id} had data, and its files on ${nodes} are gone: put volumes/copies/${id} back into the data directory of one of ` +
-      'these nodes and restart its machine, or delete the claim and restore the data from a backup',
+      'these nodes, or delete the claim and restore the data from a backup',
     'elsewhere',
   );
 };
@@ -94,6 +97,7 @@ export class VolumesProcess {
   readonly #links: Links;
   readonly #log: (message: string) => void;
   #node = '';
+  #cluster: string | undefined;
   #mounts!: Mounts;
   readonly #records = new Map<string, VolumeRecord>();
   readonly #copies: OwnCopies;
@@ -151,10 +155,12 @@ export class VolumesProcess {
     this.#control = new Control((message) => void this.#heard(message).catch((error) => log(messageOf(error))));
     this.#copies = new OwnCopies(this.#folder, {
       recordOf: (id) => this.#records.get(id),
-      isKnowing: () => this.#control.isConnected,
+      newest: (id) => this.ask({ record: id }),
+      cluster: () => this.#cluster,
+      isKnowing: () => this.#control.isConnected && this.#hasStarted,
       opened: (id) => this.#served.get(id)?.volume.linked(this.#node),
       changed: () => this.#tellState(),
-      log,
+      log: (message) => this.#tell(message),
     });
     this.#idleRepair = new IdleRepair({
       node,
@@ -367,7 +373,11 @@ export class VolumesProcess {
   async #unbind(id: string, path: string): Promise<void> {
     const kept = await unbind(path, join(this.#folder, 'left-over', id));
     if (kept === undefined) return;
-    const log = `files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`;
+    this.#tell(`files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`);
+  }
+
+  /** Also in the log of the node. */
+  #tell(log: string): void {
     this.#log(log);
     this.#control.tell({ log });
   }
@@ -580,7 +590,7 @@ export class VolumesProcess {
         served.volume.tick();
         doing += served.volume.doing;
       }
-      if (doing !== this.#doing) this.#tellState();
+      if (doing !== this.#doing) this.#tellState(BUSY_STATE_MS);
       this.#doing = doing;
     }, TICK_MS);
     return volume;
@@ -680,7 +690,7 @@ export class VolumesProcess {
 
   // ── the node ────────────────────────────────────────────────────────────────────────────────
 
-  async #heard({ hello, records, peers, succeed, end }: FromNode): Promise<void> {
+  async #heard({ hello, records, cluster, peers, succeed, end }: FromNode): Promise<void> {
     if (succeed !== undefined) await this.#succeed(succeed.program);
     // A volume may have come since the node decided that.
     if (end === true && this.#copies.open.size + this.#served.size === 0) {
@@ -700,11 +710,13 @@ export class VolumesProcess {
     }
     if (peers !== undefined) this.#links.addresses = peers;
     if (records === undefined) return;
+    // The records of a restored cluster have older revisions.
+    if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) this.#records.clear();
+    this.#cluster = cluster ?? this.#cluster;
     const ids = new Set(records.map(({ id }) => id));
     for (const id of this.#records.keys()) if (!ids.has(id) && !this.#served.has(id)) this.#records.delete(id);
     for (const record of records) this.#learn(record);
     this.#wantLinks();
-    this.#copies.forgetLater();
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     await this.#goOn();
@@ -721,7 +733,8 @@ export class VolumesProcess {
     this.#records.set(id, record);
     this.#copies.learn(record, this.#node);
     this.#idleRepair.learn(record);
-    this.#served.get(id)?.volume.learn(record);
+    if (isOfEarlierCluster(record, this.#cluster)) this.#served.get(id)?.volume.abandon();
+    else this.#served.get(id)?.volume.learn(record);
     // The kubelet of this node may have no Pod that uses it.
     if (record.shared === true && this.#served.has(id) && record.bytes > (known?.bytes ?? record.bytes))
       void this.expand(id, record.bytes)
@@ -733,7 +746,7 @@ export class VolumesProcess {
   }
 
   /** What status and metrics show, when it changes. */
-  #tellState(): void {
+  #tellState(afterMs = STATE_MS): void {
     this.#telling ??= setTimeout(() => {
       this.#telling = undefined;
       void this.#state().then(
@@ -746,17 +759,12 @@ export class VolumesProcess {
         },
         (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
       );
-    }, STATE_MS);
+    }, afterMs);
     this.#telling.unref();
   }
 
   async #state(): Promise<Record<string, VolumeState>> {
-    const state: Record<string, VolumeState> = {};
-    for (const [id, { files, cuts }] of this.#copies.open) {
-      const taken = await cuts.usedBytes();
-      state[id] = { used: await files.usedBytes(), ...(Object.keys(taken).length > 0 && { cuts: taken }) };
-    }
-    for (const [id, removed] of await this.#copies.removed.usedBytes()) state[id] = { ...state[id], removed };
+    const state = await this.#copies.states();
     for (const [id, { volume }] of this.#served)
       state[id] = { ...state[id], missing: volume.missing, state: volume.state };
     // Others would take its place (../records/keeper.ts).

@@ -102,6 +102,11 @@ export class ServedVolume {
     this.#pump();
   }
 
+  abandon(): void {
+    this.#writer.abandon();
+    this.#pump();
+  }
+
   receive(from: string, message: FromCopy): void {
     this.#writer.receive(from, message, performance.now());
     this.#pump();

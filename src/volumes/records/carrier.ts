@@ -67,6 +67,8 @@ export function createCarrier(options: {
   /** Programs that were asked to give way. If one is still there, it was asked in vain. */
   const replaced = new Set<string | undefined>();
   let isGivingWay = false;
+  /** The process of an earlier release says nothing about the files of its copies. */
+  let isOwnRelease = true;
   let place = '';
   let records: readonly VolumeRecord[] = [];
   /** Undefined: the process has not said it yet. */
@@ -114,6 +116,7 @@ export function createCarrier(options: {
   /** The process may be older than this node, which was upgraded. Its volumes go on meanwhile. */
   function giveWay(running: string | undefined): void {
     const { id, command } = options.process.program;
+    isOwnRelease = running === id;
     if (running === id || replaced.has(running)) return;
     replaced.add(running);
     log.info('the process for volumes is replaced by the one of this release');
@@ -183,7 +186,7 @@ export function createCarrier(options: {
     const news = (await cluster.ask({ look: true })) as News;
     records = news.records;
     link.send({ peers: news.peers });
-    link.send({ records: news.records });
+    link.send({ records: news.records, cluster: news.cluster });
     told = { ...told, mark };
   }
 
@@ -211,7 +214,7 @@ export function createCarrier(options: {
       for (const { id, bytes, copies } of records)
         if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
       for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
-      return { freeBytes, states: states ?? {} };
+      return { freeBytes, states: states ?? {}, reportsCopies: isOwnRelease };
     },
   };
 }
@@ -327,7 +330,7 @@ export function createVolumeContent(options: {
       const { records: all } = await records.confirmed();
       const record = all.find(({ id }) => id === volume);
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${volume}`, 'never');
-      return record.snapshots.filter(({ nodes }) => nodes !== undefined);
+      return record.snapshots.filter(({ nodes = [] }) => nodes.length > 0);
     },
   };
 }

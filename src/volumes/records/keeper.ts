@@ -18,25 +18,30 @@ import {
   type VolumeRecords,
   type Place,
 } from './records.ts';
+import { createAudit, type Audit } from './audit.ts';
+import { audited } from './lineage.ts';
+import { confirmedCopies, factsOf, isOfEarlierCluster, SERVES, type Rooms } from './reports.ts';
+
+export { SERVES };
 
 export const ROOM_MS = 2000;
-/** States of a writer that is there. */
-export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
 const GIBIBYTE = 1024 ** 3;
 
-export interface VolumesKeeper {
+export interface VolumesKeeper extends Omit<Audit, 'beforeWriter'> {
   /** `node`: that asks. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE, VOLUME_ROOM, VOLUME_RIGHTS for an agent. */
   answer(node: string, question: Question): Promise<unknown>;
   /** Gives volumes new copies in place of those on nodes that are away for long. Of the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
   /** What an administrator wants. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
-  /** What the process of each node says; those that do not answer are missing. */
-  rooms(): Promise<Map<string, Room>>;
+  /** What the process of each node says; those that do not answer are missing. `nodes`: only these are asked. */
+  rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
 }
 
 export function createVolumesKeeper(options: {
   records: VolumeRecords;
+  /** The id of this cluster, which is another one after a recovery or restore. */
+  cluster?: string;
   /** By the names of nodes. */
   peers: Pick<Peers, 'request'>;
   zoneOf: (node: string) => string | undefined;
@@ -45,18 +50,20 @@ export function createVolumesKeeper(options: {
   isAttached: (id: string, node: string) => boolean;
   log: Log;
 }): VolumesKeeper {
-  const { records, peers, zoneOf } = options;
+  const { records, peers, zoneOf, cluster } = options;
   const log = options.log.scope('volumes');
 
-  async function rooms(): Promise<Map<string, Room>> {
-    const nodes = [...records.local().places].flatMap(([node, { address }]) => (address === undefined ? [] : [node]));
+  const carriers = (): string[] =>
+    [...records.local().places].flatMap(([node, { address }]) => (address === undefined ? [] : [node]));
+
+  async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, Room>> {
     const { answers } = await askEach(nodes, (node) => peers.request(node, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }));
     return new Map(answers.map(({ node, answer }) => [node, answer as Room]));
   }
 
-  async function places(): Promise<Place[]> {
-    return [...(await rooms())].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
-  }
+  const placesOf = (found: Rooms): Place[] =>
+    [...found].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
+  const { beforeWriter, ...audit } = createAudit({ records, cluster, rooms, log });
 
   async function create(asked: Extract<Question, { create: object }>['create']): Promise<VolumeRecord> {
     const { id, bytes, copies, node, source, shared } = asked;
@@ -65,7 +72,10 @@ export function createVolumesKeeper(options: {
     const { records: known } = await records.confirmed();
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
-    const all = await places();
+    const found = await rooms();
+    // It was made before, after the state from which the cluster was restored. Without a cluster its record is compared with the copies.
+    const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
+    const all = placesOf(found);
     const chosen = choosePlaces(all, { bytes, count: copies, first: node });
     if (all.length === 0) {
       const lacks = [...records.local().places].flatMap(([name, { missing }]) =>
@@ -83,6 +93,7 @@ export function createVolumesKeeper(options: {
       ...{ id, bytes, wanted: copies, generation: 0, snapshots: [], ...(source && { source }) },
       copies: chosen.map((place) => ({ node: place.node, state: 'whole' })),
       ...(shared === true && { shared }),
+      ...(cluster !== undefined && !isKnown && { cluster }),
     };
     return await records.create(record);
   }
@@ -121,11 +132,13 @@ export function createVolumesKeeper(options: {
   }
 
   return {
+    ...audit,
     rooms,
     async answer(node, question) {
       if (options.isAgent(node)) await refuseAgent(node, question);
       if ('change' in question) {
         await checkHome(question.change);
+        await beforeWriter(question.change.id, question.change.to);
         return await records.change(question.change);
       }
       if ('create' in question) return await create(question.create);
@@ -134,17 +147,21 @@ export function createVolumesKeeper(options: {
       const { records: all, places: processes } = await records.confirmed();
       if ('record' in question) return all.find(({ id }) => id === question.record);
       const news: News = {
-        records: all.filter(({ writer, copies }) => writer === node || copies.some((copy) => copy.node === node)),
+        cluster,
+        records: all.filter(
+          ({ writer, copies, discarded = [] }) =>
+            writer === node || [...copies, ...discarded].some((one) => one.node === node),
+        ),
         peers: Object.fromEntries([...processes].flatMap(([name, { address }]) => (address ? [[name, address]] : []))),
       };
       return news;
     },
     async order(id, wanted) {
-      const all = await places();
+      const found = await rooms();
       const { records: known } = await records.confirmed();
       const record = known.find((one) => one.id === id);
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
-      const to = orderedCopies(record, wanted, all);
+      const to = ordered(record, wanted, { rooms: found, places: placesOf(found), cluster });
       return await records.change({ id, revision: record.revision ?? 0, to }, true);
     },
     async mend(awayMs) {
@@ -152,11 +169,13 @@ export function createVolumesKeeper(options: {
         .local()
         .records.filter(
           ({ copies, wanted }) => copies.length !== wanted || copies.some((copy) => awayMs(copy.node) > 0),
-        );
+        )
+        .filter((record) => !isOfEarlierCluster(record, cluster));
       if (needy.length === 0) return;
-      const all = await places();
-      for (const record of needy) {
-        const copies = mendedCopies(record, { awayMs, places: all });
+      const found = await rooms();
+      for (const stored of needy) {
+        const record = audited(stored, factsOf(stored, found));
+        const copies = mendedCopies(record, { awayMs, places: placesOf(found) });
         if (copies === undefined) continue;
         const { id, revision = 0 } = record;
         try {
@@ -168,4 +187,25 @@ export function createVolumesKeeper(options: {
       }
     },
   };
+}
+
+/** A copy is removed only in favour of one that its node has confirmed. Faults: VOLUME_COPIES. */
+export function ordered(
+  stored: VolumeRecord,
+  order: CopiesOrder,
+  { rooms, places, cluster }: { rooms: Rooms; places: Place[]; cluster: string | undefined },
+): VolumeRecord {
+  if (isOfEarlierCluster(stored, cluster))
+    throw new Fault(
+      'VOLUME_COPIES',
+      'its copies are not compared with the restored cluster yet: start their nodes',
+      'later',
+    );
+  const record = audited(stored, factsOf(stored, rooms));
+  const confirmed = confirmedCopies(record, rooms);
+  return orderedCopies(
+    record,
+    order,
+    order.remove === undefined ? places : places.filter(({ node }) => confirmed.includes(node)),
+  );
 }

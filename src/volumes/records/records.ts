@@ -10,7 +10,10 @@
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import type { Proposer, Reader, StoreView } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { VolumeRecord, VolumeCopy } from '#src/volumes/record.ts';
+import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
+import { COPIES_MAX, type CopyFacts } from './lineage.ts';
+
+export { COPIES_MAX };
 
 const VOLUMES = '/kontiki/volumes/';
 const PLACES = '/kontiki/volume-places/';
@@ -150,6 +153,8 @@ export interface News {
   records: VolumeRecord[];
   /** HOST:PORT of the processes, by node. */
   peers: Record<string, string>;
+  /** Its id. Servers of earlier releases do not name it. */
+  cluster?: string | undefined;
 }
 
 /** What the process says of a volume. */
@@ -158,7 +163,14 @@ export interface CopyState {
   used?: number;
   /** Bytes that each cut takes beside it. */
   cuts?: Record<string, number>;
-  /** Bytes of a copy that was put aside: they become free when they are needed. */
+  /** What the files of that copy say. */
+  copy?: CopyFacts;
+  /** Of the record with which the copy was last compared; absent: no record names it. */
+  revision?: number;
+  /** Why the copy cannot be opened. */
+  trouble?: string;
+  setAside?: SetAside[];
+  /** Bytes of a removed copy: they become free when they are needed. */
   removed?: number;
   /** Of the writer: regions of 1 MiB that each copy lacks. */
   missing?: Record<string, number>;
@@ -166,7 +178,19 @@ export interface CopyState {
   state?: string;
 }
 
+/** A copy with writes that the volume in use may not have. */
+export interface SetAside {
+  name: string;
+  /** ISO 8601: its last write. */
+  writtenAt: string;
+  usedBytes: number;
+  /** Undefined: it is damaged. */
+  facts: CopyFacts | undefined;
+}
+
 export interface Room {
+  /** Nodes of earlier releases say nothing about the files of their copies. */
+  reportsCopies?: boolean;
   freeBytes: number;
   states: Record<string, CopyState>;
 }
@@ -183,7 +207,6 @@ export interface VolumesCluster {
 
 // Which nodes get the copies of a volume, which changes of a record are refused, and what a loss would cost. Pure.
 
-export const COPIES_MAX = 3;
 /** A copy whose node is away for so long is made anew on another one. */
 export const REPLACE_MS = 600_000;
 
@@ -225,6 +248,9 @@ const isCount = (value: unknown, least: number): value is number =>
 export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | undefined {
   if (to.id !== before.id || to.wanted !== before.wanted || to.shared !== before.shared)
     return 'the id of a volume, its number of copies and who may use it stay';
+  const historyOf = ({ cluster, lineage, discarded, isFound }: VolumeRecord): string =>
+    JSON.stringify([cluster, lineage, discarded, isFound]);
+  if (historyOf(to) !== historyOf(before)) return 'the history of a volume stays';
   if (!isCount(to.bytes, before.bytes)) return `a volume of ${before.bytes} bytes only grows`;
   if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
     return `the generation does not follow ${before.generation}`;
@@ -240,6 +266,9 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
       .toSorted()
       .join();
   if (!Array.isArray(to.copies) || nodesOf(to) !== nodesOf(before)) return `the copies are on ${nodesOf(before)}`;
+  const isChosen = ({ node, from }: VolumeCopy): boolean =>
+    from !== undefined && !before.copies.some((copy) => copy.node === node && copy.from === from);
+  if (to.copies.some(isChosen)) return 'an administrator chooses a copy that was set aside';
   if (!to.copies.some(({ state }) => state === 'whole')) return 'one copy must stay whole';
   return undefined;
 }
@@ -267,28 +296,47 @@ export function refusalOfAgent(
  * left the cluster. A copy that may come back stays until there is another in its place.
  */
 export function mendedCopies(
-  { copies, wanted, writer, bytes }: VolumeRecord,
+  record: VolumeRecord,
   { awayMs, places }: { awayMs: (node: string) => number; places: readonly Place[] },
 ): VolumeCopy[] | undefined {
+  const { copies, wanted, writer, bytes } = record;
   const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= REPLACE_MS;
   // What only lost copies have is waited for.
-  if (!copies.some((copy) => copy.state === 'whole' && !isLost(copy))) return undefined;
+  if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
   // A writer waits for whole copies, until it has said itself that one is behind.
   const mayGo = (copy: VolumeCopy): boolean => isLost(copy) && (copy.state === 'behind' || writer === undefined);
   const firm = copies.filter((copy) => !mayGo(copy));
+  // It stays beside its replacement, since snapshots do not move.
+  const staying = new Set(firm.map(({ node }) => node));
+  const isNeeded = ({ node }: VolumeCopy): boolean =>
+    awayMs(node) !== Infinity &&
+    record.snapshots.some(
+      ({ id, nodes = [] }) => !isForBackup(id) && nodes.includes(node) && !nodes.some((one) => staying.has(one)),
+    );
+  const kept = copies.filter((copy) => mayGo(copy) && isNeeded(copy));
+  const count = Math.min(wanted, COPIES_MAX - kept.length) - firm.length;
   const taken = copies.map(({ node }) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
-  const added = choosePlaces(places, { bytes, count: wanted - firm.length, taken }).map(({ node }): VolumeCopy => ({
+  const added = choosePlaces(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
     node,
     state: 'behind',
   }));
-  const spare = copies.filter((copy) => mayGo(copy) && awayMs(copy.node) !== Infinity);
-  const next = [...firm, ...added, ...spare].slice(0, Math.max(wanted, firm.length));
+  const spare = copies.filter((copy) => mayGo(copy) && awayMs(copy.node) !== Infinity && !kept.includes(copy));
+  const needed = [...firm, ...added, ...kept];
+  const next = [...needed, ...spare].slice(0, Math.max(wanted, needed.length));
   const isSame = next.length === copies.length && next.every((copy) => copies.includes(copy));
   return isSame ? undefined : next;
 }
 
-/** What an administrator wants of a volume: a further copy on a node (empty: the best one), or one less. */
-export type CopiesOrder = { add: string; remove?: undefined } | { remove: string };
+/** What an administrator wants of a volume: a further copy on a node (empty: the best one), or one less; with `force` also if snapshots go with it. */
+export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
+
+/** Snapshots of users that no other copy has. Backups need theirs only to send less. */
+export function lastSnapshotsOn({ copies, snapshots }: VolumeRecord, node: string): string[] {
+  const isOther = (name: string): boolean => name !== node && copies.some((copy) => copy.node === name);
+  return snapshots.flatMap(({ id, nodes = [] }) =>
+    !isForBackup(id) && nodes.includes(node) && !nodes.some(isOther) ? [id] : [],
+  );
+}
 
 /** The record that follows. `places`: the nodes that answer. Faults: VOLUME_COPIES says what is in the way. */
 export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: readonly Place[]): VolumeRecord {
@@ -303,9 +351,15 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const left = copies.filter(({ node }) => node !== remove);
     if (!left.some(({ node, state }) => state === 'whole' && places.some((place) => place.node === node)))
       refuse(`no other node that answers has a whole copy, so the one on ${remove} stays: add another first`);
-    const only = snapshots.find(({ nodes }) => nodes?.includes(remove) === true && nodes.length === 1);
-    if (only !== undefined) refuse(`only ${remove} has its snapshot ${only.id}: delete that first`);
-    return { ...record, copies: left, wanted: left.length };
+    const only = lastSnapshotsOn(record, remove);
+    if (only.length > 0 && order.force !== true)
+      refuse(`only ${remove} has its snapshot ${only.join(' and ')}: delete that first, or add --force to lose it`);
+    const without = snapshots.map((one) => ({
+      ...one,
+      ...(one.nodes && { nodes: one.nodes.filter((node) => node !== remove) }),
+    }));
+    const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
+    return { ...record, copies: left, wanted: left.length, snapshots: kept };
   }
   if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the most: remove one first`);
   const { add } = order;
@@ -321,9 +375,11 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
   return { ...record, copies: next, wanted: Math.max(wanted, next.length) };
 }
 
-/** What people should know of a volume's copies. `isThere`: the node answers. */
+/** What people should know of a volume's copies. `isThere`: the node answers for its copy. */
 export function costOfLoss({ copies, wanted }: VolumeRecord, isThere: (node: string) => boolean): string {
-  const whole = copies.filter(({ state }) => state === 'whole');
+  const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
+  if (whole.length === 0)
+    return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;
   const there = whole.filter(({ node }) => isThere(node));
   if (there.length === 0) return `cannot be used until ${whole.map(({ node }) => node).join(' or ')} is back`;
   if (there.length === 1)

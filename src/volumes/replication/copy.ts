@@ -172,6 +172,10 @@ export class Copy {
     this.#marks = grown(this.#marks, regions);
   }
 
+  get head(): CopyHead {
+    return this.#head;
+  }
+
   /** Of all regions. */
   get marks(): Float64Array {
     return this.#marks;

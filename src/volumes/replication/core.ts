@@ -111,7 +111,7 @@ export class Core {
   held: Operation[] = [];
   /** Reads that are done, and wait for the promise that no other writer has begun. */
   unleased: Operation[] = [];
-  /** Flushes that all disks have done, while a write that was acknowledged before is still on its way to one. */
+  /** Flushes that all disks have done, while a write that was acknowledged before is still on its way to one, or `evenNeeded` is not reached. */
   behindWrites: Operation[] = [];
   /** Not answered yet, and the bytes of writes that copies still need. */
   requests = 0;
@@ -121,6 +121,9 @@ export class Core {
   /** The mark of new writes, and the one below which all regions are equal and durable on all whole copies. */
   mark: number;
   even = 0;
+  /** The `even` that all counting copies have on their disks, and the least with which a flush may be answered. */
+  evened = 0;
+  evenNeeded = 0;
   /** For each region the mark of its last write. */
   marks: Float64Array;
   markedMs: number;
@@ -156,9 +159,12 @@ export class Core {
   }
 
   count(): void {
+    const before = this.counting;
     this.counting = 0;
     for (const { bit, isWhole, joining } of this.peers.values())
       if (isWhole || (joining !== undefined && this.safe.countsWhileJoining())) this.counting |= bit;
+    // The copy that has left may have the present one.
+    if ((before & ~this.counting) !== 0) this.evenNeeded = this.even + 1;
   }
 }
 

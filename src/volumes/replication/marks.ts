@@ -1,6 +1,6 @@
 /** Marks say what may differ between copies (core.ts). The writer begins a new one every few seconds, and fills copies that are behind. */
 import { REGION_BYTES, type Core, type Peer } from './core.ts';
-import { begin, release } from './operations.ts';
+import { begin, release, settleFlushes } from './operations.ts';
 
 /** Every so often in which something was written, a new mark begins. */
 const MARK_MS = 5000;
@@ -44,12 +44,16 @@ export function stepMark(core: Core, nowMs: number): void {
     begin(core, { type: 'even', at: 0, length: 0, data: cut?.about }, nowMs);
   } else if (core.evening === 'evened') {
     core.evening = undefined;
+    core.evened = core.even;
+    settleFlushes(core, nowMs);
     for (const peer of core.peers.values()) if (peer.joining === 'evening') peer.joining = 'ready';
     if (core.cut?.hasBegun === true) endCut(core, core.cut, nowMs);
     core.isDue = true;
-  } else if (core.evening === undefined && core.cut?.hasBegun === false && core.state === 'serving')
-    beginMark(core, nowMs);
+  } else if (core.evening === undefined && core.state === 'serving' && isMarkAwaited(core)) beginMark(core, nowMs);
 }
+
+const isMarkAwaited = ({ cut, behindWrites, evened, evenNeeded }: Core): boolean =>
+  cut?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
 /** The content of the volume at one moment is kept: copies tell old and new writes apart by their marks (cuts.ts). */
 export function askCut(core: Core, { request, about }: { request: number; about: Uint8Array }): void {

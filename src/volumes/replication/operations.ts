@@ -179,7 +179,10 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
   }
   if (!operation.isAnswered && core.safe.mustHave(waiting, core.silent) === 0) {
     if (type === 'read' && !isLeased(core, nowMs)) core.unleased.push(operation);
-    else if (type === 'flush' && core.safe.mustFinish(isBehindWrites(core, operation))) {
+    else if (
+      type === 'flush' &&
+      (core.safe.mustFinish(isBehindWrites(core, operation)) || lacksMark(core, operation))
+    ) {
       if (!core.behindWrites.includes(operation)) core.behindWrites.push(operation);
       return;
     } else answer(core, operation);
@@ -189,9 +192,7 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
   if (type === 'write') {
     core.bytes -= data?.length ?? 0;
     if (request !== undefined) core.out.freed.push(request);
-    const flushes = core.behindWrites;
-    if (flushes.length > 0) core.behindWrites = [];
-    for (const flush of flushes) settle(core, flush, nowMs);
+    settleFlushes(core, nowMs);
   }
   if (type === 'write' || type === 'fill') {
     if (core.held.length > 0) release(core, nowMs);
@@ -205,6 +206,19 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
     core.isDue = true;
   } else if (type === 'bye') end(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;
+}
+
+export function settleFlushes(core: Core, nowMs: number): void {
+  const flushes = core.behindWrites;
+  if (flushes.length > 0) core.behindWrites = [];
+  for (const flush of flushes) settle(core, flush, nowMs);
+}
+
+/** A copy has left, and the others do not have a newer mark than it yet. marks.ts begins one. */
+function lacksMark(core: Core, { request }: Operation): boolean {
+  if (request === undefined || core.safe.mustBeEvened(core.evened >= core.evenNeeded)) return false;
+  core.isDue = true;
+  return true;
 }
 
 /** A copy that has refused a write may have flushed the others, and is still whole in the record. */

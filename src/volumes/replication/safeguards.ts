@@ -45,6 +45,19 @@ export const SAFEGUARDS = {
   isEmpty: (even: number): boolean => even === 0,
   /** Between the heartbeat of a copy and its return to the record, all writes must wait for it. */
   countsWhileJoining: (): boolean => true,
+  /** A flush without a copy that has left is answered under a new mark: otherwise nothing on the disks says which copy has it. */
+  mustBeEvened: (isEvened: boolean): boolean => isEvened,
+
+  // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
+
+  /** A copy with writes that the record does not know is never overwritten. */
+  isKnown: (isKnown: boolean): boolean => isKnown,
+  /** The volume may have grown since the record was written. */
+  sizeOf: (recorded: number, found: number): number => Math.max(recorded, found),
+  /** No writer notices a replaced disk while the volume is idle. */
+  isFoundEmpty: (isEmpty: boolean): boolean => isEmpty,
+  /** A copy counts as whole only when its node has confirmed that. */
+  confirmed: (nodes: string[], _record: { copies: { node: string; state: string }[] }): string[] => nodes,
 
   // ── cuts ────────────────────────────────────────────────────────────────────────────────────
 
@@ -87,7 +100,21 @@ const MISTAKES = {
 export type VolumeMutation = keyof typeof MISTAKES;
 export const VOLUME_MUTATIONS = Object.keys(MISTAKES) as readonly VolumeMutation[];
 
-export const safeguardsWith = (mutation?: VolumeMutation): Safeguards => ({
+/** Mistakes that only the actions of an operator show. */
+const RECORD_MISTAKES = {
+  'flush-under-the-old-mark': { mustBeEvened: () => true },
+  'unknown-writes-overwritten': { isKnown: () => true },
+  'recorded-size-believed': { sizeOf: (recorded) => recorded },
+  'idle-empty-copy-stays-whole': { isFoundEmpty: () => false },
+  'whole-without-confirmation': {
+    confirmed: (_nodes, { copies }) => copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : [])),
+  },
+} satisfies Record<string, Partial<Safeguards>>;
+
+export type RecordMutation = keyof typeof RECORD_MISTAKES;
+export const RECORD_MUTATIONS = Object.keys(RECORD_MISTAKES) as readonly RecordMutation[];
+
+export const safeguardsWith = (mutation?: VolumeMutation | RecordMutation): Safeguards => ({
   ...SAFEGUARDS,
-  ...(mutation && MISTAKES[mutation]),
+  ...(mutation && { ...MISTAKES, ...RECORD_MISTAKES }[mutation]),
 });

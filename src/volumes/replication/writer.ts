@@ -59,6 +59,9 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   get generation(): number {
     return this.#core.record.generation;
   }
+  get bytes(): number {
+    return this.#core.record.bytes;
+  }
   get endReason(): EndReason | undefined {
     return this.#core.endReason;
   }
@@ -112,6 +115,11 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     this.#core.closing ??= 'asked';
     if (this.state !== 'serving') end(this.#core, 'closed');
     this.#advance(nowMs, true);
+  }
+
+  /** Ends at once: the record on which it relies is no longer true. */
+  abandon(): void {
+    end(this.#core, 'replaced');
   }
 
   take(): WriterOutput<R> {

@@ -65,6 +65,8 @@ export class SimVolume extends Stage {
   /** The data of a write is not needed any more. */
   freed: (writer: Writer, request: number) => void = () => undefined;
   closed: (writer: Writer) => void = () => undefined;
+  /** The record has changed. */
+  changed: () => void = () => undefined;
   readonly #prng: Prng;
   readonly #safeguards: Safeguards;
   readonly #regions: number;
@@ -77,8 +79,7 @@ export class SimVolume extends Stage {
     this.#regions = regions;
     this.#safeguards = safeguards;
     for (const name of nodes) {
-      const disk = new VolumeDisk(regions, prng.fork(name), safeguards);
-      this.nodes.set(name, { name, disk, process: undefined, hasCluster: true, endedMs: 0 });
+      this.nodes.set(name, { name, disk: this.newDisk(name), process: undefined, hasCluster: true, endedMs: 0 });
       this.start(name);
     }
   }
@@ -93,6 +94,20 @@ export class SimVolume extends Stage {
   }
 
   // ── nodes ───────────────────────────────────────────────────────────────────────────────────
+
+  protected newDisk(name: string): VolumeDisk {
+    return new VolumeDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
+  }
+
+  /** False if the node keeps a writer of this generation from its copy. */
+  protected admits(_name: string, _generation: number): boolean {
+    return true;
+  }
+
+  /** True if no writer may go on with this record. */
+  protected isAbandoned(_record: WriterRecord): boolean {
+    return false;
+  }
 
   start(name: string): void {
     const node = this.nodes.get(name)!;
@@ -138,7 +153,7 @@ export class SimVolume extends Stage {
     const { revision, ...record } = this.record;
     this.#withCluster(this.nodes.get(name)!, () => {
       const next = { ...record, generation: record.generation + 1, writer: name, formatted: this.isUsed };
-      if (!this.#change(revision!, next)) return;
+      if (!this.change(revision!, next)) return;
       const committed = this.record;
       const { process } = this.nodes.get(name)!;
       if (process === undefined) return;
@@ -166,7 +181,7 @@ export class SimVolume extends Stage {
     this.#asked.add(change.to);
     this.#withCluster(node, () => {
       this.#asked.delete(change.to);
-      this.#change(change.revision, change.to);
+      this.change(change.revision, change.to);
     });
   }
 
@@ -189,13 +204,14 @@ export class SimVolume extends Stage {
 
   /** A change by others than the writer. */
   edit(copies: WriterRecord['copies']): void {
-    this.#change(this.record.revision!, { ...this.record, copies });
+    this.change(this.record.revision!, { ...this.record, copies });
   }
 
-  #change(revision: number, to: WriterRecord): boolean {
+  protected change(revision: number, to: WriterRecord): boolean {
     if (this.record.revision !== revision) return false;
     this.log(`record ${revision + 1}: writer ${to.generation} on ${to.writer}, ${JSON.stringify(to.copies)}`);
     this.record = { ...to, revision: revision + 1 };
+    this.changed();
     this.tellAll();
     return true;
   }
@@ -204,7 +220,10 @@ export class SimVolume extends Stage {
     const { record } = this;
     for (const node of this.nodes.values()) {
       this.#withCluster(node, () => {
-        if (node.process !== undefined) this.act(node, node.process, (writer, nowMs) => writer.learn(record, nowMs));
+        if (node.process === undefined) return;
+        this.act(node, node.process, (writer, nowMs) =>
+          this.isAbandoned(record) ? writer.abandon() : writer.learn(record, nowMs),
+        );
       });
     }
   }
@@ -240,6 +259,7 @@ export class SimVolume extends Stage {
     const { to, names } = link;
     this.#carry(link, 0, () => {
       to.clock.run(() => {
+        if (!this.admits(copy, message.generation)) return;
         to.copy.receive(names[0], message, to.clock.monotonicMs());
         this.#serve(link);
       });
@@ -331,7 +351,7 @@ interface SimCut extends Cut {
   kept: Map<number, number[]>;
 }
 
-class VolumeDisk {
+export class VolumeDisk {
   /** What a read finds now, and what each cell could be after a power cut. */
   readonly cells: number[];
   readonly #unsynced: { cell: number; value: number }[] = [];
@@ -452,6 +472,10 @@ class VolumeDisk {
 
   #region(region: number): number[] {
     return this.cells.slice(region * CELLS_PER_REGION, (region + 1) * CELLS_PER_REGION);
+  }
+
+  get cutNames(): string[] {
+    return this.#cuts.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
   }
 
   /** Undefined: it is not on this disk. */

@@ -1,0 +1,132 @@
+/**
+ * The judge of runs in which the record is set back, so that a volume has several histories. Each write descends from the value that its Pod
+ * knew in that cell, and a disk *has* a write if its cell holds that value or a descendant. Every flushed write must be in use or set aside,
+ * and each sentence of `kontiki volume` must be true of the disks.
+ */
+import { ID, type OperatedVolume, type Stored } from './operated.ts';
+import { CELL_BYTES } from './world.ts';
+
+export class Histories {
+  readonly #sim: OperatedVolume;
+  readonly #writes = new Map<number, { cell: number; parent: number; isFlushed: boolean }>();
+  /** Flushed writes without a flushed descendant, of all histories. */
+  readonly #owed = new Set<number>();
+  /** By cell: the last flushed write of the history in use. */
+  readonly #inUse = new Map<number, number>();
+  #epoch: string | undefined;
+
+  constructor(sim: OperatedVolume) {
+    this.#sim = sim;
+  }
+
+  written(cell: number, value: number, parent: number): void {
+    this.#writes.set(value, { cell, parent, isFlushed: false });
+  }
+
+  flushed(value: number, generation: number): void {
+    const write = this.#writes.get(value)!;
+    write.isFlushed = true;
+    this.#owed.delete(this.#flushedIn(write.parent));
+    this.#owed.add(value);
+    if (generation > (this.#sim.record.lineage?.generation ?? 0)) this.#inUse.set(write.cell, value);
+  }
+
+  /** A Pod has read the whole volume. */
+  read(cells: readonly number[], generation: number): void {
+    if (generation !== this.#sim.record.generation || this.#sim.cluster !== this.#sim.record.cluster) return;
+    for (const [cell, value] of this.#inUse)
+      if (!this.#descends(cells[cell] ?? 0, value))
+        this.#lost(`a Pod reads ${cells[cell]} in cell ${cell}, where ${value} was flushed`);
+  }
+
+  /** The record has changed. In a new epoch the history in use is that of the copy from which the volume goes on. */
+  changed(): void {
+    const { lineage, copies, cluster } = this.#sim.record;
+    if (lineage?.epoch === this.#epoch || cluster !== this.#sim.cluster) return;
+    this.#epoch = lineage?.epoch;
+    const { node, from } = copies.find(({ state }) => state === 'whole')!;
+    const { own, setAside } = this.#sim.holders.get(node)!;
+    this.#inUse.clear();
+    (setAside.get(from ?? '') ?? own).disk.cells.forEach((value, cell) => {
+      if (this.#flushedIn(value) !== 0) this.#inUse.set(cell, this.#flushedIn(value));
+    });
+  }
+
+  /** True if these files have a flushed write that no others have. */
+  isLastWith(files: readonly Stored[]): boolean {
+    const others = this.#all().filter((stored) => !files.includes(stored));
+    return [...this.#owed].some((value) => !others.some((stored) => this.#has(stored, value)));
+  }
+
+  /** The operator gives up what this copy has beyond the history in use. */
+  discarded(stored: Stored): void {
+    const used = new Set(this.#inUse.values());
+    for (const value of this.#owed) if (!used.has(value) && this.#has(stored, value)) this.#owed.delete(value);
+  }
+
+  /** What holds at any time. */
+  check(): void {
+    const all = this.#all();
+    for (const value of this.#owed)
+      if (!all.some((stored) => this.#has(stored, value))) this.#lost(`the flushed write ${value} is on no disk`);
+    const { view, holders } = this.#sim;
+    const lacks = (node: string): number | undefined =>
+      [...this.#inUse.values()].find((value) => !this.#has(holders.get(node)!.own, value));
+    for (const { node, state, isThere, isUnconfirmed } of view.copies)
+      if (state === 'whole' && isThere && isUnconfirmed !== true && lacks(node) !== undefined)
+        this.#lost(`the copy on ${node} is called whole, and lacks the write ${lacks(node)}`);
+    const promised = view.loss === 'any node may be lost' ? 2 : view.loss === 'any 2 nodes may be lost' ? 3 : 0;
+    const complete = view.copies.filter(({ node }) => lacks(node) === undefined);
+    if (complete.length < promised) this.#lost(`'${view.loss}', but only ${complete.length} copies have everything`);
+    for (const { node, name } of view.setAside ?? [])
+      if (!holders.get(node)!.setAside.has(name) && !this.#sim.record.copies.some((copy) => copy.from === name))
+        this.#lost(`${name} is said to be set aside on ${node}, and is not there`);
+  }
+
+  /** What holds when all nodes have been there for a while. */
+  checkSettled(): void {
+    const { view, holders, record } = this.#sim;
+    const named = (view.setAside ?? []).map(({ node, name }) => holders.get(node)!.setAside.get(name)!);
+    for (const value of this.#owed) {
+      const isInside = this.#writes.get(value)!.cell * CELL_BYTES < view.bytes;
+      const isInUse = isInside && view.copies.every(({ node }) => this.#has(holders.get(node)!.own, value));
+      if (!isInUse && !named.some((stored) => this.#has(stored, value)))
+        this.#lost(
+          `the flushed write ${value} is neither in ${ID} of ${view.bytes} bytes, nor in a copy that is named as set aside`,
+        );
+    }
+    for (const { id } of record.snapshots) {
+      const isThere = view.copies.some(({ node }) => holders.get(node)!.own.disk.cutNames.includes(id));
+      if (isThere === (view.lostSnapshots ?? []).includes(id))
+        this.#lost(
+          `the snapshot ${id} is ${isThere ? 'called lost, and is there' : 'on no copy, and is not called lost'}`,
+        );
+    }
+  }
+
+  #all(): Stored[] {
+    return [...this.#sim.holders.values()].flatMap(({ own, setAside }) => [own, ...setAside.values()]);
+  }
+
+  #has({ disk }: Stored, value: number): boolean {
+    return this.#descends(disk.cells[this.#writes.get(value)!.cell]!, value);
+  }
+
+  /** Values rise with time. */
+  #descends(found: number, value: number): boolean {
+    let at = found;
+    while (at > value) at = this.#writes.get(at)!.parent;
+    return at === value;
+  }
+
+  /** The value or its nearest ancestor that was flushed; 0: none. */
+  #flushedIn(value: number): number {
+    let at = value;
+    while (at !== 0 && !this.#writes.get(at)!.isFlushed) at = this.#writes.get(at)!.parent;
+    return at;
+  }
+
+  #lost(message: string): void {
+    this.#sim.report({ kind: 'lost', message });
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * Who writes an operated volume: a Pod that reads all of it and then writes and flushes one cell after the other, or, while no Pod uses it,
+ * the repair of its copies. Also what gives the volume to a node, as kubelet and attacher do.
+ */
+import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
+import { Rounds } from '../engine.ts';
+import type { Prng } from '../random.ts';
+import type { Histories } from './histories.ts';
+import type { OperatedVolume } from './operated.ts';
+import { CELL_BYTES, dataOf, type CellData, type SimNode } from './world.ts';
+
+const STEP_MS = 300;
+/** A writer that does not serve for so long is replaced. */
+const REPLACED_MS = 18_000;
+const CELLS_AT_ONCE = 16;
+
+interface Pod {
+  /** What it has read or written, from the first cell on. */
+  cells: number[];
+  /** The size of the volume when it was mounted. */
+  bytes: number;
+  /** What it does with the answer that it waits for. */
+  next?: ((answer: Answer) => void) | undefined;
+}
+
+export class Workload {
+  flushes = 0;
+  /** Above 0: no Pod wants the volume. */
+  idle = 0;
+  readonly #sim: OperatedVolume;
+  readonly #prng: Prng;
+  readonly #histories: Histories;
+  readonly #pods = new WeakMap<Writer, Pod>();
+  readonly #drained: string[] = [];
+  #isSnapshotWanted = false;
+  #servedMs = 0;
+  #next = 1;
+
+  constructor(sim: OperatedVolume, prng: Prng, histories: Histories) {
+    this.#sim = sim;
+    this.#prng = prng;
+    this.#histories = histories;
+    sim.answered = (_node, writer, answer) => {
+      const pod = this.#pods.get(writer)!;
+      const { next } = pod;
+      pod.next = undefined;
+      if (answer.error === undefined) next?.(answer);
+    };
+    new Rounds(
+      sim.world,
+      () => prng.below(2 * STEP_MS),
+      () => this.#step(),
+    ).start();
+  }
+
+  /** Returns what uncordons the node. */
+  drain(name: string): () => void {
+    this.#drained.push(name);
+    return () => void this.#drained.splice(this.#drained.indexOf(name), 1);
+  }
+
+  snapshot(): void {
+    this.#isSnapshotWanted = true;
+  }
+
+  #step(): void {
+    this.#place();
+    if (this.idle > 0) return;
+    // Also writers that were replaced, and do not know it.
+    for (const node of this.#sim.nodes.values()) if (node.process?.writer?.state === 'serving') this.#use(node);
+  }
+
+  #place(): void {
+    const sim = this.#sim;
+    const { record } = sim;
+    const nowMs = sim.world.nowMs();
+    const node = sim.nodes.get(record.writer ?? '');
+    const writer = node?.process?.writer?.generation === record.generation ? node.process.writer : undefined;
+    const isWanted = this.idle === 0 || record.copies.some(({ state }) => state === 'behind');
+    if (writer?.state === 'serving') {
+      this.#servedMs = nowMs;
+      if (sim.isUsed && record.formatted !== true) sim.put({ ...record, formatted: true });
+      const isResized = (this.#pods.get(writer)?.bytes ?? record.bytes) < record.bytes;
+      if (!isWanted || isResized || this.#drained.includes(node!.name))
+        sim.act(node!, node!.process!, (one, ms) => one.close(ms));
+      return;
+    }
+    if (nowMs - this.#servedMs < (writer === undefined || writer.state === 'ended' ? 1000 : REPLACED_MS)) return;
+    this.#servedMs = nowMs;
+    const { writer: before, ...released } = record;
+    const able = [...sim.rooms.keys()].filter((name) => !this.#drained.includes(name));
+    if (isWanted && record.cluster !== sim.cluster && this.idle === 0) sim.correct();
+    else if (isWanted && record.cluster === sim.cluster && able.length > 0)
+      sim.takeOver(able[this.#prng.below(able.length)]!);
+    else if (before !== undefined) sim.put(released);
+  }
+
+  #use(node: SimNode): void {
+    const sim = this.#sim;
+    const writer = node.process!.writer!;
+    const isCurrent = writer.generation === sim.record.generation && sim.record.cluster === sim.cluster;
+    if (!this.#pods.has(writer) && isCurrent) this.#pods.set(writer, { cells: [], bytes: writer.bytes });
+    const pod = this.#pods.get(writer);
+    if (pod === undefined || pod.next !== undefined) return;
+    sim.isUsed = true;
+    if (pod.cells.length * CELL_BYTES < pod.bytes) this.#read(node, pod);
+    else if (this.#isSnapshotWanted) this.#cut(node, pod);
+    else if (sim.record.formatted === true) this.#write(node, pod);
+  }
+
+  #ask(node: SimNode, pod: Pod, next: Pod['next'], ask: (writer: Writer, nowMs: number) => void): void {
+    pod.next = next;
+    this.#sim.act(node, node.process!, ask);
+  }
+
+  #read(node: SimNode, pod: Pod): void {
+    const { generation } = node.process!.writer!;
+    const next = ({ data }: Answer): void => {
+      pod.cells.push(...(data as CellData).cells);
+      if (pod.cells.length * CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
+    };
+    const at = pod.cells.length * CELL_BYTES;
+    this.#ask(node, pod, next, (writer, nowMs) => writer.read(this.#next++, at, CELLS_AT_ONCE * CELL_BYTES, nowMs));
+  }
+
+  #write(node: SimNode, pod: Pod): void {
+    const { generation } = node.process!.writer!;
+    const [cell, value] = [this.#prng.below(pod.cells.length), this.#next++];
+    this.#histories.written(cell, value, pod.cells[cell]!);
+    pod.cells[cell] = value;
+    const flushed = (): void => {
+      this.flushes += 1;
+      this.#histories.flushed(value, generation);
+    };
+    const flush = (): void => this.#ask(node, pod, flushed, (writer, nowMs) => writer.flush(this.#next++, nowMs));
+    this.#ask(node, pod, flush, (writer, nowMs) => writer.write(value, cell * CELL_BYTES, dataOf([value]), nowMs));
+  }
+
+  #cut(node: SimNode, pod: Pod): void {
+    const sim = this.#sim;
+    const [id, { generation }, { cluster }] = [`snapshot-${this.#next}`, node.process!.writer!, sim];
+    this.#isSnapshotWanted = false;
+    const next = ({ cut }: Answer): void => {
+      const { record } = sim;
+      if (record.generation !== generation || record.cluster !== cluster || sim.cluster !== cluster) return;
+      sim.put({ ...record, snapshots: [...record.snapshots, { id, at: '', bytes: pod.bytes, ...cut! }] });
+    };
+    this.#ask(node, pod, next, (writer, nowMs) => writer.cut(this.#next++, new TextEncoder().encode(id), nowMs));
+  }
+}

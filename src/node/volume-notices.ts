@@ -1,0 +1,105 @@
+/**
+ * Brings what the leader has found about replicated volumes to the objects that people look at: Events on claims and nodes, and the status of
+ * snapshots that are lost.
+ */
+import { formatTime, type KubeObject } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { SNAPSHOT_CONTENTS, type VolumeSnapshotContent } from '#src/api/snapshots.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Client } from '#src/client/client.ts';
+import type { EventRecorder } from '#src/client/event-recorder.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import { lostWith } from '#src/volumes/records/reports.ts';
+
+/** Events expire, so one whose cause lasts is recorded again. */
+const AGAIN_MS = 600_000;
+
+export interface VolumeNotices {
+  tell(views: readonly VolumeView[]): Promise<void>;
+  /** Returns a function that gives `namespace/name` of the VolumeSnapshot for a snapshot of a volume, or its id if there is none. */
+  snapshotNames(): Promise<(volume: string, snapshot: string) => string>;
+}
+
+export function createVolumeNotices(options: {
+  client: Client;
+  clock: Clock;
+  events: Pick<EventRecorder, 'record'>;
+  claimOf: (key: string) => PersistentVolumeClaim | undefined;
+  nodeOf: (name: string) => Node | undefined;
+}): VolumeNotices {
+  const { client, clock, events } = options;
+  /** When each notice was given last. */
+  let told = new Map<string, number>();
+
+  async function contents(): Promise<Map<string, VolumeSnapshotContent>> {
+    const { items } = await client.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, {});
+    const own = items.filter(({ spec }) => spec.driver === REPLICATED);
+    return new Map(own.map((content) => [content.status?.snapshotHandle ?? '', content]));
+  }
+
+  async function markLost(handles: readonly string[]): Promise<void> {
+    const all = await contents();
+    for (const handle of handles) {
+      const content = all.get(handle);
+      if (content?.status?.readyToUse !== true) continue;
+      const error = {
+        message: 'the snapshot is lost: no copy of its volume has it any more',
+        time: formatTime(clock.wallMs()),
+      };
+      const body = { status: { readyToUse: false, error } };
+      await client.patch(
+        SNAPSHOT_CONTENTS,
+        content.metadata.name ?? '',
+        { type: 'merge', body },
+        { subresource: 'status' },
+      );
+    }
+  }
+
+  return {
+    async tell(views) {
+      const next = new Map<string, number>();
+      const isDue = (key: string): boolean => {
+        const lastMs = told.get(key) ?? -Infinity;
+        const due = clock.monotonicMs() - lastMs >= AGAIN_MS;
+        next.set(key, due ? clock.monotonicMs() : lastMs);
+        return due;
+      };
+      const warn = (subject: KubeObject | undefined, kind: string, reason: string, message: string): void => {
+        if (subject !== undefined && isDue(`${kind} ${message}`))
+          events.record({ ...subject, apiVersion: 'v1', kind }, { type: 'Warning', reason, message });
+      };
+      for (const view of views) {
+        const name = view.claim ?? view.id;
+        const onClaim = warn.bind(undefined, options.claimOf(view.claim ?? ''), 'PersistentVolumeClaim');
+        for (const { node } of view.setAside ?? [])
+          onClaim(
+            'CopySetAside',
+            `${node} has a copy of ${name} with writes that the volume in use may lack: see 'kontiki volume'`,
+          );
+        for (const { node, isEmpty } of view.copies) {
+          if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
+          const cordoned = options.nodeOf(node);
+          const [lost] = cordoned?.spec?.unschedulable === true ? lostWith(node, view) : [];
+          if (lost === undefined) continue;
+          const message = `${node} is cordoned and has ${lost}; a drain moves no copies: 'kontiki volume move ${name} ${node} NODE' does`;
+          onClaim('LastCopy', message);
+          warn(cordoned, 'Node', 'LastCopy', message);
+        }
+      }
+      const lost = views.flatMap(({ id, lostSnapshots = [] }) => lostSnapshots.map((snapshot) => `${id}@${snapshot}`));
+      const due = lost.filter((handle) => isDue(handle));
+      if (due.length > 0) await markLost(due);
+      told = next;
+    },
+    async snapshotNames() {
+      const all = await contents();
+      return (volume, snapshot) => {
+        const { namespace, name } = all.get(`${volume}@${snapshot}`)?.spec.volumeSnapshotRef ?? {};
+        return name === undefined ? snapshot : `${namespace}/${name}`;
+      };
+    },
+  };
+}

@@ -1,0 +1,101 @@
+/** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is room. */
+import { existsSync } from 'node:fs';
+import { readdir, mkdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { CopyHead } from '#src/volumes/replication/copy.ts';
+import { CopyFiles } from './copy-files.ts';
+
+const KEPT_MS = 24 * 60 * 60 * 1000;
+/** Below this part of the disk, the oldest ones go earlier. */
+const FREE_LEAST = 0.1;
+/** In the folder of a copy that was made anew since: what was put aside is old. */
+const OUTDATED = 'outdated';
+
+export class RemovedCopies {
+  readonly #copies: string;
+  readonly #removed: string;
+
+  /** `folder`: `volumes` in the data directory. */
+  constructor(folder: string) {
+    this.#copies = join(folder, 'copies');
+    this.#removed = join(folder, 'removed');
+  }
+
+  /** The copy must be closed. */
+  async add(id: string, nowMs: number): Promise<void> {
+    const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
+    // One that was never complete is of no use, and must not take the place of another.
+    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
+      await rm(from, { recursive: true, force: true });
+      return;
+    }
+    await mkdir(this.#removed, { recursive: true, mode: 0o700 });
+    await rm(to, { recursive: true, force: true });
+    await rename(from, to);
+    await utimes(to, nowMs / 1000, nowMs / 1000);
+  }
+
+  /** Before the copy of this node is opened: its files come back, unless newer ones are there or the volume has gone on without them. */
+  async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
+    const [from, to] = [join(this.#removed, id), join(this.#copies, id)];
+    const head = await headOf(from);
+    if (head === undefined || !(await isIncomplete(to))) return false;
+    // A new writer may have begun already. It counts on this copy while the record calls it whole.
+    const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
+    if (existsSync(join(from, OUTDATED))) return false;
+    if (generation > head.generation && !isWhole) {
+      const { mtime } = await stat(from);
+      await writeFile(join(from, OUTDATED), '');
+      // It still says since when the copy is here.
+      await utimes(from, mtime, mtime);
+      return false;
+    }
+    await rm(to, { recursive: true, force: true });
+    await mkdir(this.#copies, { recursive: true, mode: 0o700 });
+    await rename(from, to);
+    return true;
+  }
+
+  /** The room that each takes on the disk, which new volumes may have. */
+  async usedBytes(): Promise<[id: string, bytes: number][]> {
+    const ids = await readdir(this.#removed).catch(() => []);
+    return await Promise.all(
+      ids.map(async (id): Promise<[string, number]> => {
+        const data = await stat(join(this.#removed, id, 'data')).catch(() => undefined);
+        return [id, (data?.blocks ?? 0) * 512];
+      }),
+    );
+  }
+
+  /** Deletes what was put aside a day ago, and the oldest ones while the disk is nearly full. True if there was something. */
+  async clean(nowMs: number, freePart = (): Promise<number> => freePartOf(this.#removed)): Promise<boolean> {
+    const ids = await readdir(this.#removed).catch(() => []);
+    const aside = await Promise.all(
+      ids.map(async (id) => ({ id, atMs: (await stat(join(this.#removed, id))).mtimeMs })),
+    );
+    let hasDeleted = false;
+    for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
+      if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_LEAST) continue;
+      await rm(join(this.#removed, id), { recursive: true, force: true });
+      hasDeleted = true;
+    }
+    return hasDeleted;
+  }
+}
+
+async function freePartOf(folder: string): Promise<number> {
+  const { bavail, blocks } = await statfs(folder);
+  return bavail / blocks;
+}
+
+const headOf = async (folder: string): Promise<CopyHead | undefined> =>
+  await CopyFiles.headIn<CopyHead>(folder).catch(() => undefined);
+
+/** Nothing is there, or files that were never filled. Damaged ones may still have the data. */
+const isIncomplete = async (folder: string): Promise<boolean> =>
+  await CopyFiles.headIn<CopyHead>(folder).then(
+    (head) => head === undefined || head.even === 0,
+    () => false,
+  );

@@ -1,0 +1,162 @@
+/**
+ * A server corrects the records of volumes by what the nodes find on their disks: at regular times, and before a volume of a restored cluster
+ * gets a writer. It also carries out an administrator's choice between two histories.
+ * Read next: lineage.ts (the rules), reports.ts (what the nodes have said).
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
+import { audited, isOutdated, reconciled, recordOfFound, withSetAside, type CopyFacts } from './lineage.ts';
+import { REPLACE_MS, type VolumeRecords } from './records.ts';
+import { factsOf, isOfEarlierCluster, lateNodes, setAsideOf, type Rooms } from './reports.ts';
+
+/** In place of the cluster, in a record that the copies have shown to be old. */
+const OUTDATED = 'outdated';
+
+export interface Audit {
+  /** Corrects all records. Of the leader. Returns what the nodes have reported. */
+  audit(awayMs: (node: string) => number): Promise<Rooms>;
+  /** A process wants this record. Faults: VOLUME_UNCOMPARED while it would write from a record that is older than the copies. */
+  beforeWriter: (id: string, to: VolumeRecord) => Promise<void>;
+  /** The volume goes on from, or gives up, the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
+}
+
+export function createAudit(options: {
+  records: VolumeRecords;
+  cluster: string | undefined;
+  rooms: () => Promise<Rooms>;
+  log: Log;
+}): Audit {
+  const { records, cluster, log } = options;
+
+  async function store(record: VolumeRecord, to: VolumeRecord | undefined): Promise<boolean> {
+    if (to === undefined || JSON.stringify(to) === JSON.stringify(record)) return false;
+    await records.change({ id: record.id, revision: record.revision ?? 0, to }, true);
+    if (to.lineage?.epoch !== record.lineage?.epoch) {
+      const whole = to.copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
+      log.info('a volume goes on from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
+    }
+    return true;
+  }
+
+  return {
+    async audit(awayMs) {
+      const rooms = await options.rooms();
+      const { records: all } = await records.confirmed();
+      if (cluster === undefined) return rooms;
+      for (const record of all) {
+        // Nobody needs it yet, so it waits for the newest copy.
+        const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < REPLACE_MS);
+        if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
+        await store(record, corrected(record, rooms, cluster)).catch((error: unknown) =>
+          log.debug('the record of a volume is not corrected yet', { volume: record.id, error: messageOf(error) }),
+        );
+      }
+      for (const [id, facts] of unknownCopies(all, rooms, cluster)) {
+        await records.create(recordOfFound(id, facts));
+        log.warn('nodes have a volume that the restored cluster did not know', { volume: id });
+      }
+      return rooms;
+    },
+
+    async beforeWriter(id, to) {
+      if (cluster === undefined || to.cluster === cluster) return;
+      const record = (await records.confirmed()).records.find((one) => one.id === id);
+      if (record === undefined || record.cluster === cluster || to.generation === record.generation) return;
+      const rooms = await options.rooms();
+      const isOld = record.cluster !== undefined || isOutdated(record, factsOf(record, rooms), cluster);
+      if (!isOld) return;
+      // The process asks again with the new record.
+      if (await store(record, corrected(record, rooms, cluster))) return;
+      throw new Fault('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
+    },
+
+    async choose(record, order) {
+      const rooms = await options.rooms();
+      const node = 'use' in order ? order.use : order.discard;
+      const all = setAsideOf(record, rooms);
+      const { name } = all.find((one) => one.node === node) ?? refuse(noneOn(node, all));
+      if ('discard' in order) {
+        await store(record, { ...record, discarded: [...(record.discarded ?? []), { node, name }] });
+        return;
+      }
+      const { facts } = rooms.get(node)!.states[record.id]!.setAside!.find((one) => one.name === name)!;
+      if (facts === undefined) return refuse(`the copy that is set aside on ${node} is damaged`);
+      if (record.copies.some((copy) => isOfEarlierRelease(copy.node, rooms)))
+        return refuse('a node with a copy runs an earlier release, which would overwrite it: upgrade that node first');
+      await store(
+        record,
+        withSetAside({ ...record, ...(cluster !== undefined && { cluster }) }, node, { ...facts, name }),
+      );
+    },
+  };
+}
+
+function refuse(why: string): never {
+  throw new Fault('VOLUME_COPIES', why, 'never');
+}
+
+const noneOn = (node: string, all: readonly { node: string }[]): string =>
+  `${node} does not answer, or has set no copy of it aside${all.length === 0 ? '' : `; ${all.map((one) => one.node).join(' and ')} has`}`;
+
+const isOfEarlierRelease = (node: string, rooms: Rooms): boolean =>
+  rooms.has(node) && rooms.get(node)!.reportsCopies !== true;
+
+/** The next state of a record by the nodes' reports; undefined: they do not tell enough yet. Pure. */
+export function corrected(
+  record: VolumeRecord,
+  rooms: Rooms,
+  cluster: string,
+  safe: Safeguards = SAFEGUARDS,
+): VolumeRecord | undefined {
+  const facts = factsOf(record, rooms);
+  const isLate = lateNodes(record, rooms).length > 0;
+  // Such a node would not follow a new epoch.
+  const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
+  if (isOfEarlierCluster(record, cluster) && !isMixed)
+    return isLate ? undefined : reconciled(record, facts, cluster, safe);
+  // First all writers end, so that the copies stand still.
+  if (!isMixed && isOutdated(record, facts, cluster)) return { ...record, cluster: OUTDATED };
+  if (record.cluster === undefined && isLate) return undefined;
+  const { discarded = [], ...rest } = audited(record, facts, safe);
+  const isLeft = ({ node, name }: (typeof discarded)[number]): boolean => {
+    const state = rooms.get(node)?.states[record.id];
+    return state === undefined ? !rooms.has(node) : state.setAside?.some((one) => one.name === name) === true;
+  };
+  const to = { ...rest, cluster, ...(discarded.some(isLeft) && { discarded: discarded.filter(isLeft) }) };
+  // The order of the fields must not count as a change.
+  return isSame(to, record) ? record : to;
+}
+
+const isSame = (a: object, b: object): boolean => {
+  const textOf = (record: object): string =>
+    JSON.stringify(Object.entries(record).toSorted(([x], [y]) => (x < y ? -1 : 1)));
+  return textOf(a) === textOf(b);
+};
+
+function whyUncompared(record: VolumeRecord, rooms: Rooms): string {
+  const { id, copies } = record;
+  const late = lateNodes(record, rooms);
+  const away = copies.flatMap(({ node, state }) => (state === 'whole' && !rooms.has(node) ? [node] : []));
+  const waited = late.length > 0 ? late : away;
+  if (waited.length > 0)
+    return `the cluster was restored, and the volume ${id} waits until ${waited.join(' or ')} has reported on its copy`;
+  return `the volume ${id} had data, and no node that answers has it: put volumes/copies/${id} back into the data directory of one of its nodes, or delete the claim and restore the data from a backup`;
+}
+
+/** Copies from an earlier cluster for which there is no record, by volume. */
+function unknownCopies(
+  all: readonly VolumeRecord[],
+  rooms: Rooms,
+  cluster: string,
+): Map<string, Map<string, CopyFacts>> {
+  const known = new Set(all.map(({ id }) => id));
+  const found = new Map<string, Map<string, CopyFacts>>();
+  for (const [node, { states }] of rooms)
+    for (const [id, { copy }] of Object.entries(states))
+      if (!known.has(id) && copy !== undefined && copy.even > 0 && (copy.cluster ?? cluster) !== cluster)
+        found.set(id, (found.get(id) ?? new Map<string, CopyFacts>()).set(node, copy));
+  return found;
+}

@@ -1,0 +1,126 @@
+/** What the nodes have reported about their copies of one volume, and what `kontiki volume` says from that. Pure. */
+import { isForBackup, type SetAsideView, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
+import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
+import { audited, isKnown, type CopyFacts, type Facts } from './lineage.ts';
+import { costOfLoss, lastSnapshotsOn, type Room } from './records.ts';
+
+/** By node. Nodes that do not answer are missing. */
+export type Rooms = ReadonlyMap<string, Room>;
+
+/** States of a writer that is there. */
+export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
+
+const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
+
+/** The record is from before a recovery or restore, and has not been compared with the copies yet. */
+export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
+  cluster !== undefined && (record.cluster ?? cluster) !== cluster;
+
+/** Without what a node has found under an older revision of the record: its copy may have been filled since. */
+export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
+  const facts = new Map<string, CopyFacts>();
+  for (const [node, { states }] of rooms) {
+    const { copy, revision } = states[record.id] ?? {};
+    if (copy !== undefined && (revision === record.revision || !isNamed(record, node))) facts.set(node, copy);
+  }
+  return facts;
+}
+
+/** Nodes with a copy that answer, and are about to report on it. */
+export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
+  return record.copies.flatMap(({ node }) => {
+    const room = rooms.get(node);
+    return room?.reportsCopies === true && room.states[record.id]?.revision !== record.revision ? [node] : [];
+  });
+}
+
+/** Whole copies that their nodes have confirmed. Nodes of earlier releases cannot, and count if they answer. */
+export function confirmedCopies(record: VolumeRecord, rooms: Rooms): string[] {
+  return record.copies.flatMap(({ node, state, from, isEmpty }) => {
+    const room = rooms.get(node);
+    if (state !== 'whole' || isEmpty === true || room === undefined) return [];
+    const { copy, revision } = room.states[record.id] ?? {};
+    // What was found before may be of the history that was given up.
+    if (from !== undefined && revision !== record.revision) return [];
+    const hasData = copy !== undefined && (copy.even > 0 || record.formatted !== true);
+    return room.reportsCopies !== true || hasData ? [node] : [];
+  });
+}
+
+export function viewOf(
+  stored: VolumeRecord,
+  rooms: Rooms,
+  cluster: string | undefined,
+  safe: Safeguards = SAFEGUARDS,
+): VolumeView {
+  const isUncompared = isOfEarlierCluster(stored, cluster);
+  const record = isUncompared ? stored : audited(stored, factsOf(stored, rooms), safe);
+  const { id, bytes, wanted, generation, writer, snapshots } = record;
+  const confirmed = isUncompared ? [] : safe.confirmed(confirmedCopies(record, rooms), record);
+  const written = rooms.get(writer ?? '')?.states[id];
+  const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isForBackup(name));
+  const setAside = setAsideOf(record, rooms);
+  const undecided = [...rooms].flatMap(([node, { states }]) => {
+    const { copy } = states[id] ?? {};
+    return copy !== undefined && copy.even > 0 && (isUncompared || !isKnown(copy, record, node)) ? [node] : [];
+  });
+  return {
+    ...{ id, bytes, wanted, generation },
+    ...(writer !== undefined && { writer }),
+    ...(writer !== undefined && rooms.has(writer) && !SERVES.has(written?.state ?? '') && { isUnmounted: true }),
+    ...(snapshots.length > 0 && { snapshots: snapshots.length }),
+    ...(lostSnapshots.length > 0 && { lostSnapshots: lostSnapshots.map((snapshot) => snapshot.id) }),
+    ...(record.isDeleted && { isDeleted: true }),
+    ...(record.isFound && { isFound: true }),
+    ...(setAside.length > 0 && { setAside }),
+    ...(undecided.length > 0 && { undecided }),
+    copies: record.copies.map(({ node, state, isEmpty }) => {
+      const isThere = rooms.has(node);
+      const lacks = state === 'behind' && isThere ? written?.missing?.[node] : undefined;
+      const isUnconfirmed = state === 'whole' && isThere && isEmpty !== true && !confirmed.includes(node);
+      const trouble = rooms.get(node)?.states[id]?.trouble;
+      const lastSnapshots = lastSnapshotsOn(record, node);
+      return {
+        ...{ node, state: isEmpty === true ? 'behind' : state, isThere },
+        ...(lacks !== undefined && { missingMiB: lacks }),
+        ...(isEmpty === true && { isEmpty }),
+        ...(isUnconfirmed && { isUnconfirmed }),
+        ...(trouble !== undefined && { trouble }),
+        ...(lastSnapshots.length > 0 && { lastSnapshots }),
+      };
+    }),
+    loss: isUncompared
+      ? 'not known until its copies are compared with the restored cluster'
+      : costOfLoss(record, (node) => confirmed.includes(node)),
+  };
+}
+
+/** The newest first. */
+export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: Rooms): SetAsideView[] {
+  const isTaken = (node: string, name: string): boolean =>
+    copies.some((copy) => copy.node === node && copy.from === name) ||
+    discarded.some((one) => one.node === node && one.name === name);
+  return [...rooms]
+    .flatMap(([node, { states }]) =>
+      (states[id]?.setAside ?? [])
+        .filter(({ name }) => !isTaken(node, name))
+        .map(({ name, writtenAt, usedBytes }) => ({ node, name, writtenAt, usedBytes })),
+    )
+    .toSorted((a, b) => (a.writtenAt < b.writtenAt ? 1 : -1));
+}
+
+/** What is nowhere else if this node leaves, as phrases like "the last copy of NAME". */
+export function lostWith(node: string, view: VolumeView): string[] {
+  const { id, claim, copies, setAside = [], undecided = [], isDeleted } = view;
+  const own = copies.find((copy) => copy.node === node);
+  const hasOther = copies.some(
+    (copy) => copy !== own && copy.state === 'whole' && copy.isThere && copy.isUnconfirmed !== true,
+  );
+  const name = claim ?? id;
+  return [
+    ...(own?.state === 'whole' && !hasOther && isDeleted !== true ? [`the last whole copy of ${name}`] : []),
+    ...(own?.lastSnapshots ?? []).map((snapshot) => `the snapshot ${snapshot} of ${name}`),
+    ...(setAside.some((one) => one.node === node) ? [`a copy of ${name} that is set aside`] : []),
+    ...(undecided.includes(node) ? [`a copy of ${name} that may be the newest`] : []),
+  ];
+}

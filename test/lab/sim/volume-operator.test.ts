@@ -1,0 +1,42 @@
+/** A replicated volume from a seed, with an operator's actions as faults. */
+import test from 'ava';
+
+import { OPERATOR_ACTIONS, runOperator, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
+import { RECORD_MUTATIONS, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
+import { seedsOf } from './seeds.ts';
+
+const FAULTS_MS = 150_000;
+
+test("flushed data is in use or set aside, and 'kontiki volume' is true of the disks, whatever an operator does", async (t) => {
+  const seen = new Set<string>();
+  let setAside = 0;
+  for (let seed = 1; seed <= seedsOf(25); seed += 1) {
+    const result = await runOperator({ seed, faultsMs: FAULTS_MS });
+    t.deepEqual(result.violations, [], `seed ${seed}`);
+    setAside += result.setAside;
+    for (const kind of Object.keys(result.actions)) seen.add(kind);
+  }
+  t.is(seen.size, OPERATOR_ACTIONS.length);
+  t.true(setAside > 0);
+});
+
+/** Each mistake with the actions that show it. */
+const SHOWN_BY: Record<RecordMutation, OperatorAction[]> = {
+  'flush-under-the-old-mark': ['recover'],
+  'unknown-writes-overwritten': ['recover'],
+  'recorded-size-believed': ['grow', 'restore'],
+  'idle-empty-copy-stays-whole': ['idle', 'replace-disk'],
+  'whole-without-confirmation': ['replace-disk'],
+};
+const SEEDS_MAX = 300;
+
+for (const mutation of RECORD_MUTATIONS)
+  test(`the mistake is found: ${mutation}`, async (t) => {
+    const run = { faultsMs: FAULTS_MS, actions: SHOWN_BY[mutation] };
+    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+      if ((await runOperator({ seed, ...run, mutation })).violations.length === 0) continue;
+      t.deepEqual((await runOperator({ seed, ...run })).violations, [], `seed ${seed} without the mistake`);
+      return;
+    }
+    t.fail(`not in ${SEEDS_MAX} runs`);
+  });

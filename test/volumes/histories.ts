@@ -1,0 +1,109 @@
+/** Stories of real volume processes whose record is older than their bytes, or of an earlier release. process.test.ts plays them. */
+import { execFile, execFileSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import type { ExecutionContext } from 'ava';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { corrected } from '#src/volumes/records/audit.ts';
+import { withSetAside } from '#src/volumes/records/lineage.ts';
+import { lateNodes, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
+import { inWorld } from './one-world.ts';
+import { until, type VolumeNode, type VolumeWorld } from './process-world.ts';
+
+const MB = 2 ** 20;
+/** A volume with two copies and a snapshot, as the release 6e15595e has written it, with its record. */
+const FIXTURE = fileURLToPath(new URL('../fixtures/volume-copies-1.tgz', import.meta.url));
+
+const roomsOf = ({ nodes }: VolumeWorld): Rooms =>
+  new Map(
+    nodes
+      .filter((node) => node.isRunning)
+      .map(({ name, state }) => [name, { freeBytes: 0, states: state, reportsCopies: true }]),
+  );
+
+function store(world: VolumeWorld, to: VolumeRecord): void {
+  world.answer({ change: { id: to.id, revision: world.records.get(to.id)?.revision, to } });
+}
+
+/** What the leader does at regular times. */
+async function audit(world: VolumeWorld, id: string): Promise<void> {
+  const record = (): VolumeRecord => world.records.get(id)!;
+  await until('the reports', () => lateNodes(record(), roomsOf(world)).length === 0);
+  store(world, corrected(record(), roomsOf(world), world.cluster)!);
+}
+
+/** Returns what the file held before. */
+async function exchange(node: VolumeNode, id: string, text: string): Promise<string> {
+  const file = join(await node.publish(id), 'day');
+  const before = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  writeFileSync(file, text);
+  await promisify(execFile)('sync', [file]);
+  await node.withdraw(id);
+  return before;
+}
+
+const isWhole = (world: VolumeWorld, id: string): boolean =>
+  viewOf(world.records.get(id)!, roomsOf(world), world.cluster).loss === 'any node may be lost';
+
+export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<void>> = {
+  'a volume and a snapshot of the release before open as they were; a copy whose files are deleted is filled again': (
+    t,
+  ) =>
+    inWorld(t, ['n1', 'n2'], async (n1, n2) => {
+      const { world } = n1!;
+      execFileSync('tar', ['-xzf', FIXTURE, '-C', world.directory]);
+      store(world, JSON.parse(readFileSync(join(world.directory, 'record.json'), 'utf8')) as VolumeRecord);
+      t.is(await exchange(n2!, 'pvc-old', 'Saturday'), 'Friday');
+      await audit(world, 'pvc-old');
+      await until('both copies', () => isWhole(world, 'pvc-old'));
+      t.like(world.records.get('pvc-old'), { cluster: world.cluster, lineage: undefined });
+      const volumeContentSource = { snapshot: { snapshotId: 'pvc-old@monday' } };
+      await n2!.call('Controller/CreateVolume', { name: 'monday', parameters: { copies: '1' }, volumeContentSource });
+      t.is(await exchange(n1!, 'monday', ''), 'Monday');
+
+      rmSync(n1!.path('volumes/copies/pvc-old'), { recursive: true });
+      // Any change of the record has the copy compared.
+      store(world, world.records.get('pvc-old')!);
+      await audit(world, 'pvc-old');
+      t.like(world.records.get('pvc-old'), {
+        copies: [{ node: 'n1', state: 'behind' }],
+        snapshots: [{ nodes: ['n2'] }],
+      });
+      await n1!.publish('pvc-old');
+      await until('the new copy', () => isWhole(world, 'pvc-old'));
+      await n1!.withdraw('pvc-old');
+      t.true(readFileSync(n1!.path('volumes/copies/pvc-old/data')).includes('Saturday'));
+    }),
+
+  'after a recovery from a stale node the newer copy is set aside, and can be chosen with its larger size': (t) =>
+    inWorld(t, ['n1', 'n2'], async (n1, n2) => {
+      const { world } = n1!;
+      const record = (): VolumeRecord => world.records.get('two')!;
+      await n1!.call('Controller/CreateVolume', { name: 'two', capacityRange: { requiredBytes: 16 * MB } });
+      await audit(world, 'two');
+      await exchange(n1!, 'two', 'old');
+      const stale = record();
+      store(world, { ...stale, bytes: 32 * MB, copies: [{ node: 'n1', state: 'behind', since: 1 }, stale.copies[1]!] });
+      await n1!.kill();
+      await exchange(n2!, 'two', 'newer');
+      await n2!.kill();
+
+      world.cluster += ' recovered';
+      store(world, stale);
+      await n1!.start();
+      await audit(world, 'two');
+      t.is(await exchange(n1!, 'two', 'since the recovery'), 'old');
+      await n2!.start();
+      const [aside] = await until('the copy that is set aside', () => n2!.state['two']?.setAside);
+
+      store(world, withSetAside(record(), 'n2', { ...aside!.facts!, name: aside!.name }));
+      t.is(await exchange(n2!, 'two', ''), 'newer');
+      t.is(record().bytes, 32 * MB);
+      const [other] = await until('the other history', () => n1!.state['two']?.setAside);
+      t.true(readFileSync(n1!.path('volumes/set-aside/two', other!.name, 'data')).includes('since the recovery'));
+      store(world, { ...record(), discarded: [{ node: 'n1', name: other!.name }] });
+      await until('its deletion', () => readdirSync(n1!.path('volumes/set-aside')).length === 0);
+    }),
+};
