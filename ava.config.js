@@ -99,6 +99,7 @@ function together([name, folders]) {
 const ONLY_LONG = ['e2e/durability'];
 /** Of those that wait, and of those with a cluster, these take longest, and begin first. */
 const LONGEST = [
+  'e2e/broken-machines',
   'volumes/process',
   'compat/clients',
   'dashboard/pages',

@@ -44,7 +44,7 @@ const LOOKS_EVERYWHERE = 'test/docs/';
 /** How a test file says that it starts more than its own process. */
 const REAL_PROGRAMS: [string, RegExp][] = [
   ['browsers', /playwright-core|launchBrowser|dashboardLab/],
-  ['clusters', /\bcreateLab\b[^;]*support\/lab\.ts|support\/(?:quick-commands|ring-run|machines)\.ts/],
+  ['clusters', /\bcreateLab(?:WithoutTurn)?\b[^;]*support\/lab\.ts|support\/(?:quick-commands|ring-run|machines)\.ts/],
   ['container engines', /support\/(?:engine|dockerd|containerd|registry)\.ts/],
   ['programs of others', /needs\(\s*['"`][^'"`]*(?:Docker|kubectl|prometheus|pebble|npm|nft|WireGuard)|clients\//],
 ];

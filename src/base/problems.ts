@@ -3,8 +3,11 @@
  * shows it and adds no judgement of its own.
  * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list goes).
  */
-import type { Clock } from './ports/clock.ts';
+import { messageOf } from './fault.ts';
+import type { Clock, Log } from './ports/clock.ts';
 import type { Problem, ProblemKind, Problems } from './ports/problems.ts';
+
+export type { Problem } from './ports/problems.ts';
 
 const AFTER_MS = 5000;
 /** Failing keys that one kind tracks. Beyond it the count reads "at least". */
@@ -82,7 +85,7 @@ const severityOf = ({ blocks }: Problem): number => (blocks === 'new-pods' ? 2 :
 function shown(cause: string): string {
   const line = cause
     .slice(0, 2 * CAUSE_LENGTH_MAX)
-    .replaceAll(/\s+/g, ' ')
+    .replaceAll(/[\s\p{Cc}]+/gu, ' ')
     .replaceAll(/(:\/\/)[^/@ ]+@/g, '$1')
     .replaceAll(/(:\/\/[^? ]+)\?[^ ]+/g, '$1')
     .trim();
@@ -98,4 +101,15 @@ export function observe(problems: Problems, kind: ProblemKind, cause: string | u
 /** One problem as every text view prints it. */
 export function problemText({ part, cause, effect, remedy }: Problem): string {
   return `${part}: ${cause.replace(/\.$/, '')}. ${effect}${remedy === undefined ? '' : ` ${remedy}`}`;
+}
+
+/** Does work whose failure is a problem of its own, and must not stop other work. */
+export async function attempt(log: Log, problem: ProblemKind, work: () => Promise<unknown>): Promise<void> {
+  try {
+    await work();
+    log.problems.ended(problem);
+  } catch (error) {
+    log.warn(`${problem.part} failed; retrying`, { error: messageOf(error) });
+    log.problems.failed(problem, messageOf(error));
+  }
 }

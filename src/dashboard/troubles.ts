@@ -10,6 +10,8 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { workloadFinder } from './workloads.ts';
 import { type Trouble } from './answers.ts';
 import { certificateTroubles, type Served } from './sessions.ts';
+import { OWN_NETWORK_REASONS, problemsOf } from '#src/api/node-problems.ts';
+import { problemText } from '#src/base/problems.ts';
 
 /** The objects from which the overview is made; only those that the user may list. */
 export interface Seen {
@@ -69,16 +71,30 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
       const state = ready?.status === 'False' ? 'NotReady' : 'Silent';
       return [{ ...named, severity: 'bad', state, reason, sinceMs: timeOf(ready?.lastTransitionTime, node) }];
     }
+    const problems = problemsOf(node).map((problem): Trouble => ({
+      ...named,
+      severity: 'bad',
+      state: 'Problem',
+      reason: problemText(problem),
+      sinceMs: problem.sinceMs,
+    }));
     const pressures = (conditions ?? [])
-      .filter(({ type, status }) => PRESSURES.includes(type) && status === 'True')
+      .filter(
+        ({ type, status, reason }) =>
+          PRESSURES.includes(type) && status === 'True' && reason !== OWN_NETWORK_REASONS.True,
+      )
       .map(({ type, message = '', lastTransitionTime }): Trouble => {
         const sinceMs = timeOf(lastTransitionTime, node);
         return { ...named, severity: 'bad', state: type, reason: message, sinceMs };
       });
-    if (node.spec?.unschedulable !== true) return pressures;
+    if (node.spec?.unschedulable !== true) return [...problems, ...pressures];
     const { timeAdded } = node.spec.taints?.find(({ key }) => key === CORDONED) ?? {};
     const reason = 'it takes no new Pods until somebody uncordons it';
-    return [...pressures, { ...named, severity: 'wait', state: 'Cordoned', reason, sinceMs: timeOf(timeAdded, node) }];
+    return [
+      ...problems,
+      ...pressures,
+      { ...named, severity: 'wait', state: 'Cordoned', reason, sinceMs: timeOf(timeAdded, node) },
+    ];
   });
 }
 

@@ -15,6 +15,7 @@ import { spareMemory } from './spare-memory.ts';
 import { runToEnd } from './running.ts';
 import { createWithin } from './within.ts';
 import { worldOf, writerOf, type HostOptions } from './world.ts';
+import { keepProblemsFile } from './problems-file.ts';
 
 const STATUS_MS = 1000;
 
@@ -32,6 +33,7 @@ export async function runAgent(options: HostOptions): Promise<never> {
       node,
       isSpared: telemetry.hasFailed,
       async started() {
+        keepProblemsFile(data, log);
         await noteAddresses(data, config, log);
         keepStatus(data, node, log);
         spareMemory();

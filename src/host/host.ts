@@ -28,6 +28,7 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { withNodes, credentialsIn, withCredentials, writeOutput, type Credentials } from './output-file.ts';
 import { fileURLToPath } from 'node:url';
+import { keepProblemsFile } from './problems-file.ts';
 
 export type { HostOptions } from './world.ts';
 
@@ -70,6 +71,7 @@ export async function runNode(options: HostOptions): Promise<never> {
     return {
       node,
       async started() {
+        keepProblemsFile(data, log);
         keepUnusedCode();
         spareMemory(() => isCalm() || !isFollowed(node));
         await noteAddresses(data, config, log);

@@ -77,6 +77,8 @@ export interface Kubelet {
   isReady(): boolean;
   /** The port of its own HTTP server (apiserver/kubelet), which the Node tells. */
   servedAt(port: number): void;
+  /** Writes the Node object now, since the node's problems have changed. */
+  problemsChanged(): void;
   listActors(): WorkerView[];
   /** The machine is going down: Pods end in order of their priority, and no others begin. Takes up to a minute. */
   endPods(): Promise<void>;
@@ -314,6 +316,10 @@ class NodeKubelet implements Kubelet {
 
   isReady(): boolean {
     return this.#keeper.isReady();
+  }
+
+  problemsChanged(): void {
+    this.#keeper.tell();
   }
 
   servedAt(port: number): void {

@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import { NODES, LEASES } from '#src/api/resources.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Runtime } from '#src/base/ports/runtime.ts';
+import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { Client } from '#src/client/client.ts';
 import { rereading } from '#src/client/rereading.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -25,6 +25,15 @@ import {
 } from './node-shape.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
+import { observe } from '#src/base/problems.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const RUNTIME_DOWN: ProblemKind = {
+  part: 'container-runtime',
+  effect: 'No container starts or stops on this node, and it is not ready.',
+  remedy: 'Start or restart the container engine.',
+  afterMs: 0,
+};
 
 const RETRY_MS = 300;
 const PING_TIMEOUT_MS = 5000;
@@ -117,13 +126,14 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   let reported = '';
   let isReady = false;
   const rereader = rereading(client);
+  const engine: EngineFacts = { images: [] };
 
   async function writeIfDue(reader: Pick<Client, 'get'>): Promise<void> {
     const before = await reader.get<Node>(NODES, config.nodeName).catch((error: unknown) => {
       if (isApiError(error, 'NotFound')) return undefined;
       throw error;
     });
-    const node = nodeOf(config, await findFacts(options), before);
+    const node = nodeOf(config, await findFacts(options, engine), before);
     const shape = shapeOf(node, before);
     const isDue = clock.monotonicMs() - reportedMs > REPORT_MS || shape !== reported || isStatusChanged(before, node);
     let stored = before;
@@ -152,24 +162,35 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   };
 }
 
-async function findFacts(options: NodeKeeperOptions): Promise<NodeFacts> {
-  const { runtime, config, clock } = options;
+/** What the engine said last. One that hangs is asked nothing more, since the heartbeat would wait for the answer. */
+interface EngineFacts {
+  info?: RuntimeInfo;
+  images: NodeFacts['images'];
+}
+
+async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promise<NodeFacts> {
+  const { runtime, config, clock, log } = options;
   let notReady = await runtime.ping(PING_TIMEOUT_MS).then(
     () => undefined,
     (error: unknown) => `container runtime is down: ${messageOf(error)}`,
   );
+  observe(log.problems, RUNTIME_DOWN, notReady);
+  if (notReady === undefined || engine.info === undefined) engine.info = await runtime.info();
+  if (notReady === undefined) engine.images = await options.images.list();
   if (options.isGoingDown()) notReady = 'node is shutting down';
-  const { version, limits } = await runtime.info();
+  const { version, limits } = engine.info;
   return {
     health: {
       limits: [...limits, ...(await config.limits())],
+      // The limits come first: to look for them may find problems.
+      problems: log.problems.list(),
       pressures: options.pressures(),
       notReady,
       wallMs: clock.wallMs(),
     },
     runtimeVersion: version,
     annotations: (await config.annotations?.()) ?? {},
-    images: await options.images.list(),
+    images: engine.images,
     volumesInUse: options.volumesInUse(),
     port: options.port(),
     plugged: options.pluginResources(),

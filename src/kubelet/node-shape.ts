@@ -9,6 +9,15 @@ import { formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { fullName } from './images.ts';
+import {
+  bounded,
+  NETWORK_UNAVAILABLE,
+  OWN_NETWORK_REASONS,
+  PROBLEM_CONDITION,
+  problemCondition,
+  PROBLEMS_ANNOTATION,
+} from '#src/api/node-problems.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
 
 export interface NodeFacts {
   health: NodeHealth;
@@ -31,8 +40,14 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
   const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, secondRange(secondPods, podCidr)];
   // The name may have been that of a server before.
   const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_LABEL);
-  const annotations = { ...before?.metadata.annotations, ...facts.annotations };
   const limits = [...facts.health.limits, ...labelLimits(config, before)];
+  const { [PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
+  const problems = bounded(facts.health.problems);
+  const annotations = {
+    ...others,
+    ...facts.annotations,
+    ...(problems.length > 0 && { [PROBLEMS_ANNOTATION]: JSON.stringify(problems) }),
+  };
   return {
     apiVersion: 'v1',
     kind: 'Node',
@@ -49,7 +64,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
         ...(config.isAgent ? {} : { [SERVER_LABEL]: '' }),
         ...Object.fromEntries(Object.entries(config.labels).filter(([label]) => maySet(config, label))),
       },
-      ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
+      ...(Object.keys(annotations).length > 0 || before?.metadata.annotations ? { annotations } : {}),
     },
     spec: { ...before?.spec, podCIDR: podCidr, podCIDRs },
     status: statusOf(config, { ...facts, health: { ...facts.health, limits } }, before?.status),
@@ -70,11 +85,12 @@ function labelLimits(config: KubeletConfig, before: Node | undefined): string[] 
 
 function statusOf(config: KubeletConfig, facts: NodeFacts, before: NodeStatus | undefined): NodeStatus {
   const { system } = config;
+  const own = ownConditions(before?.conditions ?? [], facts.health);
   return {
     ...before,
     volumesInUse: facts.volumesInUse ?? before?.volumesInUse ?? [],
     ...resourcesOf(config, facts.plugged, before),
-    conditions: [...keptConditions(before), ...ownConditions(before?.conditions ?? [], facts.health)],
+    conditions: [...keptConditions(before).filter(({ type }) => !own.some((one) => one.type === type)), ...own],
     images: facts.images,
     daemonEndpoints: { kubeletEndpoint: { Port: facts.port ?? 0 } },
     addresses: [
@@ -148,7 +164,8 @@ export function shapeOf({ metadata, status }: Node, before: Node | undefined): s
 export const isStatusChanged = (before: Node | undefined, node: Node): boolean =>
   // A resource that was removed from the capacity has to be removed here, too.
   !isSameKeys(before?.status?.allocatable, node.status?.allocatable) ||
-  readyOf(before?.status) !== readyOf(node.status);
+  readyOf(before?.status) !== readyOf(node.status) ||
+  before?.metadata.annotations?.[PROBLEMS_ANNOTATION] !== node.metadata.annotations?.[PROBLEMS_ANNOTATION];
 
 function isSameKeys(a: Record<string, string> = {}, b: Record<string, string> = {}): boolean {
   return Object.keys(a).toSorted().join() === Object.keys(b).toSorted().join();
@@ -161,6 +178,7 @@ export function isSameBesideStatus(a: Node, b: Node): boolean {
   return (
     isIn(a.metadata.labels, b.metadata.labels) &&
     isIn(a.metadata.annotations, b.metadata.annotations) &&
+    a.metadata.annotations?.[PROBLEMS_ANNOTATION] === b.metadata.annotations?.[PROBLEMS_ANNOTATION] &&
     a.spec?.podCIDR === b.spec?.podCIDR &&
     a.spec?.podCIDRs?.join() === b.spec?.podCIDRs?.join()
   );
@@ -170,7 +188,10 @@ export function isSameBesideStatus(a: Node, b: Node): boolean {
  * The parts of a Node's status that others write and its kubelet keeps: resources that no plug-in reports, and conditions. Pure.
  */
 
-const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready', 'KontikiLimited'];
+const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready', 'KontikiLimited', PROBLEM_CONDITION];
+
+const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
+  type === NETWORK_UNAVAILABLE && Object.values<string>(OWN_NETWORK_REASONS).includes(reason);
 
 /** `example.com/dongle`; names without a domain, and those of Kubernetes itself, are the kubelet's. */
 const isExtended = (name: string): boolean => name.includes('/') && !/^([^/]+\.)?kubernetes\.io\//.test(name);
@@ -182,7 +203,7 @@ export function keptResources({ capacity = {} }: NodeStatus = {}): Record<string
 
 /** Conditions that other programs write, such as node-problem-detector and network plug-ins. */
 export function keptConditions({ conditions = [] }: NodeStatus = {}): NodeCondition[] {
-  return conditions.filter(({ type }) => !OWN_CONDITIONS.includes(type));
+  return conditions.filter((one) => !OWN_CONDITIONS.includes(one.type) && !isOwnNetworkCondition(one));
 }
 
 /** The conditions that a kubelet writes about its own node. Pure. */
@@ -193,6 +214,7 @@ interface NodeHealth {
   pressures: readonly { type: string; reason: string; message: string }[];
   /** The limitations of this host, in sentences. */
   limits: readonly string[];
+  problems: readonly Problem[];
   /** Why no Pod can be started; undefined: the node is ready. */
   notReady: string | undefined;
 }
@@ -212,12 +234,22 @@ function ownConditions(before: readonly NodeCondition[], health: NodeHealth): No
     const lastTransitionTime = old?.status === status ? (old.lastTransitionTime ?? now) : now;
     return { type, status, lastHeartbeatTime: now, lastTransitionTime, reason, message };
   };
+  const all = problemCondition(bounded(health.problems));
+  const blocking = health.problems.filter(({ blocks }) => blocks === 'new-pods');
+  const network =
+    blocking.length > 0
+      ? [make(NETWORK_UNAVAILABLE, true, OWN_NETWORK_REASONS.True, problemCondition(blocking).message)]
+      : before.some(isOwnNetworkCondition)
+        ? [make(NETWORK_UNAVAILABLE, false, OWN_NETWORK_REASONS.False, 'the problem that kept new Pods away has ended')]
+        : [];
   return [
+    ...network,
     ...CALM.map(([type, reason, message]) => {
       const found = health.pressures.find((one) => one.type === type);
       return found ? make(type, true, found.reason, found.message) : make(type, false, reason, message);
     }),
     ...(health.limits.length > 0 ? [make('KontikiLimited', true, 'HostLimits', health.limits.join('; '))] : []),
+    ...(health.problems.length > 0 ? [make(PROBLEM_CONDITION, true, all.reason, all.message)] : []),
     health.notReady === undefined
       ? make('Ready', true, 'KubeletReady', 'kubelet is posting ready status')
       : make('Ready', false, 'KubeletNotReady', health.notReady),

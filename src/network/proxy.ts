@@ -31,6 +31,8 @@ import { inSlices, Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { blocksTraffic, forTraffic } from '#src/api/node-problems.ts';
+import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 
 const NOT_OWNED: ExpiringProblemKind = {
   part: 'service-rules',
@@ -67,10 +69,16 @@ interface ProxyOptions {
   /** The node's; absent: it has one of its own. */
   cache?: NodeCache;
   metrics?: Metrics;
+  /** Called when this node has applied a change of the rules. */
+  onApplied?: (() => void) | undefined;
 }
 
 export interface Proxy {
   start(): void;
+  /** Returns true once this node has read the Services and, if it writes the rules of its host, has tried to. */
+  hasBegun(): boolean;
+  /** Traffic has failed: looks now whether the rules are still in place. */
+  repair(): void;
   stop(): Promise<void>;
 }
 
@@ -83,6 +91,7 @@ interface Copies {
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
   nodes: Informer<Node>;
+  policies: Informer<NetworkPolicy>;
 }
 
 const slicesOf = ({ slices }: Copies, { metadata }: Service): EndpointSlice[] =>
@@ -95,8 +104,9 @@ export function createProxy(options: ProxyOptions): Proxy {
     services: cache.shared<Service>('services'),
     slices: cache.shared<EndpointSlice>('endpointSlices', { indices: { service: byService } }),
     nodes: cache.shared<Node>('nodes'),
+    policies: cache.shared<NetworkPolicy>('networkPolicies'),
   };
-  const { services, slices, nodes } = copies;
+  const { services, slices, nodes, policies } = copies;
   const rules = createServiceRules({ ...options, log }, copies);
   const balancers = createBalancers({ ...options, log }, copies);
   const routes = createApplier({
@@ -113,9 +123,11 @@ export function createProxy(options: ProxyOptions): Proxy {
     },
   });
   let isStopped = false;
+  let isSynced = false;
 
   async function own(): Promise<void> {
-    await Promise.all([services.synced(), slices.synced(), nodes.synced()]);
+    await Promise.all([services.synced(), slices.synced(), nodes.synced(), policies.synced()]);
+    isSynced = true;
     await dataplane.acquire();
     log.info('this node owns the data plane of its host');
     services.onChange((_, service, previous) => {
@@ -131,11 +143,15 @@ export function createProxy(options: ProxyOptions): Proxy {
     const onNodes = [
       whenOther(() => JSON.stringify(hostNodesOf(nodes.list(), nodeName)), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
-      whenOther(() => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node)])), balancers),
+      whenOther(
+        () => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node), blocksTraffic(node)])),
+        balancers,
+      ),
     ];
     nodes.onChange(() => {
       for (const look of onNodes) look();
     });
+    policies.onChange(whenOther(() => String(policies.list().length > 0), rules));
     rules.changed();
     routes.changed();
     balancers.start();
@@ -143,14 +159,16 @@ export function createProxy(options: ProxyOptions): Proxy {
 
   return {
     start() {
-      for (const copy of [services, slices, nodes]) copy.start();
+      for (const copy of [services, slices, nodes, policies]) copy.start();
       own().catch((error: unknown) => {
         if (!isStopped) log.error('the data plane cannot be owned', { error: messageOf(error) }, NOT_OWNED);
       });
     },
+    hasBegun: () => isSynced && (!dataplane.owns() || rules.hasTried()),
+    repair: () => rules.repair(),
     async stop() {
       isStopped = true;
-      for (const part of [rules, routes, balancers, services, slices, nodes]) part.stop();
+      for (const part of [rules, routes, balancers, services, slices, nodes, policies]) part.stop();
       await dataplane.release();
     },
   };
@@ -166,7 +184,7 @@ function whenOther(textOf: () => string, part: Pick<Applier, 'changed'>): () => 
   };
 }
 
-function createServiceRules(options: ProxyOptions, copies: Copies): Applier {
+function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { hasTried(): boolean; repair(): void } {
   const { clock, log, dataplane, nodeName, carrier } = options;
   const isCarried = carrier !== undefined && dataplane.useCarrier(carrier);
   const rulesFor = createRules();
@@ -177,7 +195,9 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier {
     [],
     SYNC_SECONDS,
   );
-  return createApplier({
+  let hasTried = false;
+  let hasChanged = false;
+  const applier = createApplier({
     clock,
     log,
     what: 'the service rules',
@@ -185,15 +205,21 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier {
     async apply() {
       if (!dataplane.owns()) return;
       const fromMs = clock.monotonicMs();
+      const isChange = hasChanged;
+      hasChanged = false;
       const [all, host] = [copies.slices.list(), hostNodesOf(copies.nodes.list(), nodeName)];
       const pauses = new Slices(clock, SERVICES_PER_SLICE);
       const wanted = await inSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
       const ofPods = isCarried ? await inSlices(podPorts.steps(all, host), pauses) : [];
       if (!dataplane.owns()) return;
-      await dataplane.applyServices(
-        isCarried ? [...wanted, ...ofPods] : wanted,
-        host.flatMap(({ ip }) => ip ?? []),
-      );
+      await dataplane
+        .applyServices(
+          isCarried ? [...wanted, ...ofPods] : wanted,
+          host.flatMap(({ ip }) => ip ?? []),
+          { podCidrs: host.map(({ podCidr }) => podCidr), hasPolicies: copies.policies.list().length > 0 },
+        )
+        .finally(() => (hasTried = true));
+      if (isChange) options.onApplied?.();
       took?.observe({}, (clock.monotonicMs() - fromMs) / 1000);
     },
     problem: {
@@ -202,6 +228,15 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier {
       blocks: 'traffic',
     },
   });
+  return {
+    ...applier,
+    changed() {
+      hasChanged = true;
+      applier.changed();
+    },
+    repair: () => applier.changed(),
+    hasTried: () => hasTried,
+  };
 }
 
 /** Announces the addresses of load balancers that this machine answers for, and answers their health checks. */
@@ -225,7 +260,8 @@ function createBalancers(
       wasCutOff = isCutOff();
       if (pool.length > 0)
         await dataplane.announce(wasCutOff ? [] : announcedBy(own, { services, nodes, pool, slicesOf: ofService }));
-      const names = new Set(hostNodesOf(copies.nodes.list(), nodeName).map(({ name }) => name));
+      const open = new Set(forTraffic(nodes).map(({ metadata }) => metadata.name));
+      const names = new Set(hostNodesOf(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
       await dataplane.applyHealthChecks(healthChecks(copies.services.list(), ofService, names));
     },
     problem: {
@@ -298,7 +334,9 @@ interface AnnouncementFacts {
 /** The addresses that the machine at `own` answers for. */
 export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
   if (own === undefined || facts.pool.length === 0) return [];
-  const healthy = facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined);
+  const healthy = forTraffic(
+    facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined),
+  );
   return facts.services.flatMap((service) => {
     const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>
       isInPool(facts.pool, ip) ? [ip] : [],

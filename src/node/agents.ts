@@ -18,6 +18,8 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { PeerState } from '#src/base/ports/transport.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { heardNow } from './silence.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
+import { bounded, problemsFrom } from '#src/api/node-problems.ts';
 
 /** Said of an agent that belonged to the cluster before a recovery or a restore. */
 const AWAITED =
@@ -38,6 +40,8 @@ export interface AgentView {
   version?: string;
   /** It reports to this server. Others know only that it answers. */
   isReported?: true;
+  /** Absent where it has none, or reports to another server. */
+  problems?: Problem[];
 }
 
 export interface AgentDoor {
@@ -91,7 +95,7 @@ export function createAgentDoor(options: {
       agent.peerAddress !== report.peerAddress ||
       agent.apiAddress !== report.apiAddress;
     if (isNews) await records.registerStart(agent.name, report);
-    reports.set(from, { ...report, atMs: clock.monotonicMs() });
+    reports.set(from, { ...report, problems: bounded(problemsFrom(report.problems)), atMs: clock.monotonicMs() });
     const keys = await renewedKeys({ ...options, nowMs: clock.wallMs() }, from, report.keys);
     if (keys === undefined) void noteCertificate(agent, report);
     const volumes = options.volumesMark();
@@ -147,6 +151,7 @@ export function createAgentDoor(options: {
     const isHeard = heard.has(member);
     const version = wire.states().find((peer) => peer.name === member)?.version;
     const unheard = isAwaited === true ? AWAITED : 'this server does not hear it';
+    const problems = isHeard ? (report?.problems ?? []) : [];
     const unready = isHeard ? report?.unready : unheard;
     return {
       name,
@@ -155,6 +160,7 @@ export function createAgentDoor(options: {
       ...(isHeard && report !== undefined ? { isReported: true } : {}),
       ...(unready === undefined ? {} : { unready }),
       ...(version === undefined ? {} : { version }),
+      ...(problems.length === 0 ? {} : { problems }),
     };
   }
 
@@ -218,6 +224,8 @@ export interface AgentReport {
   ready: boolean;
   /** Why it is not ready. */
   unready?: string;
+  /** Absent from agents of earlier releases. */
+  problems?: Problem[];
 }
 
 /** Where the servers are: the addresses of their links and of their API, by member. */

@@ -48,6 +48,8 @@ interface RoutedParts {
   rotator: Rotator;
   volumes: ServerVolumes;
   restores: Restores;
+  /** Runs the self-tests of this node. */
+  testNow: (waitMs: number) => Promise<void>;
 }
 
 export function routesOf(
@@ -68,7 +70,7 @@ export function routesOf(
 
 function clusterRoutesOf(
   ground: Allied<Ground>,
-  { duties, kubelet, rotator, volumes, restores, overview }: RoutedParts & { overview: Overviewer },
+  { duties, kubelet, rotator, volumes, restores, testNow, overview }: RoutedParts & { overview: Overviewer },
 ): Route[] {
   const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
   const { ports, config } = options;
@@ -100,7 +102,7 @@ function clusterRoutesOf(
     wire,
     status,
     overview,
-    examination: createExamination({ wire, status, examine: options.host.examine }),
+    examination: createExamination({ wire, status, testNow, examine: options.host.examine }),
     scheduling: createSchedulingView({
       membership: replica.members,
       wire,

@@ -21,7 +21,10 @@ import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/health.t
 import { parseTarget } from '#src/server/apiserver/request-info.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
-export function ingressOf({ options, own, clientOf, cache, replica, addresses }: Ground): Ingress | undefined {
+export function ingressOf(
+  { options, own, clientOf, cache, replica, addresses }: Ground,
+  onPorts: () => void,
+): Ingress | undefined {
   const { ports, config } = options;
   if (ports.companions === undefined) return undefined;
   const { hostIp, cpuMillis } = kubeletSettings(options, own.identity, addresses);
@@ -36,6 +39,7 @@ export function ingressOf({ options, own, clientOf, cache, replica, addresses }:
     acme: ports.acme && { port: ports.acme, http: ports.http, client: clientOf('system:ingress-certificates') },
     nodeName: config.name,
     host: hostIp,
+    onPorts,
     pool: config.network.loadBalancer,
     settings: { workers: usualWorkers(cpuMillis / 1000), ...config.ingress },
     onLeadership: (handle) => replica.members.onLeadership(handle),

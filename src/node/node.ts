@@ -217,9 +217,11 @@ function startWork(parts: Parts): void {
   parts.ingress?.start();
   parts.telemetry?.start();
   parts.volumes.start();
+  parts.health.start();
 }
 
 async function stopParts(parts: Parts, step: EndStep): Promise<void> {
+  parts.health.stop();
   parts.voters.stop();
   parts.silence?.stop();
   parts.registration.stop();

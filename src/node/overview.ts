@@ -11,6 +11,7 @@ import type { Peers } from '#src/base/ports/transport.ts';
 import type { NodeStatus } from './status.ts';
 import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
+import { healthFindings } from './health/findings.ts';
 
 export { leaderlessAt } from './status.ts';
 
@@ -115,6 +116,7 @@ export function createOverview(options: {
 const METHOD = 'cluster.examine';
 /** A little more than the parts of an examination have. */
 const EXAMINATION_TIMEOUT_MS = 8000;
+const SELF_TEST_MS = 4000;
 
 export interface Examination {
   /** By the name of the node. */
@@ -129,15 +131,19 @@ export interface Examiner {
 export function createExamination(options: {
   wire: Peers;
   status: () => NodeStatus;
+  /** Runs the self-tests, and waits for them no longer than this. */
+  testNow: (waitMs: number) => Promise<void>;
   /** The examination of the machine; absent in a simulated one. */
   examine: ((neighbours: readonly Neighbour[]) => Promise<Finding[]>) | undefined;
 }): Examiner {
   const { wire, status, examine } = options;
 
   async function findings(): Promise<Finding[]> {
+    const [machine = []] = await Promise.all([examine?.(neighboursIn(status())), options.testNow(SELF_TEST_MS)]);
     const now = status();
-    const machine = (await examine?.(neighboursIn(now))) ?? [];
-    return [...stateFindings(now), clockFinding(now.clockAheadMs), ...machine];
+    // That the programs for the network are there says nothing; the self-tests tell whether it works.
+    const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
+    return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
   }
 
   const ask = async (member: string): Promise<Finding[]> =>
@@ -166,8 +172,7 @@ export function createExamination(options: {
     async all() {
       const { self } = status().replica;
       const others = membersIn(status()).filter((id) => id !== self);
-      const { nodes } = await own();
-      const { answers, away } = await askEach(others, ask);
+      const [{ nodes }, { answers, away }] = await Promise.all([own(), askEach(others, ask)]);
       for (const { node, answer } of answers) nodes[nodeOf(node)] = answer;
       for (const { node, error } of away) nodes[nodeOf(node)] = [silenceOf(node, error)];
       return { nodes };

@@ -41,7 +41,7 @@ import { apiAddressOf } from './config.ts';
 import { clientAddressOf, movingAddresses, servicePortOf } from './network-address.ts';
 import { createLeaderDuties, createSealingWork, type LeaderDuties, type SealingWork } from './duties.ts';
 import type { Allied, FederationPart } from './federation.ts';
-import { tellNode, tellProgram, leaderlessAt, unreadyReason } from './status.ts';
+import { tellNode, tellProgram, leaderlessAt, memberStateOf, unreadyReason } from './status.ts';
 import { SEALED_PLACES } from './own-certificates.ts';
 import { createRegistration, type Registration } from './registration.ts';
 import { versionInfo } from './options.ts';
@@ -53,11 +53,14 @@ import { ingressOf, ownMetricApisOf, telemetryOf, type OwnMetricApis } from './c
 import { createAgentDoor, type AgentDoor } from './agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
 import { agentOf, groundOf, type Beginning, type Ground } from './ground.ts';
-import { dnsOf, kubeletOf, podNetworkOf, proxyOf } from './pod-parts.ts';
+import { dnsOf, healthOf, kubeletOf, podNetworkOf, proxyOf } from './pod-parts.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import type { Health } from './health/health.ts';
+import { problemText } from '#src/base/problems.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
 
 export interface Parts {
   own: NodeIdentity;
@@ -71,6 +74,7 @@ export interface Parts {
   network: PodNetwork;
   proxy: Proxy;
   dns: Dns;
+  health: Health;
   /** The proxy for Ingresses; absent: this node cannot start one. */
   ingress: Ingress | undefined;
   /** Absent: this node keeps no history. */
@@ -106,7 +110,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   const network = podNetworkOf(ground);
   const dns = dnsOf(ground);
   const kubelet = kubeletOf(ground, { dns, network });
-  const ingress = ingressOf(ground);
+  const ingress = ingressOf(ground, () => health.changed());
   const telemetry = telemetryOf(ground, { kubelet, ingress });
   const metricApis = telemetry && ownMetricApisOf(ground, telemetry);
   const volumes = serverVolumesOf(ground);
@@ -134,6 +138,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     rotator,
     volumes,
     restores: backups.restores,
+    testNow: (waitMs) => health.runNow(waitMs),
     gate: () => apiServer.gate,
   });
   const silence =
@@ -155,6 +160,14 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   });
   tellProgram(kubelet.metrics, { version: versionInfo(options.host.commit), processFacts: options.processFacts });
   const diskRoom = createDiskRoom(ports);
+  const proxy = proxyOf(ground, {
+    client: ground.clientOf('system:kube-proxy'),
+    isCutOff: silence && (() => silence.isCutOff()),
+    onApplied: () => health.changed(),
+  });
+  const health: Health = healthOf(ground, { kubelet, proxy, dns, ingress, telemetry }, () =>
+    memberStateOf(replica.members, wire, diskRoom),
+  );
   const auditLog = config.audit && createAuditLog({ ...ports, settings: config.audit });
   const apiServer: ApiServer = apiServerOf(ground, { routes, auditLog, ingress, metricApis });
   return {
@@ -174,10 +187,8 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     duties,
     network,
     dns,
-    proxy: proxyOf(ground, {
-      client: ground.clientOf('system:kube-proxy'),
-      isCutOff: silence && (() => silence.isCutOff()),
-    }),
+    proxy,
+    health,
     silence,
     ingress,
     telemetry,
@@ -281,6 +292,8 @@ function apiServerOf(
   }: Pick<Parts, 'auditLog' | 'ingress'> & { routes: Route[]; metricApis: OwnMetricApis | undefined },
 ): ApiServer {
   const { ports, config } = options;
+  const problemsText = (isMeant: (problem: Problem) => boolean): string | undefined =>
+    ports.log.problems.list().filter(isMeant).map(problemText).join(' ') || undefined;
   return createApiServer({
     http: access.http,
     clock: ports.clock,
@@ -293,7 +306,14 @@ function apiServerOf(
       describe: options.describe,
     },
     outage: () => leaderlessAt(replica.members, wire),
-    readinessChecks: [{ name: 'consensus', check: () => unreadyReason(replica.members, wire) }],
+    readinessChecks: [
+      { name: 'consensus', check: () => unreadyReason(replica.members, wire) },
+      {
+        name: 'problems',
+        check: () => problemsText((problem) => problem.blocks !== undefined),
+        warning: () => problemsText((problem) => problem.blocks === undefined),
+      },
+    ],
     extraRoutes: routes,
     computed: metricApis,
     clusters: federation.clusters,

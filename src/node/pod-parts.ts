@@ -17,6 +17,10 @@ import { kubeletSettings } from './kubelet-settings.ts';
 import type { Links } from './links.ts';
 import type { NodeOptions } from './options.ts';
 import { createSurroundings } from './setting-values.ts';
+import type { Ingress } from '#src/network/ingress/ingress.ts';
+import type { Telemetry } from '#src/telemetry/telemetry.ts';
+import { createHealth, type Health, type MemberState } from './health/health.ts';
+import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
 
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
 
@@ -105,10 +109,10 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
 
 export function proxyOf(
   { options: { ports, config }, own, cache, peers, metrics }: PodGround,
-  { client, isCutOff }: { client: Client; isCutOff: (() => boolean) | undefined },
+  given: { client: Client; isCutOff: (() => boolean) | undefined; onApplied: () => void },
 ): Proxy {
   return createProxy({
-    ...{ client, cache, metrics, isCutOff },
+    ...{ ...given, cache, metrics },
     clock: ports.clock,
     random: ports.random,
     log: ports.log,
@@ -116,5 +120,23 @@ export function proxyOf(
     nodeName: config.name,
     balancerAddresses: movingAddresses(config, own.identity),
     carrier: ({ node, ...place }, port) => peers.openStream(node, 'kubelet.dial', { ...place, port }),
+  });
+}
+
+export function healthOf(
+  { options: { ports }, cache, metrics }: PodGround,
+  parts: { kubelet: Kubelet; proxy: Proxy; dns: Dns; ingress?: Ingress | undefined; telemetry: Telemetry | undefined },
+  member: () => MemberState,
+): Health {
+  const { clock, log, dataplane, prober } = ports;
+  const { kubelet, proxy, dns, ingress, telemetry } = parts;
+  return createHealth({
+    ...{ clock, log, metrics, member },
+    probes: [
+      networkProbe({ clock, dataplane, cache, proxy, dns }),
+      ...(ingress ? [ingressProbe(ingress, prober)] : []),
+      ...(telemetry ? [telemetryProbe(telemetry)] : []),
+    ],
+    onChange: () => kubelet.problemsChanged(),
   });
 }

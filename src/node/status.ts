@@ -12,10 +12,13 @@ import type { AgentDoor, AgentView } from './agents.ts';
 import { clockAheadMs, type DiskRoom } from './silence.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
+import type { Health, HealthReport, MemberState } from './health/health.ts';
 
 const READY_LAG_MAX_ENTRIES = 1000;
+const IMPAIRED = 'its log was damaged; it does not lead until the leader has refilled it';
 
-export interface NodeStatus {
+/** Nodes of earlier releases report no problems and no self-tests. */
+export interface NodeStatus extends Partial<HealthReport> {
   name: string;
   pid: number;
   version: string;
@@ -66,6 +69,7 @@ interface StatusSources {
   voters: VoterManager;
   agents: AgentDoor;
   diskRoom: DiskRoom;
+  health: Pick<Health, 'report'>;
   clients: string | undefined;
   /** Members that belong to another cluster now (registration.ts). */
   estranged: readonly string[];
@@ -99,6 +103,15 @@ export function statusOf(of: StatusSources): NodeStatus {
     absent: absentOf(members),
     zones,
     held: [...held],
+    ...of.health.report(),
+  };
+}
+
+export function memberStateOf(membership: Membership, wire: Wire, room: DiskRoom): MemberState {
+  const { leader, alarms, impaired } = withRoom(membership.status(), room);
+  return {
+    cutOff: leader === undefined ? leaderlessAt(membership, wire) : undefined,
+    alarms: [...alarms, clockOf(wire).clockAlarm ?? [], impaired ? IMPAIRED : []].flat(),
   };
 }
 

@@ -103,8 +103,14 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       await podsRun(lab, other, 1);
       await isNamed(t, lab, other, lab.port + 10);
       const ours = clusterIdOf(a);
-      const theirs = await tracesOf(lab, clusterIdOf(other));
-      t.deepEqual(await tracesOf(lab, ours), { links: 5, tables: 1 }, 'a bridge and four Pods');
+      // Each node makes a link for its self-test a moment after its start.
+      const untilLinks = (clusterId: string, count: number) =>
+        eventually(`${count} links`, 20_000, async () => {
+          const traces = await tracesOf(lab, clusterId);
+          return traces.links === count && traces;
+        });
+      const theirs = await untilLinks(clusterIdOf(other), 3);
+      t.is((await untilLinks(ours, 7)).tables, 1, 'a bridge, four Pods and two self-tests');
       const ofB = podProcesses(b).length;
       t.true(ofB > 0);
 
@@ -113,7 +119,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       t.is(killed.code, 0, killed.stderr);
       t.deepEqual(podProcesses(a), []);
       t.is(podProcesses(b).length, ofB, 'the Pods of the other node go on');
-      t.deepEqual(await tracesOf(lab, ours), { links: 3, tables: 1 }, 'and keep their network');
+      t.is((await untilLinks(ours, 4)).tables, 1, 'and keep their network');
 
       // Without a quorum, too: nobody is asked.
       const running = await lab.tool('down', '--data', b);

@@ -122,7 +122,11 @@ async function freePorts(): Promise<number> {
 
 export const createLab = (options: LabOptions): Promise<Lab> => inTurn((turn) => makeLab(options, turn));
 
-async function makeLab(options: LabOptions, turn: Ownership): Promise<Lab> {
+/** For a test that holds one turn for many labs, which mostly wait. */
+export const createLabWithoutTurn = (options: LabOptions): Promise<Lab> =>
+  makeLab(options, { release: () => Promise.resolve() });
+
+async function makeLab(options: LabOptions, turn: Pick<Ownership, 'release'>): Promise<Lab> {
   reap();
   const id = `${PREFIX}${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
   const directory = mkdtempSync(join(tmpdir(), `${id}-`));

@@ -142,6 +142,33 @@ export interface PolicyPort {
   to?: number;
 }
 
+/** What the owner of the data plane knows beside the Services. */
+export interface ServiceSurroundings {
+  /** The ranges of this machine's nodes; each gets a Service for its self-test. */
+  podCidrs: readonly string[];
+  /** The cluster has NetworkPolicies, which a proxy in userspace would bypass. */
+  hasPolicies: boolean;
+}
+
+export interface NetworkTest {
+  /** The Service of the API; absent: it does not exist. */
+  service?: { ip: string; port: number } | undefined;
+  /** A name that the server at IP:PORT must resolve; absent: DNS is not tested. */
+  dns?: { server: string; name: string } | undefined;
+}
+
+export interface TestResult {
+  /** `pending`: it cannot run yet, and is tried again soon. */
+  result: 'passed' | 'failed' | 'pending' | 'not measured';
+  /** What was tried and what happened, or why it was not tried. */
+  detail: string;
+}
+
+export interface NetworkTestResults {
+  services: TestResult;
+  dns: TestResult;
+}
+
 export interface Dataplane {
   capabilities(): Promise<DataplaneCapabilities>;
   /**
@@ -162,7 +189,9 @@ export interface Dataplane {
    * Replaces all Service rules atomically; only the owner calls it. `nodeIps`: the addresses of this machine's nodes, at which
    * node ports answer, too.
    */
-  applyServices(services: ServicePort[], nodeIps?: readonly string[]): Promise<void>;
+  applyServices(services: ServicePort[], nodeIps?: readonly string[], around?: ServiceSurroundings): Promise<void>;
+  /** Tries a Service address and DNS by the path that Pods use; each node calls it. Rejects when the test itself cannot run. */
+  selfTest(request: NetworkTest): Promise<NetworkTestResults>;
   /** Routes to the Pods of all other machines, in place of all earlier ones; only the owner calls it. Cheap when nothing differs. */
   applyRoutes(routes: readonly PodRoute[]): Promise<void>;
   /**

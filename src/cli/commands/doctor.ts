@@ -1,13 +1,17 @@
 /** `kontiki doctor`: what is wrong on the machines of a cluster, or on this one before it has a node. */
-import { existsSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/overview.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
+import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { findingLines, gathered, hasErrors } from '../machine/preflight.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { readProblemsFile } from '#src/host/problems-file.ts';
+import { healthFindings } from '#src/node/health/findings.ts';
+import { agentStatusIn } from '../local/processes.ts';
+import { clusterStatus, type ClusterStatus } from './status.ts';
 
 /** For all members, several at a time, each of which has some seconds. */
 const TIMEOUT_MS = 60_000;
@@ -46,11 +50,28 @@ async function examined(layout: Layout): Promise<Examination['nodes']> {
         if (said !== undefined) nodes[node.name]?.push(...(said.nodes[node.name] ?? []));
       }),
     );
+    for (const { name, problems } of await agentProblems(layout, shape)) nodes[name] ??= healthFindings({ problems });
     return nodes;
   } catch (error) {
     if (!isFault(error) || !ALONE.includes(error.code)) throw error;
-    return { [HERE]: [clusterFinding(error), ...(await examineAlone(layout))] };
+    return { ...lastKnown(layout), [HERE]: [clusterFinding(error), ...(await examineAlone(layout))] };
   }
+}
+
+const agentProblems = async (layout: Layout, shape: Shape): Promise<ClusterStatus['health']> =>
+  (await clusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
+
+/** What the nodes of this machine have written down, for when none can be asked. */
+function lastKnown({ directory }: Layout): Examination['nodes'] {
+  const agent = agentStatusIn(directory);
+  if (agent !== undefined) return { [agent.name]: healthFindings(agent) };
+  const inner = existsSync(join(directory, 'cluster.json')) ? readdirSync(directory) : [];
+  const all = ['', ...inner].map(
+    (name) => [`${name || 'this node'}, when it last ran`, readProblemsFile(join(directory, name))] as const,
+  );
+  return Object.fromEntries(
+    all.flatMap(([name, problems]) => (problems.length === 0 ? [] : [[name, healthFindings({ problems })]])),
+  );
 }
 
 /** A machine without a cluster is examined before it gets one. */

@@ -29,6 +29,7 @@ import {
 } from '#src/network/ingress/ways.ts';
 import { GROUP } from '#src/network/ingress/gateway/objects.ts';
 import { isFault } from '#src/base/fault.ts';
+import { problemLines, problemsConcerning, withProblems } from '#src/dashboard/why/node-problems.ts';
 
 const TIMEOUT_MS = 10_000;
 
@@ -74,9 +75,14 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
 async function explain(get: Get, flow: Flow): Promise<Verdict> {
   const facts = await factsFrom(get);
   const { from, to, port } = flow;
-  return isClustersetName(to.name)
+  const verdict = isClustersetName(to.name)
     ? await explainClusterset(get, facts, { from, to: to.name, port })
     : explainFlow(facts, flow);
+  const sender = facts.pods.find(
+    ({ metadata }) => metadata.namespace === from.namespace && metadata.name === from.name,
+  );
+  const own = facts.nodes.filter(({ metadata }) => metadata.name === sender?.spec?.nodeName);
+  return withProblems(verdict, problemsConcerning('Service', own));
 }
 
 async function factsFrom(get: Get): Promise<FlowFacts> {
@@ -158,11 +164,13 @@ async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict> {
       ({ metadata, ...one }) =>
         `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${classNameOf({ metadata, ...one }) ?? 'none'}`,
     );
-  return explainUrl(url, {
+  const verdict = explainUrl(url, {
     ...{ services, pods, describe, nowMs: Date.now(), table: joined(table, made.part), ways: waysOf(made, around) },
     leftOut: [...elsewhere, ...leftOut(url.hostname, made, objects)],
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...routeProblems(made) },
   });
+  // Another node may serve it, so no problem of one decides.
+  return { ...verdict, steps: [...verdict.steps, ...problemLines(problemsConcerning('Ingress', nodes))] };
 }
 
 /** Of Ingresses that may have a say about the host: a login or a certificate that is missing changes what happens. */

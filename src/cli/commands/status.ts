@@ -23,6 +23,10 @@ import { asTyped } from '../self.ts';
 import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { evictionLines } from './status-evictions.ts';
 import { poorVolumes } from './volume.ts';
+import { problemText } from '#src/base/problems.ts';
+import { readProblemsFile } from '#src/host/problems-file.ts';
+import { isStateOfMember } from '#src/node/health/health.ts';
+import type { NodeHealth } from '../local/health-lines.ts';
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
@@ -60,6 +64,8 @@ export interface ClusterStatus {
   decisions: { atMs: number; reason: string }[];
   /** Problems of single nodes: STATE_DIVERGED, DISK_FULL, CLOCK_APART, a damaged log that is being refilled. */
   alarms: string[];
+  /** The problems and self-tests of each node that reports them. */
+  health: NodeHealth[];
   /** Nodes whose disk is slow: the cluster works, and each write to it may wait for them. */
   slowDisks: string[];
   /** Nodes whose links lose packets. */
@@ -100,6 +106,7 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
     absent: leader?.absent ?? [],
     decisions: voice?.decisions ?? [],
     alarms: [...answers.values()].flatMap(alarmsOf),
+    health: healthIn(layout, shape, view),
     slowDisks: slowDisksOf(
       [...answers.values()].flatMap(({ replica }) => (replica.stalled === undefined ? replica : [])),
     ),
@@ -130,6 +137,18 @@ function outageOf(shape: Shape, { answers, troubles }: View): string {
     shape,
     [...troubles].map(([name, why]) => `${name}: ${why}`),
   ).message;
+}
+
+/** A node of this machine that runs and does not answer has left its problems in a file. */
+function healthIn(layout: Layout, shape: Shape, view: View): NodeHealth[] {
+  const silent = shape.nodes.filter(
+    ({ name }) => !shape.partial && !view.answers.has(name) && runningPid(layout, name) !== undefined,
+  );
+  return [
+    ...[...view.answers.values()].map(({ name, problems = [], selfTests = [] }) => ({ name, problems, selfTests })),
+    ...agentsIn(view).map(({ name, problems = [] }) => ({ name, problems })),
+    ...silent.map(({ name }) => ({ name, problems: readProblemsFile(layout.data(name)) })),
+  ].toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
 /** An agent reports to one server, which knows best how it is. */
@@ -284,6 +303,8 @@ export async function statusCommand(args: string[]): Promise<number> {
     );
     if (status.survival !== null) say(`\n${status.survival}`);
     for (const alarm of status.alarms) say(`ALARM ${alarm}`);
+    for (const { name, problems = [] } of status.health)
+      for (const problem of problems) if (!isStateOfMember(problem)) say(`PROBLEM ${name}: ${problemText(problem)}`);
     for (const sentence of [...status.slowDisks, ...status.poorLinks]) say(sentence);
     for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) say(`ALERT ${alert}`);
     if ((alerts?.length ?? 0) > ALERTS_SHOWN) say(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);

@@ -50,6 +50,7 @@ import { PLAIN_FLAGS } from './node-settings.ts';
 import { clusterStatus, removedText, type ClusterStatus } from './status.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { readSettings } from '#src/host/user-files.ts';
+import { printHealth } from '../local/health-lines.ts';
 
 interface LocalDefaults {
   nodes: number;
@@ -257,7 +258,13 @@ function line(mark: string, name: string, text: string): void {
   console.log(`  ${mark} ${name.padEnd(11)} ${text}`);
 }
 
-function tell(layout: Layout, shape: Shape, times: NodeTimes, { status, missing }: Started, elapsedMs: number): void {
+async function tell(
+  layout: Layout,
+  shape: Shape,
+  times: NodeTimes,
+  { status, missing }: Started,
+  elapsedMs: number,
+): Promise<void> {
   const running = status.nodes.filter(({ name }) => !missing.has(name));
   const names = running.map((node) => node.name).join(' ');
   const pids = running.map((node) => node.pid).join(' ');
@@ -270,6 +277,8 @@ function tell(layout: Layout, shape: Shape, times: NodeTimes, { status, missing 
   );
   for (const [name, why] of missing) line('!', name, asTyped(why));
   line('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
+  const isRunning = ({ name }: { name: string }): boolean => running.some((node) => node.name === name);
+  await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), line);
   line(' ', 'reached by', "this machine only, Ingresses too; '--host ADDRESS' makes a cluster for others");
   line(
     '✔',
@@ -390,7 +399,7 @@ export async function upCommand(args: string[]): Promise<number> {
       for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
     throw error;
   }
-  tell(layout, shape, timesOf(layout, shape, outcome.status.leader), outcome, performance.now() - started);
+  await tell(layout, shape, timesOf(layout, shape, outcome.status.leader), outcome, performance.now() - started);
   if (flags.values['detach']) return 0;
   return await stayUntilInterrupted(layout, signal, flags.values['keep'] === true);
 }

@@ -15,6 +15,7 @@ import { writeClusterFile, AGENT_STATUS } from '#src/host/cluster-files.ts';
 import type { Layout } from './layout.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
+import { problemText } from '#src/base/problems.ts';
 
 const POLL_MS = 30;
 /** A killed process that has a low priority on a busy machine needs a while to end. */
@@ -228,6 +229,7 @@ export function tellAgentStatus(agent: WrittenStatus, isJson: boolean): number {
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it asks ${server}`}`);
+    for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
     const places = Object.entries(apis).map(([member, address]) => `${nodeOf(member)} at https://${address}`);
     console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);
   }

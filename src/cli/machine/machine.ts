@@ -19,6 +19,7 @@ import { isAgentSettings } from '../joined.ts';
 import { KONTIKI } from '../self.ts';
 import type { Settings } from './preflight.ts';
 import { shellWord } from '../usage.ts';
+import { printHealth } from '../local/health-lines.ts';
 
 const TOKEN_SECONDS = 3600;
 const TIMEOUT_MS = 15_000;
@@ -96,6 +97,7 @@ export async function startMachine(directory: string, settings?: Settings): Prom
   );
   if (status === 'agent') {
     tellAgent({ layout, line, pid });
+    await printHealth(() => Promise.resolve([agentStatusIn(layout.directory) ?? []].flat()), line);
     return 0;
   }
   const through =
@@ -106,6 +108,7 @@ export async function startMachine(directory: string, settings?: Settings): Prom
     `${status.name} serves the API at https://${status.apis?.[status.name] ?? ''} (pid ${pid})${through}`,
   );
   line('✔', 'cluster', `leader ${status.replica.leader ?? '-'}; ${sharesOf(status)}`);
+  await printHealth(async () => [await untilReady(layout, node)], line);
 
   const address = status.apis?.[status.name] ?? '';
   const where = shellWord(layout.directory);

@@ -7,6 +7,7 @@ import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, type ResourceRef } from '#src/api/resources.ts';
+import { problemLines, type NodeProblem } from './node-problems.ts';
 
 /** The scheduler's explanation why a Pod is, or is not, placed. */
 export interface Placement {
@@ -67,8 +68,9 @@ const STEPS_SHOWN = 3;
 const NODES_SHOWN = 5;
 
 /** An explanation for people: from the object to the cause, then what helps. */
-export function explanationText({ chain, remedy }: Explanation): string {
+export function explanationText({ chain, remedy, problems = [] }: Explanation): string {
   const lines = chain.flatMap((link, depth) => linkLines(link).map((line) => `${'  '.repeat(depth)}${line}`));
+  if (problems.length > 0) lines.push('', ...problemLines(problems));
   if (remedy !== undefined) lines.push('', `What helps: ${remedy}`);
   return lines.join('\n');
 }
@@ -241,6 +243,8 @@ export interface Link {
 export interface Explanation {
   /** The objects from the one that was asked for to the one that is the cause. */
   chain: Link[];
+  /** What nodes have observed that concerns these objects; absent: nothing, or the user may not read Nodes. */
+  problems?: NodeProblem[];
   /** The remedy, in one sentence. */
   remedy?: string;
 }

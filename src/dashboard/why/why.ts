@@ -39,6 +39,8 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { isAsking } from '#src/network/ingress/acme/wanted.ts';
 import { explainEmpty } from './urls.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { isConcerned, problemsConcerning, type NodeProblem } from './node-problems.ts';
 
 /**
  * Explains why a Gateway or a route of Gateway API leads nowhere: its class, its own conditions, the Services and Pods behind it.
@@ -187,14 +189,35 @@ export async function explain(
   const chain: Link[] = spread?.chain ?? [];
   let remedy: string | undefined;
   const seen = new Set<string>();
+  let last: Named = named;
   while (named !== undefined && chain.length < STEPS_MAX && !seen.has(named.object.metadata?.uid ?? '')) {
     seen.add(named.object.metadata?.uid ?? '');
     const { link, finding } = await linkOf(named, sources, look);
     chain.push(link);
     remedy = finding.remedy ?? remedy;
+    last = named;
     named = finding.next;
   }
-  return { chain, ...(remedy === undefined ? {} : { remedy }) };
+  const problems = await problemsFor(last, look);
+  const end = chain.at(-1);
+  // The objects say what should be; the nodes have tried it.
+  if (end !== undefined && end.waitsFor === undefined && problems.length > 0)
+    end.state = `${end.state}, but ${last.kind.kind === 'Node' ? 'it has' : 'a node reports'} a problem`;
+  return { chain, ...(problems.length === 0 ? {} : { problems }), ...(remedy === undefined ? {} : { remedy }) };
+}
+
+/** A Pod depends on its own node, or on all while it has none; a Service or an Ingress depends on all. */
+async function problemsFor({ kind, object }: Named, look: Look): Promise<NodeProblem[]> {
+  if (kind.custom !== undefined || !isConcerned(kind.kind)) return [];
+  if (kind.kind === 'Node') return problemsConcerning('Node', [object as Node]);
+  const own = kind.kind === 'Pod' ? (object as Pod).spec?.nodeName : undefined;
+  try {
+    const nodes = own ? [await look.get(look.kind('nodes'), own, '')] : await look.list('nodes', '');
+    return problemsConcerning(kind.kind, nodes as Node[]);
+  } catch (error) {
+    if (isApiError(error, 'Forbidden') || isApiError(error, 'NotFound')) return [];
+    throw error;
+  }
 }
 
 async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ link: Link; finding: Finding }> {

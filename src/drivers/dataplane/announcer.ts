@@ -11,6 +11,15 @@ import { networkInterfaces } from 'node:os';
 import { loadFfi } from '../system/ffi.ts';
 import { createServer, type Server } from 'node:http';
 import { isFault } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_HEALTH_CHECK: ExpiringProblemKind = {
+  part: 'load-balancers',
+  effect: 'The load balancer of that Service gets no answer to its health check here.',
+  remedy: 'Free the port.',
+  afterMs: 0,
+  expiresMs: 45_000,
+};
 
 /** A machine whose node process has died has it for so long beside the one that has taken over. Clients of both are served. */
 export const ADDRESS_SECONDS = 10;
@@ -173,7 +182,11 @@ export function createHealthChecks(log: Log): HealthChecks {
       response.end(JSON.stringify(body));
     });
     entry.server.on('error', (error) => {
-      log.warn('a health check of a Service cannot be served', { port: check.port, error: error.message });
+      log.warn(
+        'a health check of a Service cannot be served',
+        { port: check.port, error: error.message },
+        NO_HEALTH_CHECK,
+      );
       servers.delete(check.port);
     });
     entry.server.listen(check.port).unref();

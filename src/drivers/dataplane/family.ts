@@ -35,7 +35,7 @@ export const IPV6: Family = {
   bits: 128,
 };
 
-const ipv4Number = (ip: string): number => ip.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
+export const ipv4Number = (ip: string): number => ip.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
 
 /**
  * Returns a test for addresses of this range, of the same family. It runs for every endpoint, so it avoids large numbers where

@@ -8,9 +8,12 @@ import { devicePrefix } from './devices.ts';
 import { asRouted, routedIpv6Ranges, routedRanges } from './routes.ts';
 import { familiesOf } from './family.ts';
 import { PASSING_MARK, tableName } from './ruleset.ts';
+import { reportRestored } from './restored.ts';
 
 /** The kernel's IPv6 settings. A kernel without IPv6 lacks this directory. */
 const IPV6_SETTINGS = '/proc/sys/net/ipv6/conf';
+
+const IP_FORWARD = '/proc/sys/net/ipv4/ip_forward';
 
 type OwnRanges = Pick<NodeNetwork, 'nodeIp' | 'serviceCidr' | 'clusterPodCidr'>;
 
@@ -53,7 +56,7 @@ export async function prepareHost(ip: string, network: NodeNetwork): Promise<voi
     `link set dev lo up`,
     ...ownRoutes(device, network).map(([, route]) => route),
   ]);
-  set('/proc/sys/net/ipv4/ip_forward', '1');
+  set(IP_FORWARD, '1');
   if (!network.ipv6) return;
   forwardIpv6();
   set(`${IPV6_SETTINGS}/${device}/disable_ipv6`, '0');
@@ -61,6 +64,14 @@ export async function prepareHost(ip: string, network: NodeNetwork): Promise<voi
     `address replace ${network.ipv6.nodeIp}/128 dev ${device} nodad`,
     ...ownRoutes(device, network.ipv6).map(([, route]) => route),
   ]);
+}
+
+/** Switches forwarding on again where another program has switched it off. Faults: DATAPLANE_SYSCTL. */
+export function keepForwarding({ ipv6 }: NodeNetwork, log: Log): void {
+  if (set(IP_FORWARD, '1')) reportRestored(log, 'net.ipv4.ip_forward was set to 0');
+  if (ipv6 === undefined || readFileSync(`${IPV6_SETTINGS}/all/forwarding`, 'utf8').trim() === '1') return;
+  forwardIpv6();
+  reportRestored(log, 'net.ipv6.conf.all.forwarding was set to 0');
 }
 
 /**
@@ -107,9 +118,12 @@ function forwardIpv6(): void {
   set(`${IPV6_SETTINGS}/all/forwarding`, '1');
 }
 
-function set(file: string, value: string): void {
+/** Returns true if the setting had another value. */
+function set(file: string, value: string): boolean {
   try {
-    if (readFileSync(file, 'utf8').trim() !== value) writeFileSync(file, value);
+    if (readFileSync(file, 'utf8').trim() === value) return false;
+    writeFileSync(file, value);
+    return true;
   } catch (error) {
     throw new Fault(
       'DATAPLANE_SYSCTL',

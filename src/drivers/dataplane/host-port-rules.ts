@@ -12,6 +12,13 @@ import { run } from '../system/commands.ts';
 import { familiesOf, inFamily, IPV4, IPV6, isOfRange, type Family } from './family.ts';
 import { policyTableName } from './policy-ruleset.ts';
 import { DNS_PORT, loopbackChains, tableName } from './ruleset.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_APPLIED: ProblemKind = {
+  part: 'host-ports',
+  effect: 'Host ports of Pods on this node may not answer.',
+  afterMs: 0,
+};
 
 /** A port that leads to the Pod at `ip`. */
 export interface LedPort extends HostPort {
@@ -164,9 +171,13 @@ export function createHostPortProgram(options: {
 
   /** Writes are done in sequence, each with the ports that are wanted by then. */
   function write(): Promise<void> {
-    writing = writing.then(writeNow).catch((error: unknown) => {
-      log.warn('the rules of host ports could not be applied; trying again', { error: messageOf(error) });
-    });
+    writing = writing.then(writeNow).then(
+      () => log.problems.ended(NOT_APPLIED),
+      (error: unknown) => {
+        log.problems.failed(NOT_APPLIED, messageOf(error));
+        log.warn('the rules of host ports could not be applied; trying again', { error: messageOf(error) });
+      },
+    );
     return writing;
   }
 

@@ -1,35 +1,64 @@
 /**
  * The data plane of a privileged node: a routed point-to-point veth per Pod, host routes, and
  * Services as nftables maps. The same for every container engine.
- * Read next: attach.ts (the link of a Pod), host-network.ts (bridge and settings), ruleset.ts (Services), routes.ts (other
- * machines), policy-ruleset.ts.
+ * Read next: attach.ts (the link of a Pod), host-network.ts (bridge and settings), service-families.ts (Services),
+ * routes.ts (other machines), policy-program.ts, self-test.ts.
  */
 import { readlink } from 'node:fs/promises';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import type { Dataplane, NodeNetwork, PodAttachment, ServicePort, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NodeNetwork, PodAttachment, TestResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { assert, Fault, messageOf } from '#src/base/fault.ts';
 import { createAnnouncer, createFlowCleaner, createHealthChecks } from './announcer.ts';
 import { attach } from './attach.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { deviceOf, devicePrefix } from './devices.ts';
-import { familyOf, inFamily, IPV4, IPV6, familiesOf } from './family.ts';
-import { createHostPortProgram, type HostPortRules, type HostPortProgram } from './host-port-rules.ts';
+import { familyOf } from './family.ts';
+import { createHostPortProgram, type HostPortRules } from './host-port-rules.ts';
 import {
   hasDevice,
   hasKernelIpv6,
   ipBatch,
   ipv6TableOf,
+  keepForwarding,
   keepOwnRoutes,
   prepareHost,
-  firewallLimits,
-  openForwarding,
 } from './host-network.ts';
-import { createOwnership, hasIpv6, removeClusterNetwork, removeIpv6, type Ownership } from './remains.ts';
+import { createOwnership, hasIpv6, removeClusterNetwork, type Ownership } from './remains.ts';
 import { createPaths, createRouteKeeper } from './routes.ts';
 import { createWireguard, type Wireguard } from './wireguard.ts';
-import { createServiceProgram } from './service-program.ts';
-import { policyRuleset, policyTableName } from './policy-ruleset.ts';
+import { createServiceFamilies } from './service-families.ts';
+import { createPolicyProgram } from './policy-program.ts';
+import { createFirewallWatch } from './firewall-watch.ts';
+import { tableName } from './ruleset.ts';
+import { createPodView, selfTestService } from './self-test.ts';
+import { attempt, observe } from '#src/base/problems.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+
+const UNREACHED: ProblemKind = {
+  part: 'pod-routes',
+  effect: 'Pods on this machine do not reach those of other machines.',
+  afterMs: 30_000,
+};
+
+const STALE_FLOWS: ProblemKind = {
+  part: 'conntrack',
+  effect: 'A UDP client that keeps its socket gets no answer from a Service after its Pod was replaced.',
+  remedy: 'Repair or reinstall conntrack.',
+  afterMs: 0,
+};
+
+const NO_OWN_ROUTES: ProblemKind = {
+  part: 'pod-routes',
+  effect: 'This machine does not reach Services.',
+  afterMs: 0,
+};
+
+const NOT_ATTACHED: ExpiringProblemKind = {
+  part: 'pod-network',
+  effect: 'New Pods on this node do not start.',
+  expiresMs: 60_000,
+};
 
 interface Tools {
   ip: string;
@@ -118,15 +147,23 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const wireguard = createWireguard(tools.ip);
   const routes = createRouteKeeper({ ip: tools.ip, bridge: findProgram('bridge') }, paths, wireguard);
   const firewalls = createFirewallWatch(tools.nft, log);
-  const services = createServiceFamilies(tools, log);
+  const owns = (): boolean => ownership?.owns() ?? false;
+  const services = createServiceFamilies(tools, log, owns);
   const announcer = createAnnouncer(tools, log);
   const health = createHealthChecks(log);
   const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
-  const policies = createPolicyProgram(tools.nft, hostPorts);
+  const policies = createPolicyProgram(tools.nft, hostPorts, log);
+  const podView = createPodView({ nsenter: tools.nsenter, attach: connect });
+  let hasPassed = false;
 
   function known(): NodeNetwork {
     assert(network, 'prepareNode comes before every other call of the data plane');
     return network;
+  }
+
+  async function connect(pod: PodAttachment): Promise<void> {
+    const link = { ...(await linkOf(pod, known())), mtu: await paths.uplinkMtu(), network: known() };
+    if (!(await attach(tools, pod, link))) log.info('node ports do not answer on 127.0.0.1', { device: link.device });
   }
 
   /** Does work that only the owner of the data plane may do. */
@@ -160,15 +197,22 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       known();
       await ownership?.acquire();
       // The owner of the lock has to do the work, since no other process can. It is tried again with the rules of the Services.
-      await firewalls.tryToPass(known());
+      await firewalls.pass(known());
     },
-    owns: () => ownership?.owns() ?? false,
+    owns,
     claimAddress: (ip) =>
       ipBatch(tools.ip, [`address replace ${ip}/${familyOf(ip).bits} dev ${devicePrefix(known().clusterId)}`]),
     useCarrier: () => false,
     async attachPod(pod) {
-      const link = { ...(await linkOf(pod, known())), mtu: await paths.uplinkMtu(), network: known() };
-      if (!(await attach(tools, pod, link))) log.info('node ports do not answer on 127.0.0.1', { device: link.device });
+      try {
+        await connect(pod);
+        log.problems.ended(NOT_ATTACHED);
+      } catch (error) {
+        log.problems.failed(NOT_ATTACHED, messageOf(error));
+        // The next self-test finds out whether any Pod can be connected.
+        podView.close();
+        throw error;
+      }
       await hostPorts.connected(pod);
     },
     async detachPod(podUid) {
@@ -176,14 +220,30 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       hostPorts.disconnected(podUid);
       if (hasDevice(device)) await run(tools.ip, ['link', 'del', 'dev', device]);
     },
-    applyServices: (wanted) =>
+    applyServices: (wanted, nodeIps = [], around) =>
       asOwner('applies rules', async () => {
-        await services.apply(known(), wanted);
-        await keepOwnRoutes(tools.ip, known(), log);
-        await forgetFlows?.(wanted);
+        await services.apply(known(), wanted, { nodeIps, podCidrs: [], hasPolicies: false, ...around });
+        // The rules are in force whatever becomes of these.
+        await attempt(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
+        await attempt(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());
       }),
-    applyRoutes: (wanted) => asOwner('applies routes', () => routes.apply(known(), wanted)),
+    async selfTest(request) {
+      if (ended) return PENDING;
+      if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;
+      const results = await podView.test(known(), request);
+      hasPassed = results.services.result === 'passed';
+      if (ended) podView.close();
+      if (results.services.result !== 'failed') return results;
+      firewalls.lookSoon();
+      return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
+    },
+    applyRoutes: (wanted) =>
+      asOwner('applies routes', async () => {
+        keepForwarding(known(), log);
+        await routes.apply(known(), wanted);
+        observe(log.problems, UNREACHED, routes.limits().join('; ') || undefined);
+      }),
     announce: (ips) => asOwner('announces addresses', () => announcer.apply(known(), ips)),
     applyHealthChecks(checks) {
       health.apply(ended || !ownership?.owns() ? [] : checks);
@@ -192,11 +252,13 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     applyPolicies: (wanted) => policies.apply(known(), wanted),
     async release() {
       health.close();
-      await ownership?.release();
+      podView.close();
+      await ownership?.release(() => services.release(network));
     },
     async removeAll() {
       if (!network) return;
       ended = true;
+      podView.close();
       policies.end();
       await hostPorts.end();
       await ownership?.settled();
@@ -207,139 +269,21 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   };
 }
 
-const LIMITS_MS = 30_000;
-/** Less than the time after which unchanged rules are applied again, so that this is always done with them. */
-const PASS_MS = 25_000;
+const WAITING: TestResult = {
+  result: 'pending',
+  detail: 'the node that writes the rules of this machine does not know this one yet',
+};
+const PENDING = { services: WAITING, dns: WAITING };
 
-interface FirewallWatch {
-  /** Lets the packets of Pods pass, if it was not done a moment ago. */
-  pass(network: NodeNetwork): Promise<void>;
-  /** The same, but a failure is only logged. */
-  tryToPass(network: NodeNetwork): Promise<void>;
-  /** The traffic that other firewalls of this host block, in sentences. */
-  limits(network: NodeNetwork | undefined): Promise<string[]>;
-}
-
-/** Looks at the other firewalls of the host at intervals: each look lists all of their rules. */
-function createFirewallWatch(nft: string, log: Log): FirewallWatch {
-  let passedMs = -Infinity;
-  let listedMs = -Infinity;
-  let limits: string[] = [];
-  const pass = async (network: NodeNetwork): Promise<void> => {
-    if (performance.now() - passedMs < PASS_MS) return;
-    passedMs = performance.now();
-    if (await openForwarding(nft, network)) log.info('let Pod traffic pass the firewall of this host');
-  };
-  return {
-    pass,
-    tryToPass: (network) =>
-      pass(network).catch((error: unknown) =>
-        log.warn('the firewall of this host could not be looked at yet', { error: messageOf(error) }),
-      ),
-    async limits(network) {
-      if (network && performance.now() - listedMs > LIMITS_MS) {
-        listedMs = performance.now();
-        limits = await firewallLimits(network, (...what) => run(nft, ['list', ...what])).catch((error: unknown) => [
-          `the firewall of this host cannot be read: ${messageOf(error)}`,
-        ]);
-      }
-      return limits;
-    },
-  };
-}
-
-interface ServiceFamilies {
-  /** The settings of the node were read again, so IPv6 may have been switched off. */
-  prepare(): void;
-  apply(network: NodeNetwork, services: readonly ServicePort[]): Promise<void>;
-}
-
-/** The Services of both families of addresses: a table of nftables for each family that the node has. */
-function createServiceFamilies(tools: { ip: string; nft: string }, log: Log): ServiceFamilies {
-  const ipv4 = createServiceProgram({ nft: tools.nft, log, family: IPV4 });
-  const ipv6 = createServiceProgram({ nft: tools.nft, log, family: IPV6 });
-  /** Remains of an earlier IPv6 setting were looked for. */
-  let isIpv6Over = false;
-
-  /** Removes the IPv6 rules after the setting for them was taken away. */
-  async function endIpv6({ clusterId }: NodeNetwork): Promise<void> {
-    if (isIpv6Over) return;
-    if (hasIpv6(ipv6TableOf('self', 'ipv6_route'), devicePrefix(clusterId))) {
-      await removeIpv6(tools, clusterId);
-      log.info('IPv6 is off: removed what Pods and Services had of it');
-    }
-    isIpv6Over = true;
-  }
-
-  return {
-    prepare() {
-      isIpv6Over = false;
-    },
-    async apply(network, services) {
-      const second = inFamily(network, IPV6);
-      await Promise.all([
-        ipv4.apply(
-          network,
-          services.filter(({ family }) => family !== 6),
-        ),
-        second === undefined
-          ? endIpv6(network)
-          : ipv6.apply(
-              second,
-              services.filter(({ family }) => family === 6),
-            ),
-      ]);
-    },
-  };
-}
-
-interface PolicyProgram {
-  apply(network: NodeNetwork, policies: readonly PodPolicy[]): Promise<void>;
-  /** From now on nothing is written. */
-  end(): void;
-}
-
-/** The text of the table, for each family of addresses that the node has. */
-const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string =>
-  familiesOf(network)
-    .map((family) =>
-      policyRuleset(
-        network,
-        policies.filter(({ ip }) => familyOf(ip) === family),
-        family,
-      ),
-    )
-    .join('');
-
-/** Keeps the nftables table with the NetworkPolicies of this node's Pods as wanted. */
-function createPolicyProgram(nft: string, hostPorts: HostPortProgram): PolicyProgram {
-  /** The rules that the kernel has. */
-  let loaded: { policies?: readonly PodPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
-  let isEnded = false;
-
-  /** Loading the machine's own firewall anew removes these rules, too. */
-  async function isIntact(network: NodeNetwork): Promise<boolean> {
-    const table = policyTableName(network);
-    const all = familiesOf(network).map(({ ip }) => run(nft, ['list', 'chain', ip, table, 'forward']));
-    const listed = await Promise.all(all).catch(() => ['']); // Gone.
-    return listed.every((text) => text.includes('@from'));
-  }
-
-  return {
-    async apply(network, policies) {
-      hostPorts.limit(policies);
-      const isSame = policies === loaded.policies && network === loaded.network;
-      const text = isSame ? loaded.text : rulesetOf(network, policies);
-      if (text === loaded.text) {
-        await hostPorts.repair();
-        if (policies.length === 0 || (await isIntact(network))) return;
-      }
-      if (isEnded) return;
-      await run(nft, ['-f', '-'], text);
-      loaded = { policies, network, text };
-    },
-    end() {
-      isEnded = true;
-    },
-  };
+/** Whether the table is there without this node's Service for the self-test: its writer is a moment behind, or of an older release. */
+async function lacksSelfTest(nft: string, network: NodeNetwork): Promise<boolean> {
+  const { clusterIps, port } = selfTestService(network, network.podCidr);
+  const table = ['ip', tableName(network.clusterId)];
+  const exists = (args: string[]): Promise<boolean> =>
+    run(nft, args).then(
+      () => true,
+      () => false,
+    );
+  if (await exists(['get', 'element', ...table, 'cnt', `{ ${clusterIps[0]} . 6 . ${port} }`])) return false;
+  return await exists(['list', 'set', ...table, 'stamp']);
 }

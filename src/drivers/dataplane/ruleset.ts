@@ -13,6 +13,7 @@ import { devicePrefix } from './devices.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { containersOf, affinityMap, drawingRules, needsAffinityMap } from './targets.ts';
 import { ServiceTable, type TableChange } from './service-table.ts';
+import { messageOf } from '#src/base/fault.ts';
 
 const keyOf = ({ ip }: Family): string => `${ip} daddr . meta l4proto . th dport`;
 /**
@@ -33,6 +34,13 @@ export const DNS_PORT = 53;
  * by it.
  */
 export const PASSING_MARK = '0x6b740000';
+
+/** `basic` lacks what only rare features need: sets with intervals, and the rewriting of loopback addresses. */
+export type TableForm = 'full' | 'basic';
+
+/** Whether nft failed because the table, or a part of it, does not exist. */
+export const isMissing = (error: unknown): boolean =>
+  /Error: (Could not process rule: )?No such file/.test(messageOf(error));
 
 /** The name of a cluster's own table; nothing outside it is touched. */
 export function tableName(clusterId: string): string {
@@ -79,7 +87,8 @@ export function loopbackChains(
   ];
 }
 
-function fixedChains(network: NodeNetwork, family: Family): string[] {
+function fixedChains(network: NodeNetwork, family: Family, form: TableForm): string[] {
+  const ifFull = (...lines: string[]): string[] => (form === 'full' ? lines : []);
   const { ip, loopback } = family;
   const KEY = keyOf(family);
   const pods = network.clusterPodCidr;
@@ -107,18 +116,18 @@ function fixedChains(network: NodeNetwork, family: Family): string[] {
       `iifname != "lo" ${ip} daddr ${loopback} drop`,
       ...ownAddressOnly(network.clusterId, family),
     ]),
-    ...loopbackChains(network, family, `${NODE_KEY} @nport`).flatMap(([head, lines]) => block(head, lines)),
+    ...ifFull(...loopbackChains(network, family, `${NODE_KEY} @nport`).flatMap(([head, lines]) => block(head, lines))),
     ...block('chain restrict', [
       'type filter hook prerouting priority -110; policy accept;',
       stray('iifname'),
       PASS_ANSWERS,
-      `${KEY} @closed ${rangeKeyOf(family)} != @allowed drop`,
+      ...ifFull(`${KEY} @closed ${rangeKeyOf(family)} != @allowed drop`),
     ]),
     ...block('chain prerouting', [
       'type nat hook prerouting priority -100; policy accept;',
       // Another cluster of this host may have Services at the same addresses: its Pods mean those. Node ports are for all.
       `iifname "kt*" iifname != ${links} ${ip} daddr ${network.serviceCidr} return`,
-      `${rangeKeyOf(family)} vmap @pods`,
+      ...ifFull(`${rangeKeyOf(family)} vmap @pods`),
       ...dispatch,
     ]),
     ...block('chain passing', [
@@ -181,6 +190,12 @@ export function changeText({ clusterId }: NodeNetwork, change: TableChange, fami
   return lines.map((line) => `${line}\n`).join('');
 }
 
+/** Commands after which the table leads no new connection to an endpoint, and refuses none. Masquerading stays. */
+export const disarmText = ({ clusterId }: NodeNetwork): string =>
+  ['prerouting', 'output', 'forward', 'local']
+    .map((chain) => `flush chain ip ${tableName(clusterId)} ${chain}\n`)
+    .join('');
+
 /** A mark by which its writer knows the table again. In a set: to list a chain, nft reads all elements of the table. */
 export function stampText({ clusterId }: NodeNetwork, stamp: number, family = IPV4): string {
   const set = `${family.ip} ${tableName(clusterId)} stamp`;
@@ -207,11 +222,14 @@ function rulesOf(chain: string, family: Family): string[] {
 export function rulesetText(
   network: NodeNetwork,
   services: ServicePort[] | ServiceTable,
-  how: 'replace' | 'renew' = 'replace',
-  family = IPV4,
+  {
+    how = 'replace',
+    family = IPV4,
+    form = 'full',
+  }: { how?: 'replace' | 'renew'; family?: Family; form?: TableForm } = {},
 ): string {
   const table = `${family.ip} ${tableName(network.clusterId)}`;
-  const containers = containersOf(family);
+  const containers = containersOf(family).filter(([, , type]) => form === 'full' || !type.includes('interval'));
   const state =
     services instanceof ServiceTable ? services : new ServiceTable(services, isOfRange(network.clusterPodCidr));
   const chains = state.chains();
@@ -225,7 +243,7 @@ export function rulesetText(
     `table ${table} {`,
     ...(chains.some(needsAffinityMap) ? block('map aff', affinityMap(family.ip)) : []),
     ...chains.flatMap((name) => block(`chain ${name}`, rulesOf(name, family))),
-    ...fixedChains(network, family),
+    ...fixedChains(network, family, form),
     '}',
     // Written in a map that is declared already, they take nft a sixth longer.
     ...elementLines('add', table, state.elements()),

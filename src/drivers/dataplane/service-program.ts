@@ -1,6 +1,7 @@
 /**
  * Keeps the kernel's table of the Services as wanted: the whole once, then only what differs. Without a change it looks whether
- * the table is still the one that it wrote, by a mark in it, and now and then writes all anew.
+ * the table is still the one that it wrote, by a mark in it, and now and then writes all anew. Of a table that the kernel refuses, it
+ * writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
@@ -10,14 +11,20 @@ import { inSlices, Slices } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { run } from '../system/commands.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
-import { changeText, rulesetText, stampText, tableName } from './ruleset.ts';
+import { reduce, reduced, type Reduction } from './reduced-rules.ts';
+import { reportRestored } from './restored.ts';
+import { changeText, isMissing, rulesetText, stampText, tableName, type TableForm } from './ruleset.ts';
 import { ServiceTable } from './service-table.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
 
 /**
  * The interval at which the whole table is written again: another program may have removed single elements, which the stamp
  * does not show.
  */
 const RENEW_MS = 600_000;
+/** The same while parts are left out: a little less than the time after which unchanged rules are applied again. */
+const REDUCED_RENEW_MS = 25_000;
 const STAMP_MAX = 2 ** 31;
 
 export interface ServiceProgram {
@@ -33,45 +40,110 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   /** The table that the kernel has; undefined: not known. */
   let table: ServiceTable | undefined;
   let wroteAllMs = -Infinity;
+  /** Undefined: the kernel has all that is wanted. */
+  let reduction: Reduction | undefined;
+  const partial = partialKinds();
 
-  async function isIntact({ clusterId }: NodeNetwork): Promise<boolean> {
-    const listed = await run(nft, ['list', 'set', family.ip, tableName(clusterId), 'stamp']).catch(() => ''); // Gone.
-    return listed.includes(`0x${stamp.toString(16).padStart(8, '0')}`);
+  /** Undefined: nft does not say. */
+  async function isIntact({ clusterId }: NodeNetwork): Promise<boolean | undefined> {
+    return await run(nft, ['list', 'set', family.ip, tableName(clusterId), 'stamp']).then(
+      (listed) => listed.includes(`0x${stamp.toString(16).padStart(8, '0')}`),
+      (error: unknown) => (isMissing(error) ? false : undefined),
+    );
   }
 
-  /** Write the whole table. The kernel keeps what it remembers of clients where that is possible. */
+  const load = (network: NodeNetwork, services: readonly ServicePort[]): Promise<ServiceTable> =>
+    sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
+
+  /** Writes the whole table. The kernel keeps what it remembers of clients where that is possible. */
+  async function writeTable(network: NodeNetwork, services: readonly ServicePort[], form: TableForm): Promise<void> {
+    const writeAs = async (how: 'renew' | 'replace'): Promise<void> => {
+      const next = await load(network, services);
+      await write(rulesetText(network, next, { how, family, form }) + stampText(network, stamp, family));
+      table = next;
+      wroteAllMs = performance.now();
+    };
+    if (form === 'basic') return await writeAs('replace');
+    // Unused chains of an earlier process stay, empty, until the table is removed.
+    await writeAs('renew').catch(async (error: unknown) => {
+      // The table is of another version; if the reason is another one, this fails, too.
+      log.debug('the rules of the Services are made anew', { error: messageOf(error) });
+      await writeAs('replace');
+    });
+  }
+
   async function writeAll(network: NodeNetwork, services: readonly ServicePort[]): Promise<void> {
-    const load = (): Promise<ServiceTable> => sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
-    let next = await load();
-    const mark = stampText(network, stamp, family);
+    table = undefined;
     try {
-      // Unused chains of an earlier process stay, empty, until the table is removed.
-      await write(rulesetText(network, next, 'renew', family) + mark);
-    } catch (error) {
-      // The table is of another version, or ours was removed; if the reason is another one, this fails, too.
-      log.info('the rules of the Services are made anew', { error: messageOf(error) });
-      next = await load();
-      await write(rulesetText(network, next, 'replace', family) + mark);
+      await writeTable(network, services, 'full');
+      reduction = undefined;
+      partial.report(log, undefined, '');
+    } catch (refusal) {
+      const accepts = (some: readonly ServicePort[], form: TableForm): Promise<boolean> =>
+        load(network, some)
+          .then((state) => run(nft, ['-f', '-', '-c'], rulesetText(network, state, { family, form })))
+          .then(
+            () => true,
+            () => false,
+          );
+      const before = reduction;
+      // The search is not repeated while its last result still holds.
+      const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
+      reduction =
+        isSame && (await accepts(reduced(services, before), before.form)) ? before : await reduce(services, accepts);
+      partial.report(log, reduction, messageOf(refusal));
+      if (reduction === undefined) throw refusal;
+      await writeTable(network, reduced(services, reduction), reduction.form);
     }
-    table = next;
-    wroteAllMs = performance.now();
   }
 
   return {
     async apply(network, services) {
       const known = table;
-      if (known === undefined || performance.now() - wroteAllMs > RENEW_MS) return await writeAll(network, services);
+      const isDue = performance.now() - wroteAllMs > (reduction === undefined ? RENEW_MS : REDUCED_RENEW_MS);
+      if (known === undefined || isDue) return await writeAll(network, services);
       // The content of the kernel's table is unknown until the write has ended.
       table = undefined;
-      const text = changeText(network, await sliced(known.updateSteps(services)), family);
       try {
+        const wanted = reduction === undefined ? services : reduced(services, reduction);
+        const text = changeText(network, await sliced(known.updateSteps(wanted)), family);
         if (text !== '') await write(text);
-        else if (!(await isIntact(network))) return await writeAll(network, services);
-        table = known;
+        if (text !== '' || (await isIntact(network)) === true) {
+          table = known;
+          return;
+        }
       } catch (error) {
         log.info('a change of the Services was refused; all are written', { error: messageOf(error) });
-        await writeAll(network, services);
       }
+      const wasRemoved = (await isIntact(network)) === false;
+      await writeAll(network, services);
+      if (wasRemoved) reportRestored(log, 'the rules of Services were removed');
+    },
+  };
+}
+
+/** The problems of a table from which parts are left out. Each family of addresses has its own. */
+function partialKinds(): { report(log: Log, reduction: Reduction | undefined, cause: string): void } {
+  const kindOf = (effect: string): ProblemKind => ({
+    ...{ part: 'service-rules', effect: `${effect} All other Services work.`, afterMs: 0 },
+    remedy: 'Update nftables or the kernel, or change the Service; the rules are tried again every 30 s.',
+  });
+  const FEATURES =
+    'session affinity, internalTrafficPolicy Local between nodes of one machine, or addresses with source ranges';
+  const basic = kindOf(`On this machine Services have no ${FEATURES}, and node ports do not answer at 127.0.0.1.`);
+  const simplified = kindOf(`On this machine that Service has no ${FEATURES}.`);
+  const leftOut = kindOf('That Service does not answer on this machine.');
+  return {
+    report({ problems }, reduction, cause) {
+      const { form, substitutes = new Map<ServicePort, ServicePort | undefined>() } = reduction ?? {};
+      observe(problems, basic, form === 'basic' ? cause : undefined);
+      const keys = (isLeftOut: boolean): string[] =>
+        [...substitutes].flatMap(([{ id }, substitute]) => ((substitute === undefined) === isLeftOut ? id : []));
+      for (const [kind, ids] of [
+        [simplified, keys(false)],
+        [leftOut, keys(true)],
+      ] as const)
+        observe(problems, kind, ids.length === 0 ? undefined : `Service ${ids.join(', ')}: ${cause}`);
     },
   };
 }

@@ -18,7 +18,7 @@ import { Fault, assert } from '#src/base/fault.ts';
 import type { ProbeTarget, Prober } from '#src/base/ports/prober.ts';
 import type { World } from './clock.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import type { Dataplane, NodeNetwork, PodAttachment, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NodeNetwork, PodAttachment, ServicePort, TestResult } from '#src/base/ports/dataplane.ts';
 
 const SIGTERM_EXIT = 143;
 const WRITE_BYTES_MAX = 64 * 1024;
@@ -537,6 +537,8 @@ export interface SimDataplaneHost {
   pods: Map<string, PodAttachment>;
   /** Addresses that this host answers for. */
   announced: readonly string[];
+  /** Why no connection of a Pod passes on this host; undefined: they do. */
+  failure?: string | undefined;
 }
 
 export function createSimDataplaneHost(): SimDataplaneHost {
@@ -591,6 +593,13 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
       assert(host.owner === me, 'only the owner of the data plane applies rules');
       host.services = services;
       return Promise.resolve();
+    },
+    selfTest() {
+      const result: TestResult =
+        host.failure === undefined
+          ? { result: 'passed', detail: 'simulated' }
+          : { result: 'failed', detail: host.failure };
+      return Promise.resolve({ services: result, dns: result });
     },
     applyRoutes: () => Promise.resolve(),
     applyPolicies: () => Promise.resolve(),

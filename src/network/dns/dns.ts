@@ -51,6 +51,10 @@ export interface Dns {
    * Resolves soon, when this node has looked for other clusters once. A Pod that got its resolver earlier would keep it for life.
    */
   looked(): Promise<void>;
+  /** IP:PORT where Pods must get answers from this node; `pending`: not known yet; undefined: kube-dns is not this node's to serve. */
+  serverForPods(): string | undefined;
+  /** A query has failed: gives this host the address of kube-dns again, in case another program removed it. */
+  repair(): void;
 }
 
 export function createDns(options: {
@@ -80,6 +84,7 @@ export function createDns(options: {
   const servers = createDnsServers({ ...options, log, handle: responder.handle });
   let isStopped = false;
   let isBinding = false;
+  let appliedIps: string | undefined;
   let lookTimer: Timer | undefined;
 
   function wantedIps(): string[] {
@@ -91,7 +96,9 @@ export function createDns(options: {
   /** Returns the pause until the next time, where one is needed. */
   async function bind(): Promise<number> {
     isBinding = true;
-    const isWhole = await servers.apply(wantedIps(), () => isStopped);
+    const wanted = wantedIps();
+    const isWhole = await servers.apply(wanted, () => isStopped);
+    appliedIps = wanted.join();
     isBinding = false;
     looked.resolve();
     // The zone names its servers.
@@ -134,6 +141,21 @@ export function createDns(options: {
     isReachable: () => servers.isReachable(),
     looked: () => looked.promise,
     ownAddress: () => servers.ownAddress(),
+    serverForPods() {
+      if (view.service('kube-system', 'kube-dns') === undefined) return 'pending';
+      const wanted = wantedIps();
+      const ip = wanted.find((one) => !one.includes(':'));
+      if (ip === undefined) return undefined;
+      if (appliedIps !== wanted.join()) return 'pending';
+      const own = servers.ownAddress();
+      return own === undefined ? `${ip}:${servers.portAt(ip)}` : `${own}:${DNS_PORT}`;
+    },
+    repair() {
+      for (const ip of servers.ips())
+        options
+          .claimAddress(ip)
+          .catch((error: unknown) => log.debug('the address of kube-dns is not claimed', { error: messageOf(error) }));
+    },
   };
 }
 
@@ -159,6 +181,7 @@ const LEFT_MS = 10 * 60_000;
 export interface DnsServers {
   /** The addresses of kube-dns at which this node answers. */
   ips(): string[];
+  portAt(ip: string): number;
   /** Returns true if this node answers at the address, or may. */
   isOwn(ip: string): boolean;
   /**
@@ -237,6 +260,7 @@ function createDnsServers(options: ServerOptions): DnsServers {
 
   return {
     ips: () => [...servers.keys()],
+    portAt: (ip) => DNS_PORT + (moved.has(ip) ? HIGH_PORT_OFFSET : 0),
     isOwn: (ip) => servers.has(ip) || ip === config.nodeIp,
     async apply(wanted, isStopped) {
       for (const [ip, server] of servers) {

@@ -12,6 +12,7 @@ import type { Companions } from '#src/base/ports/companions.ts';
 import type { Ledger, Change } from './parts.ts';
 import type { Table } from './route.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { forTraffic } from '#src/api/node-problems.ts';
 
 const PORT_CLOSED: ProblemKind = {
   part: 'ingress-proxy',
@@ -26,16 +27,12 @@ const USUAL = '80,443';
 /** Nodes on one machine may share an address and differ in their ports. */
 export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
-  for (const { metadata, status } of nodes) {
+  for (const { metadata, status } of forTraffic(
+    nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
+  )) {
     const ports = metadata.annotations?.[PORTS_ANNOTATION];
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
-    if (
-      ports === undefined ||
-      !/^\d+,\d+$/.test(ports) ||
-      ip === undefined ||
-      !isConditionTrue(status?.conditions, 'Ready')
-    )
-      continue;
+    if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
     // The usual ports are left out: clients try them anyway.
     const told =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };

@@ -43,6 +43,8 @@ import {
   type Settings,
   type Vault,
 } from './acme/orders.ts';
+import type { ProbeTarget } from '#src/base/ports/prober.ts';
+import { SELF_TEST_HOST } from './route.ts';
 
 /** The time between two checks, the same as for the rules of Services; nothing is sent when nothing has changed. */
 const REPAIR_MS = 60_000;
@@ -55,6 +57,8 @@ export interface Ingress {
   stop(): void;
   /** The metrics of the proxy, for /metrics. */
   metricsText(): string;
+  /** A request that the proxy of this node must answer; undefined: none is meant to listen. */
+  probeTarget(): ProbeTarget | undefined;
 }
 
 export interface IngressOptions {
@@ -73,6 +77,8 @@ export interface IngressOptions {
   /** Addresses for load balancers; each Gateway gets one. */
   pool?: readonly string[];
   settings?: IngressSettings | undefined;
+  /** Called when the proxy has opened its ports, or has been stopped. */
+  onPorts?: (() => void) | undefined;
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
 }
 
@@ -110,6 +116,7 @@ export function createIngress(options: IngressOptions): Ingress {
     onPorts(found) {
       ports = found;
       announcer.say(ports);
+      options.onPorts?.();
       // Listeners of Gateways may use the same ports.
       applier.changed();
     },
@@ -171,6 +178,13 @@ export function createIngress(options: IngressOptions): Ingress {
       stock.stop();
     },
     metricsText: () => runner.metricsText(),
+    probeTarget() {
+      if (ports === undefined) return undefined;
+      const place = { host: options.host, port: Number(ports.split(',')[0]) };
+      // This node may be among the balancers that must begin with a PROXY header.
+      if ((settings.proxyProtocolFrom ?? []).length > 0) return { type: 'tcp', ...place };
+      return { type: 'http', ...place, scheme: 'http', path: '/', headers: [{ name: 'Host', value: SELF_TEST_HOST }] };
+    },
   };
 }
 

@@ -5,6 +5,8 @@
 
 /** Certificate authorities request paths below this one to check that a host name leads here (RFC 8555 §8.3). */
 export const CHALLENGE_PATH = '/.well-known/acme-challenge/';
+/** The proxy answers requests for this host itself, and does not log them. */
+export const SELF_TEST_HOST = 'self-test.kontiki.invalid';
 
 export interface Table {
   /** Sorted by precedence: the first route that matches takes the request. */

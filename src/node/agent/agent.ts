@@ -30,7 +30,7 @@ import { apiAddressOf } from '../config.ts';
 import { END_PODS_MS, endingOf, versionOf, type NodeOptions } from '../options.ts';
 import { openLinks, prepareNetwork, type Links } from '../links.ts';
 import { createMemberGuard } from '../registration.ts';
-import { dnsOf, kubeletOf, podNetworkOf, proxyOf, type PodGround } from '../pod-parts.ts';
+import { dnsOf, healthOf, kubeletOf, podNetworkOf, proxyOf, type PodGround } from '../pod-parts.ts';
 import { WHY_METHOD } from '../why.ts';
 import { carrierOf } from '../volumes.ts';
 import { createServerChoice, type ServerChoice } from './servers.ts';
@@ -42,6 +42,8 @@ import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import { addressOf } from '#src/network/node-facts.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { bounded } from '#src/api/node-problems.ts';
+import type { Health, HealthReport } from '../health/health.ts';
 
 const REMOVED: ExpiringProblemKind = {
   part: 'membership',
@@ -67,7 +69,7 @@ export interface AgentNode {
   status(): AgentStatus;
 }
 
-export interface AgentStatus {
+export interface AgentStatus extends Partial<HealthReport> {
   name: string;
   /** The release, as `kontiki version` prints it. */
   version: string;
@@ -92,6 +94,7 @@ interface Parts {
   dns: Dns;
   kubelet: Kubelet;
   proxy: Proxy;
+  health: Health;
   memory: RememberingClient;
   ingress: IngressDoor;
   /** Absent: this agent keeps no history. */
@@ -145,6 +148,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     made.dns.start();
     made.telemetry?.start();
     made.volumes?.start();
+    made.health.start();
     parts.door = await ports.relay?.listen(config.api, () => servers.apis());
     log.info('started', { node: config.name, cluster: own.identity.clusterId, version, role: 'agent' });
   }
@@ -191,6 +195,7 @@ export function createAgent(options: NodeOptions): AgentNode {
         keys: viewOfKeys(crypto, keys),
         isCarrying: !isRouted,
         ...readiness(),
+        problems: bounded(log.problems.list()),
       }),
       onHeir(clusterId) {
         identity.heir = clusterId;
@@ -215,6 +220,7 @@ export function createAgent(options: NodeOptions): AgentNode {
       clusterId: links.own.identity.heir ?? links.own.identity.clusterId,
       ...(server === undefined ? { ready: false, unready: NO_SERVER } : { ...readiness(), server }),
       apis: servers.all().apis,
+      ...parts.health.report(),
     };
   }
 
@@ -223,6 +229,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     isStopping = true;
     if (!parts) return;
     const { kubelet, network, dns, proxy, wire, servers, memory, ingress, telemetry, volumes, door } = parts;
+    parts.health.stop();
     door?.close();
     volumes?.stop();
     telemetry?.stop();
@@ -242,7 +249,7 @@ export function createAgent(options: NodeOptions): AgentNode {
 
 function partsOf(
   given: Omit<PodGround, 'cache' | 'nodeClient' | 'metrics' | 'peers'> & { servers: ServerChoice },
-): Pick<Parts, 'network' | 'dns' | 'kubelet' | 'proxy' | 'memory' | 'ingress' | 'telemetry' | 'volumes'> {
+): Pick<Parts, 'network' | 'dns' | 'kubelet' | 'proxy' | 'memory' | 'ingress' | 'telemetry' | 'volumes' | 'health'> {
   const { options, servers, wire } = given;
   const { clock, random, log } = options.ports;
   const user = `system:node:${options.config.name}`;
@@ -277,7 +284,11 @@ function partsOf(
   const kubelet = kubeletOf(ground, { dns, network });
   const isCutOff = (): boolean => servers.current() === undefined;
   const telemetry = agentTelemetryOf(ground, { kubelet, servers, client: nodeClient });
-  const proxy = proxyOf(ground, { client: nodeClient, isCutOff });
+  const proxy = proxyOf(ground, { client: nodeClient, isCutOff, onApplied: () => health.changed() });
+  const health: Health = healthOf(ground, { kubelet, proxy, dns, telemetry }, () => ({
+    cutOff: isCutOff() ? NO_SERVER : undefined,
+    alarms: [],
+  }));
   const volumes = carrierOf(options, {
     ...{ keys: given.own.keys, peers },
     cluster: {
@@ -286,7 +297,7 @@ function partsOf(
         await wire.request(servers.current() ?? '', ASK_METHOD, question, { timeoutMs: VOLUMES_MS }),
     },
   });
-  return { network, dns, kubelet, memory, ingress, telemetry, proxy, volumes };
+  return { network, dns, kubelet, memory, ingress, telemetry, proxy, volumes, health };
 }
 
 const FOLDER = 'lists';

@@ -36,6 +36,7 @@ export interface Explanation {
     warning?: string;
   }[];
   remedy?: string;
+  problems?: { node: string; part: string; cause: string; effect: string; remedy?: string }[];
 }
 
 const EVERY_MS = 3_000;
@@ -53,7 +54,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   const [first] = chain;
   if (first === undefined) return null;
   const isWaiting = chain.some(({ waitsFor }) => waitsFor !== undefined);
-  if (!isWaiting && value?.remedy === undefined)
+  if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
         <State state={wordsOf(first.state)} /> <span class="soft">It waits for nothing.</span>
@@ -82,6 +83,14 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
           </li>
         ))}
       </ol>
+      {value?.problems?.map(({ node, part, cause, effect, remedy = '' }) => (
+        <p key={`${node}/${part}/${effect}`}>
+          <b>
+            Problem on {node} ({part}):
+          </b>{' '}
+          {cause}. {effect} {remedy}
+        </p>
+      ))}
       {value?.remedy !== undefined && (
         <p class="remedy">
           <b>What helps:</b> <Code text={value.remedy} />

@@ -16,6 +16,8 @@ import type { ResourceRoute, Route } from './request-info.ts';
 export interface HealthCheck {
   name: string;
   check(): string | undefined;
+  /** Something that is wrong and does not fail the check; `?verbose` shows it. */
+  warning?(): string | undefined;
 }
 
 export interface HealthSettings {
@@ -68,6 +70,8 @@ function sendAll(exchange: Exchange, settings: HealthSettings, endpoint: string,
     const wrong = run(settings, endpoint, check);
     failed ||= wrong !== undefined;
     lines.push(wrong === undefined ? `[+]${check.name} ok` : `[-]${check.name} failed: ${shown(exchange, wrong)}`);
+    const warning = check.warning?.();
+    if (warning !== undefined) lines.push(`warn: ${check.name}: ${shown(exchange, warning)}`);
   }
   if (excluded.size > 0) {
     const names = [...excluded].map((name) => JSON.stringify(name.slice(0, 64))).slice(0, 16);

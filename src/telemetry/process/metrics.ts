@@ -167,6 +167,13 @@ export const OWN_RULES: GivenGroup[] = [
         summary: 'Node {{ $labels.node }} is not ready',
         help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} tells more.',
       }),
+      alert('NodeHasProblem', 'warning', {
+        // Not kontiki_problem: the problem may be that the node's own metrics are not stored.
+        expr: 'kube_node_status_condition{condition="KontikiProblem",status="true"} == 1',
+        for: '2m',
+        summary: 'A part of node {{ $labels.node }} keeps failing',
+        help: 'kontiki why node {{ $labels.node }} names the part, the cause and what helps.',
+      }),
       alert('DiskIsNearlyFull', 'warning', {
         expr: `${FREE} < 0.10 and node_filesystem_readonly${DISKS} == 0`,
         for: '10m',

@@ -4,7 +4,7 @@
  * Imports: std, ports, telemetry, some drivers, Node.
  * Never: the API, the node's ports.
  */
-import { mkdirSync, readFileSync, readlinkSync, realpathSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
@@ -22,10 +22,19 @@ import {
 import type { PARTS } from './parts.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblemSender } from '#src/base/problem-relay.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const PART_CLOSED: ProblemKind = {
+  part: 'telemetry',
+  effect: 'This node does not store that part of its telemetry.',
+  remedy: 'Remove the cause and restart the node.',
+  afterMs: 0,
+};
 
 /** The most memory of the process. The heap's own limit does not count the samples of running queries, nor the memory of SQLite. */
 const MEMORY_BYTES_MAX = 700 * 1024 * 1024;
 const MEMORY_LOOK_MS = 5000;
+const SELF_TEST_BYTES = 8192;
 /** The time that is added to a question's own limit, so that each node can still answer why it has no result. */
 const OTHERS_MARGIN_MS = 1000;
 
@@ -44,7 +53,7 @@ export function createTelemetryProcess(options: {
 }): TelemetryProcess {
   const { clock, directory, tell, ended } = options;
   const open: Part[] = [];
-  const questions: Record<string, Handler> = {};
+  const questions: Record<string, Handler> = { 'self-test': () => testWrite(directory) };
   /** Resolves when the parts are open; questions that come before wait for it. */
   const opened = Promise.withResolvers<void>();
   const log = logTo(tell);
@@ -83,6 +92,7 @@ export function createTelemetryProcess(options: {
         Object.assign(questions, part.questions);
       } catch (error) {
         log.error(`${name} cannot be kept`, { error: messageOf(error) });
+        log.problems.failed(PART_CLOSED, messageOf(error), name);
       }
     }
     opened.resolve();
@@ -120,6 +130,17 @@ export function createTelemetryProcess(options: {
       }
     },
   };
+}
+
+/** Fails where the folder is full, read-only or gone. */
+function testWrite(directory: string): null {
+  const file = join(directory, 'self-test');
+  try {
+    writeFileSync(file, Buffer.alloc(SELF_TEST_BYTES));
+  } finally {
+    rmSync(file, { force: true });
+  }
+  return null;
 }
 
 /** Loads only the code that the node's role needs. */

@@ -32,6 +32,7 @@ import { createPassage, type Passed } from './passthrough.ts';
 import { podRequestFor } from './pod-request.ts';
 import { type Pods, createCopies } from './pods.ts';
 import type { Rates } from './crew.ts';
+import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;
 const NONE: readonly string[] = [];
@@ -110,6 +111,10 @@ export function createHandler(options: HandlerOptions): Handler {
   }
 
   function handle(request: Request, asker: Asker): Exchange {
+    if (request.host === SELF_TEST_HOST) {
+      answerWith(asker, request, { status: 204 });
+      return NOTHING;
+    }
     const beganMs = performance.now();
     const id = idOf(request);
     const { origin } = asker;

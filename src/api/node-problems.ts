@@ -1,0 +1,65 @@
+/** A node's problems as its Node object carries them, for everything that reads the cluster through the API. Pure. */
+import { problemText, type Problem } from '#src/base/problems.ts';
+import { findCondition, isConditionTrue } from './object.ts';
+import type { Node } from './objects/node.ts';
+
+/** The list as JSON; absent while it is empty. */
+export const PROBLEMS_ANNOTATION = 'kontiki/problems';
+/** True while the node has problems; absent otherwise. */
+export const PROBLEM_CONDITION = 'KontikiProblem';
+export const NETWORK_UNAVAILABLE = 'NetworkUnavailable';
+/** The reasons of that condition that are ours. Network plug-ins write it, too. */
+export const OWN_NETWORK_REASONS = { True: 'KontikiPodsCannotWork', False: 'KontikiRecovered' } as const;
+const BLOCKS_TRAFFIC = 'BlocksTraffic';
+const PROBLEMS_MAX = 20;
+const TEXT_LENGTH_MAX = 1000;
+
+/** The list, short enough to be stored and sent: its last entry counts those that are left out. */
+export function bounded(problems: readonly Problem[]): Problem[] {
+  const [first, ...more] = problems.slice(PROBLEMS_MAX - 1);
+  if (first === undefined || more.length === 0) return [...problems];
+  const cause = `${more.length + 1} more problems`;
+  const rest = { part: 'node', sinceMs: first.sinceMs, cause, effect: 'problems.json in its data directory has all.' };
+  return [...problems.slice(0, PROBLEMS_MAX - 1), rest];
+}
+
+/** Reads a list that came from another process or from an object. Entries that are no problems are dropped. */
+export function problemsFrom(value: unknown): Problem[] {
+  const isText = (text: unknown): text is string =>
+    typeof text === 'string' && text.length <= TEXT_LENGTH_MAX && !/\p{Cc}/u.test(text);
+  const all = (Array.isArray(value) ? value : []) as (Partial<Record<keyof Problem, unknown>> | null)[];
+  return all.flatMap((one): Problem[] => {
+    const { part, sinceMs, cause, effect, remedy, blocks } = one ?? {};
+    const isTime = typeof sinceMs === 'number' && !Number.isNaN(new Date(sinceMs).getTime());
+    if (!isText(part) || !isText(cause) || !isText(effect) || !isTime) return [];
+    const isBlocking = blocks === 'new-pods' || blocks === 'traffic';
+    return [{ part, sinceMs, cause, effect, ...(isText(remedy) && { remedy }), ...(isBlocking && { blocks }) }];
+  });
+}
+
+/** None for a node that is silent: what it said last may be long over. */
+export function problemsOf({ metadata, status }: Node): Problem[] {
+  if (findCondition(status?.conditions, 'Ready')?.status === 'Unknown') return [];
+  try {
+    return problemsFrom(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
+  } catch {
+    return []; // Somebody has edited it; the node writes it again.
+  }
+}
+
+/** Reason and message of the condition `KontikiProblem`. */
+export const problemCondition = (problems: readonly Problem[]): { reason: string; message: string } => ({
+  reason: problems.some(({ blocks }) => blocks !== undefined) ? BLOCKS_TRAFFIC : 'Degraded',
+  message: problems.map(problemText).join(' '),
+});
+
+/** Whether load balancers should avoid the node. */
+export const blocksTraffic = ({ status }: Node): boolean =>
+  isConditionTrue(status?.conditions, NETWORK_UNAVAILABLE) ||
+  findCondition(status?.conditions, PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
+
+/** The nodes that should get traffic from outside. Where all are blocked they all stay: some of it may still pass. */
+export function forTraffic(nodes: readonly Node[]): readonly Node[] {
+  const sound = nodes.filter((node) => !blocksTraffic(node));
+  return sound.length > 0 ? sound : nodes;
+}

@@ -1,0 +1,51 @@
+/** Finds the problems of nodes that concern a Service, an Ingress or a Pod. Pure. */
+import { problemsOf } from '#src/api/node-problems.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
+import { problemText } from '#src/base/problems.ts';
+
+const NETWORK = ['service-rules', 'service-proxy', 'pod-network', 'pod-routes', 'network-policies', 'firewall'];
+const SERVICES = [...NETWORK, 'dns', 'conntrack', 'load-balancers', 'kernel-settings'];
+/** The parts whose problems concern objects of a kind. */
+const PARTS: Readonly<Record<string, readonly string[]>> = {
+  Service: SERVICES,
+  Ingress: ['ingress-proxy', 'ingress-routes', 'ingress-certificates', 'pod-network', 'pod-routes'],
+  Pod: [...SERVICES, 'container-runtime', 'kubelet', 'host-ports', 'plugins', 'image-credentials', 'volumes'],
+};
+const LISTED_MAX = 5;
+
+export interface NodeProblem extends Problem {
+  node: string;
+}
+
+export const isConcerned = (kind: string): boolean => kind === 'Node' || Object.hasOwn(PARTS, kind);
+
+/** Blocking problems first. */
+export const problemsConcerning = (kind: string, nodes: readonly Node[]): NodeProblem[] =>
+  nodes
+    .flatMap((node) => problemsOf(node).map((problem) => ({ node: node.metadata.name ?? '', ...problem })))
+    .filter(({ part }) => kind === 'Node' || PARTS[kind]?.includes(part))
+    .toSorted((a, b) => Number(b.blocks === 'new-pods') - Number(a.blocks === 'new-pods'));
+
+/** A line for each. */
+export function problemLines(problems: readonly NodeProblem[]): string[] {
+  const lines = problems.slice(0, LISTED_MAX).map((problem) => `problem on ${problem.node}: ${problemText(problem)}`);
+  const more = problems.length - LISTED_MAX;
+  return more > 0 ? [...lines, `${more} more problems: see 'kontiki status'`] : lines;
+}
+
+/** The verdict of `kontiki net why`, which follows from objects, held against what the nodes have observed. */
+export function withProblems<T extends { passes: boolean; steps: string[]; decides: string }>(
+  verdict: T,
+  problems: readonly NodeProblem[],
+): T {
+  const steps = [...verdict.steps, ...problemLines(problems)];
+  const dead = problems.find(({ blocks }) => blocks === 'new-pods');
+  if (dead === undefined || !verdict.passes) return { ...verdict, steps };
+  return {
+    ...verdict,
+    steps,
+    passes: false,
+    decides: `the network of node ${dead.node} fails its self-test: ${dead.cause}`,
+  };
+}

@@ -1,0 +1,63 @@
+/** Looks at the other firewalls of the host at intervals: each look lists all of their rules. */
+import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { attempt, observe } from '#src/base/problems.ts';
+import { run } from '../system/commands.ts';
+import { firewallLimits, openForwarding } from './host-network.ts';
+
+const FIREWALL_UNREAD: ProblemKind = {
+  part: 'firewall',
+  effect: 'The firewall of this machine may drop the traffic of Pods.',
+};
+
+const FIREWALL_DROPS: ProblemKind = {
+  part: 'firewall',
+  effect: 'Some traffic of Pods is dropped.',
+  afterMs: 0,
+};
+
+const LIMITS_MS = 30_000;
+/** Less than the time after which unchanged rules are applied again, so that this is always done with them. */
+const PASS_MS = 25_000;
+
+interface FirewallWatch {
+  /** Lets the packets of Pods pass, if it was not done a moment ago. Never rejects. */
+  pass(network: NodeNetwork): Promise<void>;
+  /** Traffic has failed: what is known of the firewalls may be out of date. */
+  lookSoon(): void;
+  /** The traffic that other firewalls of this host block, in sentences. */
+  limits(network: NodeNetwork | undefined): Promise<string[]>;
+}
+
+export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
+  let passedMs = -Infinity;
+  let listedMs = -Infinity;
+  let limits: string[] = [];
+  return {
+    async pass(network) {
+      if (performance.now() - passedMs < PASS_MS) return;
+      passedMs = performance.now();
+      await attempt(log, FIREWALL_UNREAD, async () => {
+        if (await openForwarding(nft, network)) log.info('let Pod traffic pass the firewall of this host');
+      });
+    },
+    lookSoon() {
+      passedMs = -Infinity;
+      listedMs = -Infinity;
+    },
+    async limits(network) {
+      if (network && performance.now() - listedMs > LIMITS_MS) {
+        listedMs = performance.now();
+        try {
+          limits = await firewallLimits(network, (...what) => run(nft, ['list', ...what]));
+          observe(log.problems, FIREWALL_DROPS, limits.join('; ') || undefined);
+        } catch (error) {
+          limits = [`the firewall of this host cannot be read: ${messageOf(error)}`];
+        }
+      }
+      return limits;
+    },
+  };
+}

@@ -1,0 +1,63 @@
+/** Keeps the nftables table with the NetworkPolicies of this node's Pods as wanted. */
+import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { run } from '../system/commands.ts';
+import { familiesOf, familyOf } from './family.ts';
+import type { HostPortProgram } from './host-port-rules.ts';
+import { policyRuleset, policyTableName } from './policy-ruleset.ts';
+import { reportRestored } from './restored.ts';
+import { isMissing } from './ruleset.ts';
+
+interface PolicyProgram {
+  apply(network: NodeNetwork, policies: readonly PodPolicy[]): Promise<void>;
+  /** From now on nothing is written. */
+  end(): void;
+}
+
+/** The text of the table, for each family of addresses that the node has. */
+const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string =>
+  familiesOf(network)
+    .map((family) =>
+      policyRuleset(
+        network,
+        policies.filter(({ ip }) => familyOf(ip) === family),
+        family,
+      ),
+    )
+    .join('');
+
+export function createPolicyProgram(nft: string, hostPorts: HostPortProgram, log: Log): PolicyProgram {
+  /** The rules that the kernel has. */
+  let loaded: { policies?: readonly PodPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
+  let isEnded = false;
+
+  /** Loading the machine's own firewall anew removes these rules, too. */
+  async function isIntact(network: NodeNetwork): Promise<boolean> {
+    const table = policyTableName(network);
+    const all = familiesOf(network).map(({ ip }) => run(nft, ['list', 'chain', ip, table, 'forward']));
+    const listed = await Promise.all(all).catch((error: unknown) => {
+      if (isMissing(error)) return [''];
+      throw error;
+    });
+    return listed.every((text) => text.includes('@from'));
+  }
+
+  return {
+    async apply(network, policies) {
+      hostPorts.limit(policies);
+      const isSame = policies === loaded.policies && network === loaded.network;
+      const text = isSame ? loaded.text : rulesetOf(network, policies);
+      if (text === loaded.text) {
+        await hostPorts.repair();
+        if (policies.length === 0 || (await isIntact(network))) return;
+      }
+      if (isEnded) return;
+      await run(nft, ['-f', '-'], text);
+      if (text === loaded.text) reportRestored(log, 'the rules of NetworkPolicies were removed');
+      loaded = { policies, network, text };
+    },
+    end() {
+      isEnded = true;
+    },
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * Finds the most that the kernel accepts of a table that it has refused. The table is one transaction, so without this a rule for
+ * a rare feature, or one bad object, would take all Services down.
+ */
+import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { TableForm } from './ruleset.ts';
+
+/** Each check starts nft. One refused Service among 10,000 takes about 30. */
+const CHECKS_MAX = 100;
+
+export interface Reduction {
+  form: TableForm;
+  /** What stands in the table for a refused Service; undefined: nothing. */
+  substitutes: ReadonlyMap<ServicePort, ServicePort | undefined>;
+}
+
+export type Accepts = (services: readonly ServicePort[], form: TableForm) => Promise<boolean>;
+
+/** The Service without its rare features. Addresses with source ranges are closed, never opened to all. */
+export function basicOf(service: ServicePort): ServicePort {
+  const { sessionAffinity, internal, restricted, externalIps = [], ...rest } = service;
+  if (!sessionAffinity && restricted === undefined && (internal?.pods.length ?? 0) === 0) return service;
+  return {
+    ...rest,
+    sessionAffinity: false,
+    externalIps: externalIps.filter((ip) => restricted?.ips.includes(ip) !== true),
+    ...(internal && { internal: { host: internal.host, pods: [] } }),
+  };
+}
+
+export const reduced = (services: readonly ServicePort[], { form, substitutes }: Reduction): ServicePort[] =>
+  services.flatMap((one) =>
+    substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? basicOf(one) : one,
+  );
+
+/** Undefined: no table that serves anything is accepted, or too many Services are refused. */
+export async function reduce(services: readonly ServicePort[], accepts: Accepts): Promise<Reduction | undefined> {
+  for (const form of ['full', 'basic'] as const) {
+    if (!(await accepts([], form))) continue;
+    const substitutes = new Map<ServicePort, ServicePort | undefined>();
+    let checks = 0;
+    const bisect = async (some: readonly ServicePort[]): Promise<void> => {
+      checks += 1;
+      if (checks > CHECKS_MAX || (await accepts(reduced(some, { form, substitutes }), form))) return;
+      if (some.length > 1) {
+        await bisect(some.slice(0, some.length >> 1));
+        await bisect(some.slice(some.length >> 1));
+        return;
+      }
+      for (const one of some) substitutes.set(one, (await accepts([basicOf(one)], form)) ? basicOf(one) : undefined);
+    };
+    await bisect(services);
+    const servesAny = reduced(services, { form, substitutes }).some(({ endpoints }) => endpoints.length > 0);
+    if (checks <= CHECKS_MAX && servesAny) return { form, substitutes };
+  }
+  return undefined;
+}

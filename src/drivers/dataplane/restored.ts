@@ -1,0 +1,16 @@
+/** Reports that something in the kernel that Kontiki made was undone by another program, and was put back. */
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const RESTORED: ExpiringProblemKind = {
+  part: 'kernel-settings',
+  effect: 'Traffic of Pods was interrupted until then.',
+  remedy: "Find the program that did it, such as 'sysctl --system' or a firewall that begins with 'flush ruleset'.",
+  afterMs: 0,
+  expiresMs: 60_000,
+};
+
+/** `what`: `the rules of Services were removed`. */
+export function reportRestored(log: Log, what: string): void {
+  log.warn(`${what} by another program; restored`, {}, RESTORED);
+}

@@ -1,0 +1,77 @@
+/**
+ * Serves the Services from the node's own process while the kernel refuses their rules: a local route makes all their addresses
+ * this machine's, and the userspace proxy listens there.
+ */
+import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { run } from '../system/commands.ts';
+import { devicePrefix } from './devices.ts';
+import { basicOf } from './reduced-rules.ts';
+import { disarmText, isMissing } from './ruleset.ts';
+import { createServiceListeners } from './service-listeners.ts';
+
+const PROXIED: ProblemKind = {
+  part: 'service-rules',
+  effect:
+    'Services on this machine go through a slower userspace proxy, servers do not see the address of their clients, and Pods may not reach addresses outside of the cluster.',
+  remedy: 'Update nftables or the kernel; the rules are tried again every 30 s.',
+  blocks: 'traffic',
+  afterMs: 0,
+};
+const STALE: ProblemKind = {
+  ...PROXIED,
+  effect:
+    'The kernel keeps its old rules, so Services on this machine may lead to Pods that are gone. New Services go through a userspace proxy.',
+  remedy: 'Repair or reinstall nft; the rules are tried again every 30 s.',
+};
+
+export interface ServiceFallback {
+  /** `cause`: why the rules were refused. */
+  serve(
+    network: NodeNetwork,
+    wanted: { services: readonly ServicePort[]; nodeIps: readonly string[] },
+    cause: string,
+  ): Promise<void>;
+  /** Connections that go through the proxy are closed. */
+  end(network: NodeNetwork): Promise<void>;
+}
+
+export function createServiceFallback(
+  tools: { ip: string; nft: string },
+  log: Log,
+  owns: () => boolean,
+): ServiceFallback {
+  const listeners = createServiceListeners({ log, carrier: () => undefined });
+  /** `unknown`: an earlier owner of the data plane may have left its route. */
+  let state: 'unknown' | 'off' | 'on' = 'unknown';
+  const route = (verb: 'replace' | 'del', { serviceCidr, clusterId }: NodeNetwork): Promise<string> =>
+    run(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', devicePrefix(clusterId)]);
+
+  return {
+    async serve(network, { services, nodeIps }, cause) {
+      if (state !== 'on') log.warn('the rules of Services were refused; using the userspace proxy', { error: cause });
+      state = 'on';
+      await route('replace', network);
+      await listeners.apply(services.map(basicOf), ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps], owns);
+      // Rules from before the failure would come first, with the endpoints of that time.
+      const isStale = await run(tools.nft, ['-f', '-'], disarmText(network)).then(
+        () => false,
+        (error: unknown) => !isMissing(error),
+      );
+      log.problems.ended(isStale ? PROXIED : STALE);
+      log.problems.failed(isStale ? STALE : PROXIED, cause);
+    },
+    async end(network) {
+      if (state === 'off') return;
+      const wasOn = state === 'on';
+      state = 'off';
+      await listeners.close();
+      for (const kind of [PROXIED, STALE]) log.problems.ended(kind);
+      await route('del', network).catch((error: unknown) => {
+        if (wasOn) log.warn('the route of the userspace proxy was not removed', { error: messageOf(error) });
+      });
+    },
+  };
+}

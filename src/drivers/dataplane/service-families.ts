@@ -1,0 +1,96 @@
+/** The Services of both families of addresses: a table of nftables for each family that the node has, or else the userspace proxy. */
+import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { attempt } from '#src/base/problems.ts';
+import { devicePrefix } from './devices.ts';
+import { inFamily, IPV4, IPV6 } from './family.ts';
+import { ipv6TableOf } from './host-network.ts';
+import { hasIpv6, removeIpv6 } from './remains.ts';
+import { selfTestService } from './self-test.ts';
+import { createServiceFallback } from './service-fallback.ts';
+import { createServiceProgram } from './service-program.ts';
+
+const NO_IPV6_RULES: ProblemKind = {
+  part: 'service-rules',
+  effect: 'The IPv6 addresses of Services do not answer on this machine.',
+  afterMs: 0,
+};
+
+interface ServiceFamilies {
+  /** The settings of the node were read again, so IPv6 may have been switched off. */
+  prepare(): void;
+  apply(
+    network: NodeNetwork,
+    services: readonly ServicePort[],
+    around: ServiceSurroundings & { nodeIps: readonly string[] },
+  ): Promise<void>;
+  /** The next owner takes over. */
+  release(network: NodeNetwork | undefined): Promise<void>;
+}
+
+export function createServiceFamilies(
+  tools: { ip: string; nft: string },
+  log: Log,
+  owns: () => boolean,
+): ServiceFamilies {
+  const ipv4 = createServiceProgram({ nft: tools.nft, log, family: IPV4 });
+  const ipv6 = createServiceProgram({ nft: tools.nft, log, family: IPV6 });
+  const fallback = createServiceFallback(tools, log, owns);
+  /** The last application of the rules of IPv4 has failed. */
+  let hasFailed = false;
+  /** By the range of the node. A Service that has not changed must be the same object. */
+  const selfTests = new Map<string, ServicePort>();
+  /** Remains of an earlier IPv6 setting were looked for. */
+  let isIpv6Over = false;
+
+  /** Removes the IPv6 rules after the setting for them was taken away. */
+  async function endIpv6({ clusterId }: NodeNetwork): Promise<void> {
+    if (isIpv6Over) return;
+    if (hasIpv6(ipv6TableOf('self', 'ipv6_route'), devicePrefix(clusterId))) {
+      await removeIpv6(tools, clusterId);
+      log.info('IPv6 is off: removed what Pods and Services had of it');
+    }
+    isIpv6Over = true;
+  }
+
+  return {
+    prepare() {
+      isIpv6Over = false;
+    },
+    async apply(network, services, { nodeIps, podCidrs, hasPolicies }) {
+      for (const range of podCidrs) if (!selfTests.has(range)) selfTests.set(range, selfTestService(network, range));
+      const first = [
+        ...services.filter(({ family }) => family !== 6),
+        ...podCidrs.map((range) => selfTests.get(range)!),
+      ];
+      const second = inFamily(network, IPV6);
+      const applied = attempt(log, NO_IPV6_RULES, () =>
+        second === undefined
+          ? endIpv6(network)
+          : ipv6.apply(
+              second,
+              services.filter(({ family }) => family === 6),
+            ),
+      );
+      try {
+        await ipv4.apply(network, first);
+        hasFailed = false;
+        await fallback.end(network);
+      } catch (error) {
+        // One failure may be chance.
+        const isLasting = hasFailed;
+        hasFailed = true;
+        if (hasPolicies) await fallback.end(network);
+        if (hasPolicies || !isLasting) throw error;
+        await fallback.serve(network, { services: first, nodeIps }, messageOf(error));
+      } finally {
+        await applied;
+      }
+    },
+    async release(network) {
+      if (network !== undefined && hasFailed) await fallback.end(network);
+    },
+  };
+}

@@ -1,0 +1,127 @@
+/** The userspace proxy: listeners of this process at the addresses of Services. */
+import { networkInterfaces } from 'node:os';
+import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { inSlices, Slices } from '#src/base/slices.ts';
+import { createClock } from '../clock.ts';
+import { ServiceAddress, listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
+import { listenForPackets, type UdpListener } from './userspace-udp.ts';
+
+const CONNECT_TIMEOUT_MS = 2000;
+const NOT_LISTENING: ProblemKind = {
+  part: 'service-proxy',
+  effect: 'That Service does not answer on this machine.',
+  remedy: 'Free the port, or give the Service another one.',
+  afterMs: 0,
+};
+/** 80 becomes 10080. */
+export const HIGH_PORT_OFFSET = 10_000;
+const LISTENERS_MAX = 4096;
+
+interface Listener {
+  address: ServiceAddress;
+  server: TcpListener | UdpListener;
+}
+
+interface ServiceListeners {
+  /** Listens for these Services and no others, as long as `owns` is true. Node ports are opened at `nodeIps`. */
+  apply(services: readonly ServicePort[], nodeIps: readonly string[], owns: () => boolean): Promise<void>;
+  /** The Services that answer at another port than theirs, in sentences. */
+  moved(): Iterable<string>;
+  close(): Promise<void>;
+}
+
+export function createServiceListeners(
+  given: Omit<TcpOptions, 'connectTimeoutMs'> & { connectTimeoutMs?: number | undefined },
+): ServiceListeners {
+  const options = { ...given, connectTimeoutMs: given.connectTimeoutMs ?? CONNECT_TIMEOUT_MS };
+  const { log } = options;
+  const clock = createClock();
+  const listeners = new Map<string, Listener>();
+  const moved = new Map<string, string>();
+  const failed = new Set<string>();
+
+  const listenAt = (address: ServiceAddress, port: number, protocol: string): Promise<Listener['server']> =>
+    protocol === 'TCP' ? listenTcp(address, port, options) : listenForPackets(address, port);
+
+  function forgetFailure(key: string): void {
+    failed.delete(key);
+    log.problems.ended(NOT_LISTENING, key);
+  }
+
+  async function open(key: string, service: ServicePort): Promise<void> {
+    const [, host = '', portText, protocol = ''] = /^(.*):(\d+)\/(\w+)$/.exec(key) ?? [];
+    const port = Number(portText);
+    const address = new ServiceAddress(host, service);
+    try {
+      if (listeners.size >= LISTENERS_MAX)
+        throw new Error(`the userspace proxy serves at most ${LISTENERS_MAX} addresses`);
+      const server = await listenAt(address, port, protocol).catch(async (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'EACCES' || port >= 1024) throw error;
+        const high = port + HIGH_PORT_OFFSET;
+        const instead = await listenAt(address, high, protocol);
+        const note = `Service ${service.id} answers on ${host}:${high}, since port ${port} needs privileges`;
+        moved.set(key, note);
+        log.warn(note);
+        return instead;
+      });
+      forgetFailure(key);
+      listeners.set(key, { address, server });
+    } catch (error) {
+      const { message } = error as Error;
+      if (!failed.has(key))
+        log.warn('a service address cannot be listened on', { service: service.id, address: key, error: message });
+      failed.add(key);
+      log.problems.failed(NOT_LISTENING, `Service ${service.id}: ${message}`, key);
+    }
+  }
+
+  async function close(key: string): Promise<void> {
+    const listener = listeners.get(key);
+    listeners.delete(key);
+    moved.delete(key);
+    await listener?.server.close();
+  }
+
+  return {
+    async apply(services, nodeIps, owns) {
+      const wanted = await inSlices(addressesOf(services, nodeIps), new Slices(clock, Infinity));
+      for (const key of listeners.keys()) if (!wanted.has(key)) await close(key);
+      for (const key of failed) if (!wanted.has(key)) forgetFailure(key);
+      const slices = new Slices(clock, Infinity);
+      for (const [key, service] of wanted) {
+        // The next owner would find the ports taken.
+        if (!owns()) return;
+        const listener = listeners.get(key);
+        if (listener) listener.address.service = service;
+        else await open(key, service);
+        if (slices.isOver(1)) await slices.next();
+      }
+    },
+    moved: () => moved.values(),
+    async close() {
+      for (const key of failed) forgetFailure(key);
+      for (const key of listeners.keys()) await close(key);
+    },
+  };
+}
+
+/** The Services by address (`ip:port/protocol`). The caller can pause after each Service. */
+function* addressesOf(
+  services: readonly ServicePort[],
+  nodeIps: readonly string[],
+): Generator<void, Map<string, ServicePort>> {
+  const result = new Map<string, ServicePort>();
+  const own = new Set(Object.values(networkInterfaces()).flatMap((all) => (all ?? []).map((one) => one.address)));
+  const ofNodes = new Set(nodeIps);
+  for (const service of services) {
+    if (service.protocol === 'SCTP' || service.family === 6) continue;
+    const set = (ip: string, port: number): unknown => result.set(`${ip}:${port}/${service.protocol}`, service);
+    for (const ip of service.clusterIps) set(ip, service.port);
+    // Listen at the external addresses of this machine; the network brings the others to their machines.
+    for (const ip of service.externalIps ?? []) if (own.has(ip)) set(ip, service.port);
+    if (service.nodePort !== undefined) for (const ip of ofNodes) set(ip, service.nodePort);
+    yield;
+  }
+  return result;
+}

@@ -1,0 +1,43 @@
+/** Keeps the node's problems in a file of its data directory, where they can be read when the node or the cluster does not answer. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { problemsFrom } from '#src/api/node-problems.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
+import { quietClock } from '#src/drivers/clock.ts';
+import { writeClusterFile } from './cluster-files.ts';
+
+export const PROBLEMS_FILE = 'problems.json';
+const LOOK_MS = 2000;
+
+/** Call it once the node holds the lock of the directory. The file is updated until the process ends. */
+export function keepProblemsFile(data: string, log: Log): void {
+  const path = join(data, PROBLEMS_FILE);
+  let written = '';
+  createLoop({
+    ...{ clock: quietClock, log, pauseMs: LOOK_MS },
+    problem: {
+      part: 'data-directory',
+      effect: 'The list of problems cannot be read while this node is down, and other writes may fail, too.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
+    async look() {
+      const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2)}\n`;
+      if (text === written) return;
+      await writeClusterFile(path, text);
+      written = text;
+    },
+  }).start(0);
+}
+
+/** What the node of this directory wrote last. */
+export function readProblemsFile(data: string): Problem[] {
+  try {
+    return problemsFrom(
+      (JSON.parse(readFileSync(join(data, PROBLEMS_FILE), 'utf8')) as { problems?: unknown }).problems,
+    );
+  } catch {
+    return []; // No node of this release has run there, or this user may not read it.
+  }
+}

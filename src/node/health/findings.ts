@@ -1,0 +1,26 @@
+/** The health of a node as findings of `kontiki doctor`. Pure. */
+import type { Finding } from '#src/cluster/findings.ts';
+import { isStateOfMember, type HealthReport } from './health.ts';
+
+const LEVELS = { passed: 'ok', failed: 'error', pending: 'unknown', 'not measured': 'unknown' } as const;
+/** The names that the problems of these tests have. */
+const CHECKS: Readonly<Record<string, string>> = { services: 'pod-network', ingress: 'ingress-proxy' };
+
+export function healthFindings({ problems = [], selfTests = [] }: Partial<HealthReport>): Finding[] {
+  const tests = selfTests.map(({ name, result, detail }): Finding => ({
+    check: CHECKS[name] ?? name,
+    level: LEVELS[result],
+    measured: detail,
+  }));
+  const hasFailed = (part: string): boolean => tests.some(({ check, level }) => check === part && level === 'error');
+  const found = problems
+    .filter((problem) => !isStateOfMember(problem))
+    .map(({ part, sinceMs, cause, effect, remedy, blocks }): Finding => ({
+      check: part,
+      level: blocks === 'new-pods' || hasFailed(part) ? 'error' : 'warning',
+      measured: `${cause} (since ${new Date(sinceMs).toISOString().slice(0, 19)}Z)`,
+      effect,
+      ...(remedy === undefined ? {} : { remedy }),
+    }));
+  return [...found, ...tests.filter((test) => !found.some(({ check }) => check === test.check))];
+}

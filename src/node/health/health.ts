@@ -1,0 +1,91 @@
+/**
+ * The health of a node, server or agent: its problems and the results of its self-tests.
+ * Owns: the moments at which a changed list goes to the log, the metrics and the Node object.
+ * Read next: base/problems.ts (the list), self-tests.ts, probes.ts, api/node-problems.ts (its form in the Node).
+ */
+import { createLoop } from '#src/base/loop.ts';
+import type { Metrics } from '#src/base/metrics.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Problem, ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+import { createSelfTests, type Probe, type SelfTest, type SelfTests } from './self-tests.ts';
+
+const LOOK_MS = 2000;
+
+const CUT_OFF: ProblemKind = {
+  part: 'leader',
+  effect: 'This node can neither read nor change the cluster. Running Pods go on.',
+  remedy: "See 'kontiki status' on a server.",
+};
+const ALARM: ProblemKind = {
+  part: 'alarm',
+  effect: 'The cluster may survive fewer failures than it should.',
+  remedy: 'docs/repair.md has a section for each alarm.',
+  afterMs: 0,
+};
+/** `status` and `doctor` have lines of their own for these. */
+export const isStateOfMember = ({ part }: Problem): boolean => part === CUT_OFF.part || part === ALARM.part;
+
+export interface MemberState {
+  /** Why this node reaches no leader. */
+  cutOff: string | undefined;
+  alarms: readonly string[];
+}
+
+export interface HealthReport {
+  problems: Problem[];
+  selfTests: SelfTest[];
+}
+
+export interface Health extends Pick<SelfTests, 'start' | 'stop' | 'changed' | 'runNow'> {
+  report(): HealthReport;
+}
+
+export function createHealth(options: {
+  clock: Clock;
+  log: Log;
+  metrics: Metrics;
+  probes: readonly Probe[];
+  member: () => MemberState;
+  /** Called when a problem has begun or ended. */
+  onChange: () => void;
+}): Health {
+  const { clock, metrics, probes } = options;
+  const log = options.log.scope('health');
+  const { problems } = log;
+  const selfTests = createSelfTests({ clock, log, probes });
+  const gauge = metrics.gauge('kontiki_problem', 'Lasting failures of this part of the node', ['part']);
+  const report = (): HealthReport => ({ problems: problems.list(), selfTests: selfTests.results() });
+  let known = new Map<string, Problem>();
+
+  function look(): void {
+    const { cutOff, alarms } = options.member();
+    problems.setLeaderless(cutOff !== undefined);
+    observe(problems, CUT_OFF, cutOff);
+    observe(problems, ALARM, alarms.join('; ') || undefined);
+    const now = problems.list();
+    const next = new Map(now.map((problem) => [`${problem.part} ${problem.effect}`, problem]));
+    const begun = [...next].flatMap(([key, problem]) => (known.has(key) ? [] : problem));
+    const over = [...known].flatMap(([key, problem]) => (next.has(key) ? [] : problem));
+    known = next;
+    for (const { part, cause, effect } of begun) log.warn('a problem has begun', { part, cause, effect });
+    for (const { part } of over) log.info('a problem has ended', { part });
+    for (const { part } of [...begun, ...over])
+      gauge.set({ part }, now.filter((problem) => problem.part === part).length);
+    if (begun.length + over.length > 0) options.onChange();
+  }
+
+  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  return {
+    ...selfTests,
+    report,
+    start() {
+      loop.start();
+      selfTests.start();
+    },
+    stop() {
+      loop.stop();
+      selfTests.stop();
+    },
+  };
+}

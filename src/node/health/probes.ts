@@ -1,0 +1,95 @@
+/** What a node tests of itself. Each probe takes the path that users take. */
+import type { Service } from '#src/api/objects/service.ts';
+import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Dataplane, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Prober } from '#src/base/ports/prober.ts';
+import type { NodeCache } from '#src/client/cache.ts';
+import type { Dns } from '#src/network/dns/dns.ts';
+import type { Ingress } from '#src/network/ingress/ingress.ts';
+import type { Proxy } from '#src/network/proxy.ts';
+import type { Telemetry } from '#src/telemetry/telemetry.ts';
+import type { Probe } from './self-tests.ts';
+
+/** In a new cluster the Services of the API and of DNS are made a moment after the first node starts. */
+const FIRST_OBJECTS_MS = 15_000;
+const ANSWER_MS = 5000;
+/** The telemetry process starts after the Pods, and a question would start it at once. */
+const TELEMETRY_FIRST_MS = 15_000;
+
+export function networkProbe(parts: {
+  clock: Clock;
+  dataplane: Dataplane;
+  cache: NodeCache;
+  proxy: Proxy;
+  dns: Dns;
+}): Probe<'services' | 'dns'> {
+  const { clock, dataplane, proxy, dns } = parts;
+  // The proxy keeps it current.
+  const services = parts.cache.shared<Service>('services');
+  const startMs = clock.monotonicMs();
+  return {
+    tests: {
+      services: {
+        part: 'pod-network',
+        effect: 'Pods on this node do not reach Services. The node gets no new Pods and no traffic of load balancers.',
+        remedy: "Look at the node's other problems, and at firewalls that drop forwarded packets ('nft list ruleset').",
+        blocks: 'new-pods',
+        afterMs: 8000,
+      },
+      dns: { part: 'dns', effect: 'Pods on this node cannot resolve names.', afterMs: 8000 },
+    },
+    async run() {
+      const { clusterIP: ip, ports } = services.get('default', 'kubernetes')?.spec ?? {};
+      const [server, port] = [dns.serverForPods(), ports?.[0]?.port];
+      const isEarly = clock.monotonicMs() - startMs < FIRST_OBJECTS_MS;
+      if (!proxy.hasBegun() || (isEarly && (ip === undefined || server === 'pending'))) {
+        const pending: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
+        return { services: pending, dns: pending };
+      }
+      const isAsked = server !== undefined && server !== 'pending' && ip !== undefined;
+      const found = await dataplane.selfTest({
+        service: ip === undefined || port === undefined ? undefined : { ip, port },
+        dns: isAsked ? { server, name: `kubernetes.default.svc.${CLUSTER_DOMAIN}` } : undefined,
+      });
+      if (found.services.result === 'failed') proxy.repair();
+      if (found.dns.result !== 'failed') return found;
+      dns.repair();
+      return { ...found, dns: { result: 'failed', detail: [found.dns.detail, ...dns.limits()].join('; ') } };
+    },
+  };
+}
+
+export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'> {
+  return {
+    tests: { ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.' } },
+    async run() {
+      const target = ingress.probeTarget();
+      if (target === undefined)
+        return { ingress: { result: 'not measured', detail: 'no proxy for Ingresses is running' } };
+      const what = `a request to the proxy for Ingresses at ${target.host}:${target.port}`;
+      return { ingress: await resultOf(what, prober.probe(target, ANSWER_MS)) };
+    },
+  };
+}
+
+export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
+  return {
+    firstMs: TELEMETRY_FIRST_MS,
+    // The process gives way to all others, so on a busy machine it may be late.
+    tests: { telemetry: { part: 'telemetry', effect: 'This node stores no metrics, logs or traces.', afterMs: 8000 } },
+    run: async () => ({
+      telemetry: await resultOf(
+        'a write by the telemetry process',
+        telemetry.ask('self-test', null, { timeoutMs: ANSWER_MS }),
+      ),
+    }),
+  };
+}
+
+const resultOf = (what: string, attempt: Promise<unknown>): Promise<TestResult> =>
+  attempt.then(
+    () => ({ result: 'passed', detail: `${what} succeeded` }),
+    (error: unknown) => ({ result: 'failed', detail: `${what} failed: ${messageOf(error)}` }),
+  );

@@ -1,0 +1,285 @@
+/** Ways to break the machine of a node, for broken-machines.test.ts. Each stays inside the network and mount namespaces of its lab. */
+import { copyFileSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { connect, createServer, type Socket } from 'node:net';
+import { dirname, join } from 'node:path';
+import { findProgram } from '#src/drivers/system/commands.ts';
+import { background, eventually, type Lab, type LabOptions } from '#test/support/lab.ts';
+import { layoutOf } from '#src/cli/local/layout.ts';
+import { runningPid } from '#src/cli/local/processes.ts';
+
+/** Not by PATH, where a package of npm has a program of this name. */
+const NFT = findProgram('nft') ?? 'nft';
+
+type Repair = () => Promise<unknown>;
+
+export interface Machine {
+  lab: Lab;
+  /** The data directory of the node. */
+  data: string;
+  /** A shell command in the namespaces of the node. Rejects when it fails. */
+  sh: (command: string) => Promise<string>;
+  engine: EngineRelay;
+}
+
+export interface Breakage {
+  title: string;
+  lab?: Partial<LabOptions>;
+  /** Runs before the node starts. */
+  prepare?(machine: Machine): Promise<unknown>;
+  /** It is broken before the node starts; otherwise while the node serves the example. */
+  isEarly?: true;
+  /** Breaks the machine, and returns what repairs it. */
+  apply(machine: Machine): Promise<Repair>;
+  /** What every view must say; absent: the node has no problem. */
+  cause?: RegExp;
+  /** The example's Service answers all the same. */
+  serves?: true;
+  /** The node must get no new Pods. */
+  blocks?: true;
+  /** `why svc/hello` and `net why` must name it, too. */
+  concernsServices?: true;
+}
+
+/** From now on the script runs in place of the program, which it finds as `$real`. */
+async function replace({ lab, sh }: Machine, name: string, script: string): Promise<Repair> {
+  const path = realpathSync(findProgram(name) ?? name);
+  const folder = join(dirname(lab.data), `real-${name}`);
+  mkdirSync(folder);
+  copyFileSync(path, join(folder, name));
+  writeFileSync(`${folder}/stand-in`, `#!/bin/bash\nreal=${folder}/${name}\n${script}\n`, { mode: 0o755 });
+  await sh(`mount --bind ${folder}/stand-in ${path}`);
+  return () => sh(`umount -l ${path}`);
+}
+
+const failing = (machine: Machine, name: string): Promise<Repair> =>
+  replace(machine, name, `echo "${name} is out of order" >&2; exit 1`);
+
+/** An nft that refuses every transaction with this text, as a kernel without the feature does. */
+const refusing = (machine: Machine, text: string): Promise<Repair> =>
+  replace(
+    machine,
+    'nft',
+    `[[ " $* " == *" -f "* ]] || exec $real "$@"
+     rules=$(cat)
+     [[ $rules == *"${text}"* ]] && { echo 'Error: Could not process rule: Operation not supported' >&2; exit 1; }
+     $real "$@" <<<"$rules"`,
+  );
+
+/** Resolves when a program of the lab has the port. */
+async function occupy(lab: Lab, listen: string): Promise<Repair> {
+  const holder = background(lab, process.execPath, '-e', listen.replace('READY', "() => console.log('ready')"));
+  await eventually('the port is taken', 10_000, () => Promise.resolve(holder.output().includes('ready')));
+  return () => holder.end('SIGKILL');
+}
+
+const childOf = ({ lab }: Machine, command: string): Promise<number> =>
+  eventually(`the process '${command}'`, 20_000, () => {
+    const node = runningPid(layoutOf(lab.data), 'n1');
+    const children = readFileSync(`/proc/${node}/task/${node}/children`, 'utf8').trim().split(' ');
+    const found = children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').includes(command));
+    return Promise.resolve(found === undefined ? undefined : Number(found));
+  });
+
+/** Mounts over the folder of telemetry, and has its process start there. */
+async function coverTelemetry(machine: Machine, mount: string): Promise<string> {
+  const [pid, folder] = [await childOf(machine, 'telemetry'), join(machine.data, 'telemetry')];
+  await machine.sh(`mount ${mount} ${folder}`);
+  process.kill(pid, 'SIGKILL');
+  return folder;
+}
+
+const POLICY = JSON.stringify({
+  apiVersion: 'networking.k8s.io/v1',
+  kind: 'NetworkPolicy',
+  metadata: { name: 'other' },
+  spec: { podSelector: { matchLabels: { app: 'other' } } },
+});
+const firewall = async ({ sh }: Machine, chain: string): Promise<Repair> => {
+  await sh(`${NFT} 'table inet wall { chain c { type filter hook ${chain}; }; }'`);
+  return () => sh(`${NFT} delete table inet wall`);
+};
+const hideNft = ({ sh }: Machine): Promise<string> => sh(`mount --bind /dev/null ${realpathSync(NFT)}`);
+const NOTHING: Repair = () => Promise.resolve();
+
+export const BREAKAGES: Breakage[] = [
+  {
+    title: 'the rules are flushed',
+    apply: async ({ sh }) => (await sh(`${NFT} flush ruleset`), NOTHING),
+    ...{ cause: /the rules of Services were removed/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'forwarding is switched off',
+    apply: async ({ sh }) => (await sh('echo 0 > /proc/sys/net/ipv4/ip_forward'), NOTHING),
+    ...{ cause: /ip_forward was set to 0/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the folder of telemetry is read-only, so its process dies at each start',
+    lab: { telemetry: true },
+    async apply(machine) {
+      const folder = await coverTelemetry(machine, '-t tmpfs -o ro tmpfs');
+      return () => machine.sh(`umount -l ${folder}`);
+    },
+    ...{ cause: /telemetry.*(EROFS|read-only)/, serves: true },
+  },
+  {
+    title: 'the disk of telemetry is full',
+    lab: { telemetry: true },
+    async apply(machine) {
+      const folder = await coverTelemetry(machine, '-t tmpfs -o size=16m tmpfs');
+      await eventually('telemetry has begun anew', 20_000, () => machine.sh(`ls ${folder}/traces/* && echo there`));
+      await machine.sh(`cat /dev/zero > ${folder}/filler; true`);
+      return () => machine.sh(`rm ${folder}/filler`);
+    },
+    ...{ cause: /telemetry.*ENOSPC/, serves: true },
+  },
+  {
+    title: 'the container engine hangs',
+    lab: { runtime: 'docker' },
+    apply: ({ engine }) => Promise.resolve(engine.freeze()),
+    ...{ cause: /container runtime is down/ },
+  },
+  {
+    title: 'the kernel refuses all rules of Services',
+    isEarly: true,
+    apply: (machine) => refusing(machine, 'dnat ip to'),
+    ...{ cause: /Operation not supported.*userspace proxy/s, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the kernel refuses sets with intervals',
+    isEarly: true,
+    apply: (machine) => refusing(machine, '@allowed'),
+    ...{ cause: /Operation not supported.*All other Services work/s, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the kernel refuses the rules of one Service',
+    async apply(machine) {
+      const repair = await refusing(machine, '. 6. 7777');
+      await machine.lab.kubectl('expose', 'deploy/hello', '--name=odd', '--port=7777', '--target-port=8080');
+      return repair;
+    },
+    ...{ cause: /Service default\/odd.*Operation not supported/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the kernel refuses all rules, and a NetworkPolicy forbids the proxy',
+    async apply(machine) {
+      await machine.lab.apply(POLICY);
+      const repair = await refusing(machine, 'dnat ip to');
+      await machine.sh(`${NFT} flush ruleset`);
+      return repair;
+    },
+    ...{ cause: /Operation not supported/, blocks: true, concernsServices: true },
+  },
+  {
+    title: 'nft fails',
+    apply: (machine) => failing(machine, 'nft'),
+    ...{ cause: /nft is out of order.*keeps its old rules/s, serves: true, concernsServices: true },
+  },
+  {
+    title: 'nft is missing',
+    isEarly: true,
+    apply: async (machine) => (await hideNft(machine), NOTHING),
+    serves: true,
+  },
+  {
+    title: 'ip fails',
+    async apply(machine) {
+      const repair = await failing(machine, 'ip');
+      await machine.lab.kubectl('run', 'late', '--image=kontiki/demo');
+      return repair;
+    },
+    ...{ cause: /ip is out of order/, serves: true, blocks: true, concernsServices: true },
+  },
+  {
+    title: 'nsenter fails',
+    apply: (machine) => failing(machine, 'nsenter'),
+    ...{ cause: /nsenter is out of order/, serves: true },
+  },
+  {
+    title: 'conntrack fails',
+    async apply(machine) {
+      const repair = await failing(machine, 'conntrack');
+      await machine.lab.kubectl('expose', 'deploy/hello', '--name=udp', '--port=53', '--protocol=UDP');
+      return repair;
+    },
+    ...{ cause: /conntrack is out of order/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'a firewall drops forwarded packets',
+    apply: (machine) => firewall(machine, 'forward priority 10; policy drop'),
+    ...{ cause: /policy drop of the chain c in the table inet wall/, blocks: true, concernsServices: true },
+  },
+  {
+    title: 'a firewall drops DNS queries',
+    apply: (machine) => firewall(machine, 'input priority 10; udp dport 53 drop'),
+    ...{ cause: /a query for kubernetes.default.* failed: ETIMEOUT/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'another program has the port of DNS',
+    isEarly: true,
+    apply: ({ lab }) => occupy(lab, "require('node:dgram').createSocket('udp4').bind(53, READY)"),
+    ...{ cause: /:53 is in use by another program/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'another program has a node port, on a machine without nft',
+    prepare: hideNft,
+    async apply({ lab }) {
+      const repair = await occupy(lab, "require('node:net').createServer().listen(30080, READY)");
+      await lab.kubectl('create', 'service', 'nodeport', 'door', '--tcp=81:8080', '--node-port=30080');
+      return repair;
+    },
+    ...{ cause: /Service default\/door.*EADDRINUSE/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the proxy for Ingresses hangs',
+    async apply(machine) {
+      await machine.lab.kubectl('create', 'ingress', 'hello', '--rule=/*=hello:80');
+      await eventually('the Ingress has an address', 20_000, async () =>
+        (await machine.lab.kubectl('get', 'ingress', 'hello', '-o', 'json')).stdout.includes('"ip"'),
+      );
+      const pid = await childOf(machine, 'ingress');
+      process.kill(pid, 'SIGSTOP');
+      return () => Promise.resolve(process.kill(pid, 'SIGCONT'));
+    },
+    ...{ cause: /a request to the proxy for Ingresses .* failed/, serves: true },
+  },
+];
+
+export interface EngineRelay {
+  /** Passes nothing on until the returned function is called. */
+  freeze(): Repair;
+  close(): void;
+}
+
+/** Stands between one node and the engine that all tests share. */
+export function relayEngine(path: string): EngineRelay {
+  const target = (process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock').replace('unix://', '');
+  const sockets = new Set<Socket>();
+  let isFrozen = false;
+  const server = createServer({ allowHalfOpen: true }, (client) => {
+    const engine = connect({ path: target, allowHalfOpen: true });
+    for (const [from, to] of [
+      [client, engine],
+      [engine, client],
+    ] as const) {
+      sockets.add(from);
+      from.on('error', () => to.destroy()).on('close', () => sockets.delete(from));
+      from.pipe(to);
+      if (isFrozen) from.cork();
+    }
+  }).listen(path);
+  return {
+    freeze() {
+      isFrozen = true;
+      for (const socket of sockets) socket.cork();
+      return () => {
+        isFrozen = false;
+        for (const socket of sockets) socket.uncork();
+        return Promise.resolve();
+      };
+    },
+    close() {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+}

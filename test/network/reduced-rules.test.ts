@@ -1,0 +1,69 @@
+import test from 'ava';
+import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import { reduce, reduced, type Accepts } from '#src/drivers/dataplane/reduced-rules.ts';
+
+const serviceOf = (id: string, more: Partial<ServicePort> = {}): ServicePort => ({
+  ...{
+    id,
+    protocol: 'TCP',
+    clusterIps: ['10.96.0.9'],
+    port: 80,
+    sessionAffinity: false,
+    endpoints: [{ ip: '10.42.0.2', port: 80 }],
+  },
+  ...more,
+});
+const many = (count: number, more?: Partial<ServicePort>): ServicePort[] =>
+  Array.from({ length: count }, (_, i) => serviceOf(`s${i}`, more));
+const refusing =
+  (isRefused: (service: ServicePort) => boolean): Accepts =>
+  (services) =>
+    Promise.resolve(!services.some(isRefused));
+
+test('one refused Service among thousands is left out alone', async (t) => {
+  const services = many(10_000);
+  const left = reduced(
+    services,
+    (await reduce(
+      services,
+      refusing(({ id }) => id === 's7777'),
+    ))!,
+  );
+  t.deepEqual(left, services.toSpliced(7777, 1));
+});
+
+for (const count of [1, 500])
+  test(`${count} Services whose affinity is refused are served without it`, async (t) => {
+    const services = [serviceOf('plain'), ...many(count, { sessionAffinity: true })];
+    const left = reduced(
+      services,
+      (await reduce(
+        services,
+        refusing(({ sessionAffinity }) => sessionAffinity),
+      ))!,
+    );
+    t.is(left.length, services.length);
+    t.false(left.some(({ sessionAffinity }) => sessionAffinity));
+  });
+
+test('without source ranges an address is closed, not opened to all', async (t) => {
+  const restricted = { ips: ['192.0.2.1'], ranges: ['198.51.100.0/24'] };
+  const services = [serviceOf('a', { externalIps: ['192.0.2.1', '192.0.2.2'], restricted })];
+  const reduction = await reduce(services, (_, form) => Promise.resolve(form === 'basic'));
+  t.deepEqual(reduced(services, reduction!), [serviceOf('a', { externalIps: ['192.0.2.2'] })]);
+});
+
+test('the search gives up when no table is accepted, or after a bounded number of checks', async (t) => {
+  t.is(await reduce(many(3), () => Promise.resolve(false)), undefined);
+  t.is(
+    await reduce(
+      many(3),
+      refusing(() => true),
+    ),
+    undefined,
+    'a table without Services is of no use',
+  );
+  let checks = 0;
+  t.is(await reduce(many(1000), (services) => Promise.resolve(((checks += 1), services.length === 0))), undefined);
+  t.true(checks < 400, `${checks} checks`);
+});

@@ -1,0 +1,117 @@
+/** Whole nodes in virtual time: a network that stops working is found by the self-test, and everything acts on the same list. */
+import test from 'ava';
+import { problemsOf } from '#src/api/node-problems.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { troublesIn, type Seen } from '#src/dashboard/troubles.ts';
+import { explanationText, type Explanation } from '#src/dashboard/why/finding.ts';
+import { announcedBy } from '#src/network/proxy.ts';
+import { parseAddressRange } from '#src/api/cidr.ts';
+import { Stage } from '#test/cluster/stage.ts';
+
+const CAUSE = 'the cable is chewed';
+const PODS = '/api/v1/namespaces/default/pods';
+const podOf = (name: string, nodeName?: string): object => ({
+  ...{ apiVersion: 'v1', kind: 'Pod', metadata: { name } },
+  spec: { ...(nodeName && { nodeName }), containers: [{ name: 'c', image: 'web' }] },
+});
+
+async function started(seed: number): Promise<Stage> {
+  const stage = new Stage({ seed, nodes: 2, agents: 1 });
+  await stage.cluster.up();
+  await stage.pass(20_000);
+  return stage;
+}
+
+for (const [seed, name] of [
+  [1, 'n2'],
+  [2, 'a1'],
+] as const)
+  test(`within a minute every view names the dead network of ${name}, which gets no new Pods until the repair`, async (t) => {
+    const stage = await started(seed);
+    const get = async <T>(path: string): Promise<T> => (await stage.call('n1', 'GET', path)).body as T;
+    const nodes = async (): Promise<Node[]> => (await get<{ items: Node[] }>('/api/v1/nodes')).items;
+    const own = async (): Promise<Node> => await get<Node>(`/api/v1/nodes/${name}`);
+    await stage.call('n1', 'POST', PODS, podOf('old', name));
+    t.deepEqual((await nodes()).flatMap(problemsOf), []);
+
+    stage.cluster.node(name).dataplaneHost.failure = CAUSE;
+    await stage.pass(60_000);
+    const node = await own();
+    t.like(problemsOf(node), [{ part: 'pod-network', cause: CAUSE, blocks: 'new-pods' }, { part: 'dns' }]);
+    for (const type of ['NetworkUnavailable', 'KontikiProblem'])
+      t.regex(
+        node.status?.conditions?.find((one) => one.type === type && one.status === 'True')?.message ?? '',
+        /chewed/,
+      );
+    const reported = ['n1', 'n2'].flatMap((server) => {
+      const { problems = [], agents = [] } = stage.status(server) ?? {};
+      return [...problems, ...agents.flatMap((agent) => agent.problems ?? [])];
+    });
+    t.deepEqual(reported, problemsOf(node));
+    for (const asked of [`type=node&name=${name}`, 'type=svc&name=kubernetes', 'type=pod&name=old'])
+      t.regex(
+        explanationText(await get<Explanation>(`/cluster/v1/why?${asked}`)),
+        /problem on \w+: pod-network: the cable/,
+      );
+    const none = { pods: [], deployments: [], statefulSets: [], daemonSets: [], jobs: [], replicaSets: [] };
+    const seen: Seen = { ...none, nodes: await nodes(), ingresses: [], autoscalers: [], events: [] };
+    t.like(troublesIn(seen, 0)[0], { kind: 'Node', name, severity: 'bad' });
+    if (name === 'n2') {
+      t.regex(await stage.text(name, '/readyz'), /\[-\]problems failed: pod-network: the cable/);
+      t.is(await stage.text(name, '/readyz?exclude=problems'), 'ok');
+      t.regex(await stage.text(name, '/metrics'), /kontiki_problem\{part="pod-network"\} 1/);
+    }
+    for (let i = 0; i < 6; i += 1) await stage.call('n1', 'POST', PODS, podOf(`new-${i}`));
+    await stage.pass(5000);
+    const there = (await get<{ items: Pod[] }>(PODS)).items.filter(({ spec }) => spec?.nodeName === name);
+    t.deepEqual(
+      there.map(({ metadata, status }) => [metadata.name, status?.phase]),
+      [['old', 'Running']],
+    );
+
+    stage.cluster.node(name).dataplaneHost.failure = undefined;
+    await stage.pass(10_000);
+    const repaired = await own();
+    t.deepEqual([problemsOf(repaired), repaired.spec?.taints ?? []], [[], []]);
+    t.false(repaired.status?.conditions?.some(({ type }) => type === 'KontikiProblem'));
+  });
+
+test('a node without a leader has that one problem, and none after the leader is back', async (t) => {
+  const stage = new Stage({ seed: 3, nodes: 3 });
+  await stage.cluster.up();
+  await stage.until('three voters', () => stage.members === 'n1 n2 n3', 60_000);
+  const [name = ''] = stage.followers;
+  stage.isolate(name);
+  await stage.pass(90_000);
+  t.deepEqual(
+    stage.status(name)?.problems?.map(({ part }) => part),
+    ['leader'],
+  );
+  stage.cluster.network.healAll();
+  await stage.pass(10_000);
+  t.deepEqual(stage.status(name)?.problems, []);
+});
+
+test('a blocked node answers for no load balancer, unless all are blocked', (t) => {
+  const nodeOf = (ip: string, isBlocked: boolean): Node => ({
+    metadata: { name: ip },
+    status: {
+      addresses: [{ type: 'InternalIP', address: ip }],
+      conditions: [
+        { type: 'Ready', status: 'True' },
+        ...(isBlocked ? [{ type: 'KontikiProblem', status: 'True', reason: 'BlocksTraffic' }] : []),
+      ],
+    },
+  });
+  const ips = Array.from({ length: 20 }, (_, i) => `192.0.2.${100 + i}`);
+  const counts = (...blocked: boolean[]): number[] => {
+    const nodes = blocked.map((isBlocked, i) => nodeOf(`192.0.2.${i + 1}`, isBlocked));
+    const services = ips.map((ip) => ({ metadata: {}, status: { loadBalancer: { ingress: [{ ip }] } } }));
+    const facts = { services, nodes, pool: [parseAddressRange('192.0.2.100-192.0.2.119')!], slicesOf: () => [] };
+    return nodes.map(({ metadata }) => announcedBy(metadata.name, facts).length);
+  };
+  t.true(counts(false, false).every((count) => count > 0));
+  t.deepEqual(counts(true, false), [0, 20]);
+  t.deepEqual(counts(true, true), counts(false, false));
+});
