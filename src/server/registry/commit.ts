@@ -5,12 +5,12 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { unattendedWarnings, type Kind } from '#src/api/kinds.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Condition, Transaction, TransactionResult, Operation } from '#src/base/store/command.ts';
+import type { Condition, Key, Transaction, TransactionResult, Operation } from '#src/base/store/command.ts';
 import type { WriteOptions } from '#src/client/client.ts';
 import { inStoredVersion, withConversions } from './webhook-client.ts';
 import { judged, viewOf, WRITE_DEADLINE_MS, betweenStages, type RegistryCore } from './core.ts';
 import type { Plan, Planner, WriteAnswer } from './plan.ts';
-import { conflict, fenced, MODIFIED, alreadyExists, generatedNameTaken } from './refusals.ts';
+import { fenced, alreadyExists, generatedNameTaken, qualified } from './refusals.ts';
 import { isStoredForm, type NamedObject } from './raw.ts';
 import { Slices } from '#src/base/slices.ts';
 import { convertToStored } from '#src/api/convert.ts';
@@ -23,8 +23,9 @@ import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
 import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
 import type { Draft } from './admission/attributes.ts';
 
-/** Attempts of one write that loses races against others. */
-export const WRITE_ATTEMPTS_MAX = 16;
+/** A write that loses races against others is planned again for this long, and this often. Its client may wait for a minute. */
+export const CONTENTION_MS_MAX = 30_000;
+export const WRITE_ATTEMPTS_MAX = 1000;
 /**
  * Deletions that are planned at the same time, since each may have to wait for webhooks. Other writes are planned one after the
  * other: they may be large, and pause between their stages.
@@ -56,31 +57,45 @@ export async function commitAll(
     one instanceof ApiError ? { ok: false, error: one } : undefined,
   );
   let waiting = planners.flatMap((_, i) => (done[i] === undefined ? [i] : []));
+  const endMs = core.clock.monotonicMs() + CONTENTION_MS_MAX;
   let plans = new Map<number, Plan>();
-  for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
-    plans = new Map();
-    const note = (i: number, planned: Planned): void => {
-      if ('plan' in planned) plans.set(i, planned.plan);
-      else done[i] = planned.committed;
-    };
-    await planAll(core, { planners, waiting, plansAtOnce, options }, note);
-    if (plans.size === 0) break;
-    // The Map has the order in which planning ended; the log gets the order in which the writes were given.
-    const proposed = waiting.flatMap((i): [number, Plan][] => (plans.has(i) ? [[i, plans.get(i)!]] : []));
-    // Encoding a large proposal for log and peers is a stage of its own.
-    await betweenStages(core.clock, Math.max(...proposed.map(([, plan]) => putBytes(plan))));
-    const results = await propose(
-      core,
-      proposed.map(([, plan]) => transactionOf(plan, options)),
-    );
-    waiting = [];
-    proposed.forEach(([i, plan], at) => {
-      const committed = judgeResult(plan, results[at], options);
-      if (committed === undefined) waiting.push(i);
-      else done[i] = committed;
-    });
+  let endTurn: (() => void) | undefined;
+  try {
+    for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
+      if (attempt > 0 && core.clock.monotonicMs() >= endMs) break;
+      plans = new Map();
+      const note = (i: number, planned: Planned): void => {
+        if ('plan' in planned) plans.set(i, planned.plan);
+        else done[i] = planned.committed;
+      };
+      await planAll(core, { planners, waiting, plansAtOnce, options }, note);
+      if (plans.size === 0) break;
+      // The Map has the order in which planning ended; the log gets the order in which the writes were given.
+      const proposed = waiting.flatMap((i): [number, Plan][] => (plans.has(i) ? [[i, plans.get(i)!]] : []));
+      // Encoding a large proposal for log and peers is a stage of its own.
+      await betweenStages(core.clock, Math.max(...proposed.map(([, plan]) => putBytes(plan))));
+      const transactions = proposed.map(([, plan]) => transactionOf(plan, options));
+      const results = await propose(core, transactions);
+      waiting = [];
+      proposed.forEach(([i, plan], at) => {
+        const committed = judgeResult(plan, results[at], options);
+        if (committed === undefined) waiting.push(i);
+        else done[i] = committed;
+      });
+      const key = planners.length === 1 && endTurn === undefined ? lostKey(transactions[0], results[0]) : undefined;
+      if (key !== undefined && waiting.length > 0) endTurn = await core.contention.turn(key);
+    }
+  } finally {
+    endTurn?.();
   }
   return done.map((committed, i) => committed ?? lostRace(plans.get(i)));
+}
+
+/** The key whose condition has failed. */
+function lostKey(transaction: Transaction | undefined, result: TransactionResult | undefined): Key | undefined {
+  if (result?.ok !== false || result.failed.type !== 'condition') return undefined;
+  const condition = transaction?.conditions[result.failed.index];
+  return condition !== undefined && 'key' in condition ? condition.key : undefined;
 }
 
 interface Waiting {
@@ -230,12 +245,11 @@ function bytesOf({ resource, outcome, operations }: Plan, resourceVersion: strin
   return bytes;
 }
 
+/** The client has set no condition that failed, so this is no conflict: clients repeat a request after a 429 by themselves. */
 function lostRace(plan: Plan | undefined): Committed {
-  const error =
-    plan === undefined
-      ? new ApiError(500, 'InternalError', 'a write was never planned')
-      : conflict(plan.resource, plan.name, MODIFIED);
-  return { ok: false, error };
+  if (plan === undefined) return { ok: false, error: new ApiError(500, 'InternalError', 'a write was never planned') };
+  const text = `${qualified(plan.resource)} "${plan.name}" was not written, because too many other writes compete with it; try again`;
+  return { ok: false, error: new ApiError(429, 'TooManyRequests', text, { details: { retryAfterSeconds: 1 } }) };
 }
 
 // The last step of a write: a draft becomes the conditions and operations of a transaction.
@@ -317,10 +331,8 @@ function planChanged(draft: Draft, old: NamedObject): Plan {
   };
 }
 
-function warningsOfChange({ kind, operation, subresource, result, ...draft }: Draft, old: NamedObject): string[] {
-  // The scheduler that binds a Pod has not written its spec.
-  const isWritersOwn =
-    operation === 'UPDATE' && subresource !== 'binding' && result.metadata.generation !== old.metadata.generation;
+function warningsOfChange({ kind, operation, result, ...draft }: Draft, old: NamedObject): string[] {
+  const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
   const own = isWritersOwn ? [...unattendedWarnings(kind), ...warningsOf(kind, result)] : [];
   return [...draft.sentWarnings, ...own, ...draft.warnings];
 }

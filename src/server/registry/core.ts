@@ -16,6 +16,7 @@ import type { Writer } from '#src/api/managed-fields/managed-fields.ts';
 import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
 import type { Rbac } from './authorize.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
+import type { Contention } from './contention.ts';
 
 export interface AccessWebhookSettings {
   server: ReviewServer;
@@ -122,6 +123,7 @@ export interface RegistryCore extends RegistryPorts {
   /** The last new object of each kind, whose result objects like it share. */
   alike: Alike;
   bindings: QuickBindings;
+  contention: Contention;
   kinds: ServedKinds;
   /** Compiled expressions of webhooks and policies. */
   programs: Programs;

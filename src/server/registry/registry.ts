@@ -39,6 +39,7 @@ import { firstJudgement, createTokenJudge } from './tokens/token-judge.ts';
 import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
 import { verbsFor, type Verbs } from './verbs.ts';
 import { namespaceLifeOf, type NamespaceLife } from './namespace-life.ts';
+import { Contention } from './contention.ts';
 
 export type { RegistryConfig, RegistryPorts } from './core.ts';
 
@@ -108,6 +109,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     lookups: new Lookups(decoded),
     alike: new Alike(),
     bindings: new QuickBindings(),
+    contention: new Contention(),
     rbac: {
       ...createRbac(from.reader, decoded),
       webhook: outside.access,
