@@ -32,6 +32,7 @@ import { NAMESPACE, VOLUME_SOURCE, type Informers } from '#actors/controllers/in
 import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Note, Plan } from '../plan.ts';
+import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
 
 /**
  * Plans a PersistentVolumeClaim: finds a volume or has a new one made, and binds the two to each other. Pure.
@@ -47,6 +48,8 @@ export interface ClaimFacts {
   /** The volume that the claim names. */
   volume: PersistentVolume | undefined;
   storageClass: StorageClass | undefined;
+  /** The default class of the cluster, for a claim that was created without one. */
+  defaultClass?: string | undefined;
   /** The node that the scheduler chose. */
   node: Node | undefined;
   /**
@@ -61,6 +64,7 @@ export interface ClaimFacts {
 type ClaimIntent =
   | { readonly kind: 'protectClaim' }
   | { readonly kind: 'releaseClaim' }
+  | { readonly kind: 'assignClass'; readonly name: string }
   | { readonly kind: 'bindClaim'; readonly volume: PersistentVolume }
   /** The volume arrives bound to the claim. */
   | { readonly kind: 'provision'; readonly node: Node; readonly storageClass: StorageClass }
@@ -107,7 +111,7 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
   return { state: 'bound', intents: [], status: deepEqual(status, claim.status) ? undefined : status };
 }
 
-function planUnbound({ claim, volumes, storageClass, node, maker }: ClaimFacts): ClaimPlan {
+function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker }: ClaimFacts): ClaimPlan {
   const kept = volumes.find((one) => isKeptFor(one, claim));
   if (kept !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume: kept }] };
   const chosen = claim.metadata.annotations?.[SELECTED_NODE];
@@ -122,6 +126,7 @@ function planUnbound({ claim, volumes, storageClass, node, maker }: ClaimFacts):
   const name = classOf(claim);
   if (storageClass === undefined) {
     if (name !== '') return pending(warning('ProvisioningFailed', `storageclass.storage.k8s.io "${name}" not found`));
+    if (defaultClass !== undefined) return { state: 'pending', intents: [{ kind: 'assignClass', name: defaultClass }] };
     const message = 'no persistent volumes available for this claim and no storage class is set';
     return pending(normal('FailedBinding', message));
   }
@@ -191,6 +196,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       volumes: named === '' && !isEnding ? volumes.list() : [],
       volume: named === '' ? undefined : volumes.get(undefined, named),
       storageClass: informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, classOf(claim)),
+      defaultClass: namesNoClass(claim) ? defaultClassOf(informers.whole(STORAGE_CLASSES).list()) : undefined,
       node: informers.nodes.get(undefined, metadata.annotations?.[SELECTED_NODE] ?? ''),
       maker: makersFor(claim, informers),
       isUsed:
@@ -209,6 +215,9 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
     },
     async releaseClaim(_, { object, write }) {
       await write([patch(object, { metadata: { '$deleteFromPrimitiveList/finalizers': [CLAIM_PROTECTION] } })]);
+    },
+    async assignClass({ name }, { object, write }) {
+      await write([patch(object, { metadata: {}, spec: { storageClassName: name } })]);
     },
     async forgetNode(_, { object, write }) {
       await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);

@@ -10,7 +10,7 @@ import { firstServiceIp, serviceIpAt } from './services.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { StorageClass } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS, STORAGE_CLASSES, type ResourceRef } from '#src/api/resources.ts';
-import { isDefaultClass } from './admission/default-storage-class.ts';
+import { isDefaultClass } from '#src/api/default-class.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
 import type { JsonSchema } from '#src/api/custom/prune.ts';
 import type { ClusterRole, RoleBinding, Subject } from '#src/api/objects/access.ts';

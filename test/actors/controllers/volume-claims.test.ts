@@ -279,3 +279,14 @@ test('a volume that a Pod describes whole gets a claim, which goes with the Pod;
     ['p-b'],
   );
 });
+
+test('a waiting claim without a class gets the default class that comes later, unless it asked for none', async (t) => {
+  const l = await lab();
+  await l.addClaim('open', '1Gi', { storageClassName: undefined });
+  await l.addClaim('none', '1Gi');
+  const annotations = { 'storageclass.kubernetes.io/is-default-class': 'true' };
+  await l.addClass('late', { metadata: { name: 'late', annotations } });
+  await l.pass(1_000);
+  t.is((await l.claim('open')).spec?.storageClassName, 'late');
+  t.is((await l.claim('none')).spec?.storageClassName, '');
+});

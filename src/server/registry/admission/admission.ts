@@ -39,6 +39,7 @@ import { classOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
 import { forbidden } from '../refusals.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
+import { defaultIngressClass } from './default-ingress-class.ts';
 
 /**
  * The names of a custom resource are accepted if no other definition of the group has them (definitions.ts). Every write of a
@@ -131,6 +132,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   defaultTolerations,
   runtimeClass,
   defaultStorageClass,
+  defaultIngressClass,
   claimResize,
   podResize,
   rbacEscalation,

@@ -1,0 +1,21 @@
+/** DefaultIngressClass: a new Ingress that names no class gets the default one; if there are several defaults, the newest. */
+import type { Ingress } from '#src/api/objects/networking.ts';
+import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+
+const INGRESSES = fixedKind('networking.k8s.io', 'v1', 'ingresses');
+const CLASSES = fixedKind('networking.k8s.io', 'v1', 'ingressclasses');
+
+export const defaultIngressClass: AdmissionPlugin = {
+  name: 'DefaultIngressClass',
+  mutate({ core, view, operation, kind, object }) {
+    if (operation !== 'CREATE' || kind !== INGRESSES) return;
+    const { metadata, spec } = object as Ingress;
+    const named = spec?.ingressClassName ?? metadata?.annotations?.['kubernetes.io/ingress.class'];
+    if (spec === undefined || named !== undefined) return;
+    const [newest] = core.lookups
+      .all(view, CLASSES, { most: 0 })
+      .filter((one) => one.metadata.annotations?.['ingressclass.kubernetes.io/is-default-class'] === 'true')
+      .toSorted((a, b) => (b.metadata.creationTimestamp ?? '').localeCompare(a.metadata.creationTimestamp ?? ''));
+    if (newest?.metadata.name !== undefined) spec.ingressClassName = newest.metadata.name;
+  },
+};
