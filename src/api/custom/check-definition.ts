@@ -5,7 +5,8 @@ import type { Causes } from '#src/api/validation/causes.ts';
 import { validateClientConfig, validateReviewVersions } from '#src/api/validation/webhook-client.ts';
 import { checkSchema } from './check-schema.ts';
 import { isEstablished, type Definition, type DefinitionVersion } from './definition.ts';
-import { parseJsonPath, plainPath, type JsonSchema } from './prune.ts';
+import { parseJsonPath, plainPath } from './json-path.ts';
+import type { JsonSchema } from './prune.ts';
 
 const SCOPES = ['Cluster', 'Namespaced'];
 const COLUMN_TYPES = ['boolean', 'date', 'integer', 'number', 'string'];
@@ -118,6 +119,8 @@ function checkVersion(
   checkSelectable(causes, version, path);
 }
 
+const COLUMN_FORMATS = ['byte', 'date', 'date-time', 'double', 'float', 'int32', 'int64', 'password'];
+
 function checkColumns(causes: Causes, version: DefinitionVersion, path: string): void {
   (version.additionalPrinterColumns ?? []).forEach((column, i) => {
     const at = `${path}.additionalPrinterColumns[${i}]`;
@@ -125,9 +128,10 @@ function checkColumns(causes: Causes, version: DefinitionVersion, path: string):
     if (column.type === '') causes.required(`${at}.type`, `must be one of ${COLUMN_TYPES.join(',')}`);
     else causes.oneOf(`${at}.type`, column.type, COLUMN_TYPES);
     if (column.jsonPath === '') causes.required(`${at}.jsonPath`);
-    else if (parseJsonPath(column.jsonPath) === undefined || !/^[.[{$]/.test(column.jsonPath)) {
-      causes.invalid(`${at}.jsonPath`, column.jsonPath, 'is invalid: not a JSONPath that can be read');
-    }
+    // As in Kubernetes, a path that cannot be read gives an empty column: it must not keep a program from being installed.
+    else if (!column.jsonPath.startsWith('.') && parseJsonPath(column.jsonPath) === undefined)
+      causes.invalid(`${at}.jsonPath`, column.jsonPath, 'must be a simple json path starting with .');
+    if (column.format) causes.oneOf(`${at}.format`, column.format, COLUMN_FORMATS);
   });
 }
 
@@ -181,7 +185,7 @@ function checkConversion(causes: Causes, { spec }: Definition): void {
   causes.oneOf(`${path}.strategy`, conversion.strategy, ['None', 'Webhook']);
   const { webhook } = conversion;
   if (conversion.strategy !== 'Webhook') {
-    if (webhook !== undefined) {
+    if (webhook?.clientConfig !== undefined || (webhook?.conversionReviewVersions ?? []).length > 0) {
       causes.forbidden(`${path}.webhook`, 'should not be set when strategy is not set to Webhook');
     }
     return;

@@ -92,11 +92,8 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   if (schema.type === 'array' && schema.items === undefined) {
     causes.required(`${path}.items`, 'must be specified');
   }
-  if (schema.properties !== undefined && schema.additionalProperties !== undefined) {
+  if (Object.keys(schema.properties ?? {}).length > 0 && (schema.additionalProperties ?? true) !== true) {
     causes.forbidden(`${path}.additionalProperties`, 'additionalProperties and properties are mutual exclusive');
-  }
-  if (schema.additionalProperties === false) {
-    causes.forbidden(`${path}.additionalProperties`, 'additionalProperties cannot be set to false');
   }
   checkLists(here, schema);
   checkDefault(here, schema);

@@ -17,6 +17,10 @@ import {
   type Patterns,
 } from './prune.ts';
 import { isDuration } from '../scalars.ts';
+import { isApiError } from '../api-error.ts';
+import { decodeObject } from '../decode.ts';
+
+const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 
 interface Here {
   causes: Causes;
@@ -95,13 +99,17 @@ function checkNumber(schema: JsonSchema, value: number | bigint, wrong: (text: s
   if (maximum !== undefined && (schema.exclusiveMaximum === true ? value >= maximum : value > maximum)) {
     wrong(`should be less than ${schema.exclusiveMaximum === true ? '' : 'or equal to '}${maximum}`);
   }
-  if (multipleOf !== undefined && !Number.isInteger(Number(value) / multipleOf))
+  if (multipleOf !== undefined && !isNearlyWhole(Number(value) / Number(multipleOf)))
     wrong(`should be a multiple of ${multipleOf}`);
   const bits = schema.format === 'int32' ? 31 : schema.format === 'int64' ? 63 : undefined;
   if (bits !== undefined && (value < -(2 ** bits) || value >= 2 ** bits)) {
     wrong(`must be of type ${schema.format}: ${JSON.stringify(value)}`);
   }
 }
+
+/** 0.3 / 0.1 is not exactly 3 in binary. */
+const isNearlyWhole = (ratio: number): boolean =>
+  Math.abs(ratio - Math.round(ratio)) <= Math.abs(ratio) * 4 * Number.EPSILON;
 
 function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], old: unknown): void {
   const { causes, path } = here;
@@ -171,8 +179,17 @@ function checkEmbedded({ causes, path }: Here, value: Json): void {
     if (given === undefined || given === '') causes.required(childPath(path, field), 'must not be empty');
     else if (typeof given !== 'string') causes.invalid(childPath(path, field), given, 'must be a string');
   }
-  if (value['metadata'] !== undefined && !isRecord(value['metadata'])) {
-    causes.invalid(childPath(path, 'metadata'), value['metadata'], 'must be an object');
+  if (value['metadata'] === undefined) return;
+  // Go clients decode it as ObjectMeta, and one object that they cannot decode fails their whole list.
+  try {
+    decodeObject(value['metadata'], OBJECT_META, { fieldValidation: 'Ignore' });
+  } catch (error) {
+    if (!isApiError(error)) throw error;
+    causes.invalid(
+      childPath(path, 'metadata'),
+      value['metadata'],
+      isRecord(value['metadata']) ? error.message : 'must be an object',
+    );
   }
 }
 
@@ -205,10 +222,12 @@ function checkCombinations(here: Here, schema: JsonSchema, value: unknown): void
 /** The `format` of a string: those that Kubernetes knows are checked, the others have no effect. */
 
 const DATE = /^(\d{4})-(\d\d)-(\d\d)$/;
-const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
+const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):(\d\d):(\d\d)(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
 const UUID = /^[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}$/i;
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
+/** Beside those of Go: `2d`, `1 week`, `3 hours`. */
+const WORDY_DURATION = /\d\s*(?:(?:ns|us|µs|ms|s|m|h|hr|d|w|wk)(?![a-z])|nano|micro|milli|sec|min|hour|day|week)/i;
 const HOSTNAME =
   /^(?=.{1,253}$)[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?)*\.?$/;
 
@@ -237,17 +256,17 @@ const FORMATS: Record<string, (text: string) => boolean> = {
   date: isDate,
   'date-time': isDateTime,
   datetime: isDateTime,
-  duration: isDuration,
+  duration: (text) => isDuration(text) || WORDY_DURATION.test(text),
   byte: (text) => BASE64.test(text),
   uuid: (text) => UUID.test(text),
   uuid3: (text) => UUID.test(text),
   uuid4: (text) => UUID.test(text),
   uuid5: (text) => UUID.test(text),
-  ipv4: (text) => IPV4.test(text),
+  ipv4: (text) => IPV4.test(text.replaceAll(/(?<![\d])0+(?=\d)/g, '')),
   ipv6: isIpv6,
   cidr: isCidr,
   hostname: (text) => HOSTNAME.test(text),
-  email: (text) => /^[^@\s]+@[^@\s]+$/.test(text),
+  email: (text) => /^(?:[^@\s<>]+@[^@\s<>]+|[^<>]*<[^@\s<>]+@[^@\s<>]+>)$/.test(text),
   mac: (text) => /^(?:[0-9a-fA-F]{2}[:-]){5}[0-9a-fA-F]{2}$/.test(text),
   uri: (text) => URL.canParse(text) || /^\/[^\s]*$/.test(text),
   hexcolor: (text) => /^#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})$/.test(text),

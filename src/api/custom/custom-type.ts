@@ -16,9 +16,6 @@ import {
 } from './definition.ts';
 import { checkValue } from './check-value.ts';
 import {
-  findAtPath,
-  parseJsonPath,
-  plainPath,
   Patterns,
   additionalOf,
   isRecord,
@@ -28,12 +25,12 @@ import {
   fillDefaults,
   hasDefaults,
   prune,
-  type JsonPath,
   type Json,
   type JsonSchema,
 } from './prune.ts';
 import { checkRules, compileRules, type RuleTree } from './rules.ts';
 import type { Cell, Column } from '../kind.ts';
+import { firstAtPath, parseJsonPath, plainPath, type JsonPath } from './json-path.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 
@@ -187,9 +184,10 @@ function columnsOf(given: readonly PrinterColumn[] | undefined): ((object: KubeO
 const CELL_LENGTH_MAX = 1024;
 
 function cellOf(type: string, path: JsonPath, object: KubeObject, nowMs: number): Cell {
-  const [value] = findAtPath(object, path);
+  const value = firstAtPath(object, path);
   if (value === undefined || value === null) return null;
-  if (type === 'date') return typeof value === 'string' ? ageOf(value, nowMs) : '<invalid>';
+  if (type === 'date')
+    return typeof value === 'string' && !Number.isNaN(Date.parse(value)) ? ageOf(value, nowMs) : '<invalid>';
   if (typeof value === 'bigint') return type === 'integer' || type === 'number' ? (value as unknown as number) : null;
   if (type === 'integer') return typeof value === 'number' ? Math.trunc(value) : null;
   if (type === 'number') return typeof value === 'number' ? value : null;

@@ -268,7 +268,10 @@ function objectTypeOf(schema: JsonSchema, isObject: boolean): CelType | undefine
   for (const [property, part] of Object.entries(schema.properties ?? {})) {
     const name = celName(property);
     const type = isObject && OBJECT_FIELDS.has(property) ? undefined : celTypeOf(part);
-    if (name !== undefined && type !== undefined) fields.set(name, { type, property });
+    if (name === undefined || type === undefined) continue;
+    fields.set(name, { type, property });
+    // Since Kubernetes 1.31 a reserved word needs no escaping behind a dot: `self.namespace`.
+    if (KEYWORDS.has(property)) fields.set(property, { type, property });
   }
   if (isObject) {
     fields.set('apiVersion', { type: 'string', property: 'apiVersion' });
