@@ -16,6 +16,7 @@ import type {
   ServicePort,
 } from '#src/api/objects/service.ts';
 import { HEADLESS_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
 
 /** Endpoints of one slice: small enough that one Pod's change is a small write. */
 export const ENDPOINTS_PER_SLICE = 100;
@@ -85,7 +86,8 @@ const familiesOf = ({ spec }: Service): Family[] => (spec?.ipFamilies as Family[
 
 function addressOf({ status }: Pod, family: Family): string | undefined {
   const all = status?.podIPs?.map(({ ip }) => ip ?? '') ?? [status?.podIP ?? ''];
-  return all.find((ip) => ip !== '' && ip.includes(':') === (family === 'IPv6'));
+  // An address that is none would have the whole slice refused, with the healthy Pods in it.
+  return all.find(family === 'IPv6' ? isIpv6 : isIpv4);
 }
 
 interface Group {

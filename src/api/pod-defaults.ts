@@ -23,6 +23,7 @@ export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
   else if (spec.serviceAccountName !== undefined) spec.serviceAccount = spec.serviceAccountName;
   if (where === 'pod') {
     spec.enableServiceLinks ??= true;
+    if (spec.terminationGracePeriodSeconds < 0) spec.terminationGracePeriodSeconds = 1;
     defaultPodResources(spec);
   }
   for (const volume of spec.volumes ?? []) defaultVolume(volume);

@@ -1,6 +1,6 @@
 /**
  * Validates objects and reports problems in the words of Kubernetes. The rules are in validation/, a file for each area;
- * rules.ts assigns them to kinds. Rules get objects that were decoded by type and defaulted, but required fields may still be
+ * rules.ts assigns them to kinds, and fields/ has tables by type. Rules get objects that were decoded by type and defaulted, but required fields may still be
  * missing.
  */
 import { ApiError, type StatusCause } from './api-error.ts';
@@ -12,6 +12,8 @@ import { Causes, CAUSES_MAX } from './validation/causes.ts';
 import { validateEphemeralUpdate, validateResize } from './validation/container.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
 import { rulesOf } from './validation/rules.ts';
+import { checkChanges } from './validation/fields/changes.ts';
+import { checkFields } from './validation/fields/walk.ts';
 
 /** The problems of a new object after defaulting; empty when it is valid. `metadata.name` must be set already. */
 export function validateCreate(kind: Kind, object: KubeObject): StatusCause[] {
@@ -29,6 +31,31 @@ export function validateNewMetadata(kind: Kind, object: KubeObject): StatusCause
   const causes = new Causes();
   validateMetadata(causes, kind, object.metadata ?? {});
   return causes.list;
+}
+
+/**
+ * The problems by the tables of validation/fields/, without those that are in `known` already. `current` is undefined for a new
+ * object; a value that it has may stay.
+ */
+export function validateFields(
+  kind: Kind,
+  object: KubeObject,
+  {
+    current,
+    subresource = '',
+    known = [],
+  }: { current?: KubeObject | undefined; subresource?: string; known?: readonly StatusCause[] } = {},
+): StatusCause[] {
+  if (kind.custom !== undefined) return [];
+  const causes = new Causes();
+  const only = subresource === 'status' ? 'status' : undefined;
+  const rule = (found: Causes, one: KubeObject): void => checkFields(found, kind.typeName, one, only);
+  if (current === undefined) rule(causes, object);
+  else {
+    addNews(causes, rule, object, current);
+    checkChanges(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
+  }
+  return causes.list.filter((cause) => !known.some(({ field }) => field === cause.field));
 }
 
 const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);

@@ -107,7 +107,6 @@ test('workloads, Services, Namespaces and Secrets get their defaults', (t) => {
   });
   t.like(plain(make(kindNamed('v1', 'Namespace'), {})), {
     metadata: { name: 'x', labels: { 'kubernetes.io/metadata.name': 'x' } },
-    spec: { finalizers: ['kubernetes'] },
     status: { phase: 'Active' },
   });
   const secret = plain(make(SECRET, { data: { a: 'AA==' }, stringData: { a: 'é' } })) as Json;

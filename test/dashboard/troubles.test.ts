@@ -145,7 +145,7 @@ test('certificates that have ended or end soon, with what the authority said of 
 test('an autoscaler that cannot measure, and one that may not scale further', (t) => {
   const scaler = (name: string, type: string, status: string, reason: string) => ({
     metadata: { name, namespace: 'shop' },
-    spec: { maxReplicas: 3, scaleTargetRef: { kind: 'Deployment', name } },
+    spec: { maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name } },
     status: { desiredReplicas: 3, conditions: [{ type, status, reason, message: reason }] },
   });
   const autoscalers = [

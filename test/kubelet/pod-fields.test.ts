@@ -124,7 +124,6 @@ test('what every Pod may say, and what asks for nothing, is no reason to refuse'
   const b = await bench(t);
   await b.create({
     hostUsers: true,
-    os: { name: 'linux' },
     securityContext: {
       supplementalGroupsPolicy: 'Merge',
       sysctls: [{ name: 'net.ipv4.tcp_syncookies', value: '1' }],

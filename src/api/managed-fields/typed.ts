@@ -83,7 +83,11 @@ function ofSingle(type: string, value: unknown, path: Path, note: Note): void {
   if (type === 'string' && typeof value !== 'string')
     return note(path, `expected string, got &value.valueUnstructured{Value:${goText(value)}}`);
   if (type === 'boolean' && typeof value !== 'boolean') return note(path, `expected boolean, got &{${goText(value)}}`);
-  if ((type === 'int32' || type === 'int64' || type === 'double') && typeof value !== 'number')
+  if (
+    (type === 'int32' || type === 'int64' || type === 'double') &&
+    typeof value !== 'number' &&
+    typeof value !== 'bigint'
+  )
     note(path, `expected numeric (int or float), got ${goTypeOf(value)}`);
 }
 

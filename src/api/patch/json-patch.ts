@@ -158,9 +158,10 @@ function replace(document: Document, path: string, value: unknown): void {
     return;
   }
   const { parent, last } = parentOf(document, path, 'replace');
-  if (member(parent, last) === undefined) throw doc(`replace operation does not apply: doc is missing key: ${path}`);
-  if (Array.isArray(parent)) parent[Number(last)] = value;
-  else setMember(parent, last, value);
+  // Unlike RFC 6902, Kubernetes lets `replace` add a member to an object, and webhooks rely on it.
+  if (!Array.isArray(parent)) setMember(parent, last, value);
+  else if (member(parent, last) !== undefined) parent[Number(last)] = value;
+  else throw doc(`replace operation does not apply: doc is missing key: ${path}`);
 }
 
 function remove(document: Document, path: string, op: string): unknown {

@@ -9,7 +9,7 @@ import {
   isIpv6,
   isPortName,
   isPortNumber,
-  isQualifiedName,
+  isPathSegmentName,
 } from '../names.ts';
 import type {
   HTTPIngressPath,
@@ -221,7 +221,7 @@ export function validateIpAddress(causes: Causes, address: IPAddress): void {
     return;
   }
   if (!parent.resource) causes.required('spec.parentRef.resource');
-  else causes.invalidEach('spec.parentRef.resource', parent.resource, isQualifiedName(parent.resource));
+  else causes.invalidEach('spec.parentRef.resource', parent.resource, isPathSegmentName(parent.resource));
   if (!parent.name) causes.required('spec.parentRef.name');
 }
 

@@ -74,7 +74,6 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
     );
   }
   causes.oneOf(`${field}.preemptionPolicy`, pod.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
-  causes.nonNegative(`${field}.terminationGracePeriodSeconds`, pod.terminationGracePeriodSeconds);
   const deadline = pod.activeDeadlineSeconds;
   if (deadline !== undefined && (deadline < 1 || deadline > 2147483647)) {
     causes.invalid(`${field}.activeDeadlineSeconds`, deadline, 'must be between 1 and 2147483647, inclusive');
@@ -118,7 +117,7 @@ function validateVolume(causes: Causes, field: string, volume: Volume, names: Se
   validateVolumeFiles(causes, field, volume);
 }
 
-function validateToleration(causes: Causes, field: string, toleration: Toleration): void {
+export function validateToleration(causes: Causes, field: string, toleration: Toleration): void {
   const { key = '', operator = 'Equal', value = '', effect } = toleration;
   if (key !== '') causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
   else if (operator !== 'Exists') {
@@ -176,7 +175,32 @@ export function validatePodUpdate(causes: Causes, updated: Pod, current: Pod): v
   const kept = (before.tolerations ?? []).every((toleration) => present.has(tolerationIdentity(toleration)));
   if (!kept)
     causes.forbidden('spec.tolerations', 'existing toleration can not be modified except its tolerationSeconds');
+  if (isGated(before)) validateNarrowing(causes, after, before);
   if (!deepEqual(fixedPart(after, before), before)) causes.forbidden('spec', UPDATABLE);
+}
+
+const isGated = (spec: PodSpec): boolean => (spec.schedulingGates ?? []).length > 0;
+
+/** A Pod with scheduling gates has no node yet, so its choice of nodes may become narrower (KEP-3838). */
+function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): void {
+  if (Object.entries(before.nodeSelector ?? {}).some(([key, value]) => after.nodeSelector?.[key] !== value)) {
+    const text = 'only additions to spec.nodeSelector are allowed (no mutations or deletions)';
+    causes.invalid('spec.nodeSelector', after.nodeSelector, text);
+  }
+  const termsOf = ({ affinity }: PodSpec) => affinity?.nodeAffinity?.[REQUIRED]?.nodeSelectorTerms ?? [];
+  const [terms, oldTerms] = [termsOf(after), termsOf(before)];
+  const field = `spec.affinity.nodeAffinity.${REQUIRED}.nodeSelectorTerms`;
+  // Terms are alternatives: one more would allow more nodes.
+  if (oldTerms.length > 0 && terms.length !== oldTerms.length) {
+    causes.invalid(field, terms, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed');
+    return;
+  }
+  for (const [index, old] of oldTerms.entries()) {
+    const isKept = (list: 'matchExpressions' | 'matchFields'): boolean =>
+      (old[list] ?? []).every((requirement, at) => deepEqual(requirement, terms[index]?.[list]?.[at]));
+    if (!isKept('matchExpressions') || !isKept('matchFields'))
+      causes.invalid(`${field}[${index}]`, terms[index], 'only additions are allowed (no mutations or deletions)');
+  }
 }
 
 /** A toleration without its seconds, which may change. */
@@ -195,8 +219,13 @@ function fixedPart(spec: PodSpec, before: PodSpec): PodSpec {
   const grace = before.terminationGracePeriodSeconds;
   if (grace !== undefined && grace < 0 && part.terminationGracePeriodSeconds === 1)
     part.terminationGracePeriodSeconds = grace;
-  // Scheduling gates can only be removed (KEP-3521). A Pod that has gates is not bound yet, so that its node selection may
-  // become narrower.
+  if (isGated(before)) {
+    part.nodeSelector = before.nodeSelector;
+    const { nodeAffinity: _judgedBefore, ...others } = part.affinity ?? {};
+    const { nodeAffinity: _old, ...oldOthers } = before.affinity ?? {};
+    if (deepEqual(others, oldOthers)) part.affinity = before.affinity;
+  }
+  // Scheduling gates can only be removed (KEP-3521).
   if (part.schedulingGates?.every((gate) => before.schedulingGates?.some(({ name }) => name === gate.name)) !== false) {
     part.schedulingGates = before.schedulingGates;
   }
@@ -339,12 +368,7 @@ const PREFERRED = 'preferredDuringSchedulingIgnoredDuringExecution';
 function validateAffinity(causes: Causes, field: string, affinity: Affinity | undefined): void {
   const node = affinity?.nodeAffinity;
   const required = node?.requiredDuringSchedulingIgnoredDuringExecution;
-  if (required !== undefined) {
-    const path = `${field}.nodeAffinity.${REQUIRED}.nodeSelectorTerms`;
-    const terms = required.nodeSelectorTerms ?? [];
-    if (terms.length === 0) causes.required(path, 'must have at least one node selector term');
-    for (const [index, term] of terms.entries()) validateNodeTerm(causes, `${path}[${index}]`, term);
-  }
+  if (required !== undefined) validateNodeSelector(causes, `${field}.nodeAffinity.${REQUIRED}`, required);
   for (const [index, { weight, preference }] of (
     node?.preferredDuringSchedulingIgnoredDuringExecution ?? []
   ).entries()) {
@@ -354,6 +378,17 @@ function validateAffinity(causes: Causes, field: string, affinity: Affinity | un
   }
   validatePodAffinity(causes, `${field}.podAffinity`, affinity?.podAffinity);
   validatePodAffinity(causes, `${field}.podAntiAffinity`, affinity?.podAntiAffinity);
+}
+
+export function validateNodeSelector(
+  causes: Causes,
+  field: string,
+  selector: { nodeSelectorTerms?: NodeSelectorTerm[] },
+): void {
+  const path = `${field}.nodeSelectorTerms`;
+  const terms = selector.nodeSelectorTerms ?? [];
+  if (terms.length === 0) causes.required(path, 'must have at least one node selector term');
+  for (const [index, term] of terms.entries()) validateNodeTerm(causes, `${path}[${index}]`, term);
 }
 
 function validateWeight(causes: Causes, field: string, weight: number | undefined): void {

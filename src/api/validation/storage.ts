@@ -33,24 +33,27 @@ function validatePositive(causes: Causes, field: string, value: string): void {
 }
 
 export function validateClaim(causes: Causes, claim: PersistentVolumeClaim): void {
-  const spec = claim.spec ?? ({} as PersistentVolumeClaimSpec);
-  if (spec.selector !== undefined) validateLabelSelector(causes, 'spec.selector', spec.selector);
-  validateAccessModes(causes, 'spec.accessModes', spec.accessModes ?? []);
+  validateClaimSpec(causes, 'spec', claim.spec ?? {});
+}
+
+export function validateClaimSpec(causes: Causes, field: string, spec: PersistentVolumeClaimSpec): void {
+  if (spec.selector !== undefined) validateLabelSelector(causes, `${field}.selector`, spec.selector);
+  validateAccessModes(causes, `${field}.accessModes`, spec.accessModes ?? []);
   const storage = spec.resources?.requests?.['storage'];
-  if (storage === undefined) causes.required('spec.resources[storage]');
-  else validatePositive(causes, 'spec.resources[storage]', storage);
+  if (storage === undefined) causes.required(`${field}.resources[storage]`);
+  else validatePositive(causes, `${field}.resources[storage]`, storage);
   if (spec.storageClassName) {
-    causes.invalidEach('spec.storageClassName', spec.storageClassName, isDns1123Subdomain(spec.storageClassName));
+    causes.invalidEach(`${field}.storageClassName`, spec.storageClassName, isDns1123Subdomain(spec.storageClassName));
   }
-  causes.oneOf('spec.volumeMode', spec.volumeMode, ['Block', 'Filesystem']);
+  causes.oneOf(`${field}.volumeMode`, spec.volumeMode, ['Block', 'Filesystem']);
   for (const key of ['dataSource', 'dataSourceRef'] as const) {
     const source = spec[key];
     if (source === undefined) continue;
-    if (!source.name) causes.required(`spec.${key}.name`);
-    if (!source.kind) causes.required(`spec.${key}.kind`);
+    if (!source.name) causes.required(`${field}.${key}.name`);
+    if (!source.kind) causes.required(`${field}.${key}.kind`);
     if (!source.apiGroup && source.kind && source.kind !== 'PersistentVolumeClaim') {
       causes.invalid(
-        `spec.${key}`,
+        `${field}.${key}`,
         source.kind,
         "must be 'PersistentVolumeClaim' when referencing the default apiGroup",
       );
@@ -187,12 +190,11 @@ export function validateStorageClassUpdate(causes: Causes, updated: StorageClass
   for (const key of ['parameters', 'provisioner', 'reclaimPolicy'] as const) {
     if (!deepEqual(updated[key], current[key])) causes.forbidden(key, `updates to ${key} are forbidden.`);
   }
-  for (const key of ['volumeBindingMode', 'allowedTopologies'] as const) {
-    if (!deepEqual(updated[key], current[key])) causes.immutable(key, updated[key] ?? null);
-  }
+  if (updated.volumeBindingMode !== current.volumeBindingMode)
+    causes.immutable('volumeBindingMode', updated.volumeBindingMode ?? null);
 }
 
-function validateDriverName(causes: Causes, field: string, name: string): void {
+export function validateDriverName(causes: Causes, field: string, name: string): void {
   if (name === '') causes.required(field);
   else if (name.length > DRIVER_NAME_LENGTH_MAX) causes.tooLong(field, DRIVER_NAME_LENGTH_MAX);
   else causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));

@@ -52,10 +52,10 @@ function textOf(query: URLSearchParams, name: string): string | undefined {
 
 export function listOptions(query: URLSearchParams, namespace: string | undefined): ListOptions {
   const limit = integerOf(query, 'limit');
-  if (limit !== undefined && limit < 0) throw badRequest(`limit: ${limit} is negative`);
   return compact<ListOptions>({
     namespace,
-    limit,
+    // As in Kubernetes, a negative limit is none.
+    limit: limit !== undefined && limit < 0 ? undefined : limit,
     labelSelector: textOf(query, 'labelSelector'),
     fieldSelector: textOf(query, 'fieldSelector'),
     continue: textOf(query, 'continue'),
@@ -103,8 +103,7 @@ export function writeOptions(
   };
 }
 
-export function isDryRun(values: readonly string[], kind: string): boolean {
-  const given = values.filter((value) => value !== '');
+export function isDryRun(given: readonly string[], kind: string): boolean {
   if (given.some((value) => value !== 'All')) {
     throw refusedOption(kind, {
       reason: 'FieldValueNotSupported',

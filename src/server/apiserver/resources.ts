@@ -29,7 +29,15 @@ import { joined, sendList, sendObjects } from './list-answer.ts';
 import { sendPodLogs } from './pod-logs.ts';
 import { includeObjectOf, partialStart, presentationOf, presentOne, type Presenter } from './present.ts';
 import type { Presentation } from './negotiate.ts';
-import { booleanOf, deleteOptions, forceWithoutApply, listOptions, watchOptions, writeOptions } from './query.ts';
+import {
+  booleanOf,
+  deleteOptions,
+  forceWithoutApply,
+  isDryRun,
+  listOptions,
+  watchOptions,
+  writeOptions,
+} from './query.ts';
 import { proxyRequest } from './proxy.ts';
 import type { ResourceRoute } from './request-info.ts';
 import { notFoundPath, successStatus } from './status.ts';
@@ -237,6 +245,9 @@ async function answerBindings(call: Call): Promise<void> {
 /** Reads the Binding for the Pod of this name. @throws ApiError 400. */
 function bindingOf(object: KubeObject, { namespace, name }: Place): Write {
   const { target, metadata = {} } = object as KubeObject & Binding;
+  const { kind: targetKind = '' } = (target ?? {}) as { kind?: string };
+  if (targetKind !== '' && targetKind !== 'Node')
+    throw badRequest(`target.kind is ${JSON.stringify(targetKind)}; a Pod can only be bound to a "Node"`);
   if ((metadata.name ?? name) !== name) throw badRequest('name in URL does not match name in Binding object');
   const { uid = '', resourceVersion, annotations, labels } = metadata;
   return {
@@ -380,7 +391,8 @@ async function answerAction(call: Call, subresource: Subresource, place: Place):
   if (subresource.name === 'binding') {
     warnings.push(...(await verbs.write(bindingOf(object, place), options)).warnings);
   } else {
-    const dryRun = options.dryRun === true || ((object as Eviction).deleteOptions?.dryRun ?? []).length > 0;
+    const dryRun =
+      isDryRun((object as Eviction).deleteOptions?.dryRun ?? [], 'DeleteOptions') || options.dryRun === true;
     const { namespace, name } = place;
     const evict = { verb: 'evict' as const, namespace, name, eviction: object };
     warnings.push(...(await verbs.write(evict, { ...options, dryRun })).warnings);

@@ -10,7 +10,7 @@ import { planDelete } from './delete.ts';
 import { planEviction } from './eviction.ts';
 import { applyPatch, bodyType, type Asked, type Place, type Planner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
-import { badRequest } from './refusals.ts';
+import { badRequest, conflict } from './refusals.ts';
 import { requireKind, requireVerb } from './keys.ts';
 import { planScale, scaleOf, replicasOf, withScale, type Scale } from './scale.ts';
 import { planUpdate } from './patch.ts';
@@ -102,8 +102,35 @@ function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating:
   return planUpdate(core, asked, {
     produce: () => ({ object: wanted, warnings: [] }),
     isPut: true,
-    ...(mayCreate ? { createInstead: creating(planCreate(core, asked, object)) } : {}),
+    ...(mayCreate
+      ? { createInstead: creating(planCreateInstead(core, asked, object, { sent: object, isApply: false })) }
+      : {}),
   });
+}
+
+/** The plan of a PUT or an apply that finds no object. `sent` is the body as it came. */
+function planCreateInstead(
+  core: RegistryCore,
+  asked: Asked,
+  object: KubeObject,
+  { sent, isApply }: { sent: KubeObject; isApply: boolean },
+): Planner {
+  const { kind, name } = asked;
+  const { resourceVersion: _ofAnother, ...metadata } = object.metadata ?? {};
+  const create = planCreate(core, asked, { ...object, metadata }, { isApply });
+  return (view) => {
+    // Controllers send the uid so that an object which was deleted meanwhile does not come back.
+    const uid = sent.metadata?.uid ?? '';
+    if (uid !== '')
+      throw conflict(
+        kind,
+        name,
+        `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
+      );
+    if ((sent.metadata?.name ?? '') === '')
+      throw badRequest(`the name of the object (${name} based on URL) was undeterminable: name must be provided`);
+    return create(view);
+  };
 }
 
 /** @throws ApiError 400. */
@@ -138,6 +165,7 @@ function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Cre
   const writer = { ...writerOf(core, identity, { fieldManager, subresource }), force };
   if (subresource === 'scale') return planApplyScale(core, asked, patch, writer);
   const { config, warnings } = configurationOf(asked, patch);
+  requireSameName(config.metadata?.name ?? '', name);
   const created = subresource === '' ? applyConfiguration(kind, undefined, config, writer) : undefined;
   return planUpdate(core, asked, {
     isApply: true,
@@ -154,7 +182,9 @@ function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Cre
     ...(created === undefined
       ? {}
       : {
-          createInstead: creating(planCreate(core, asked, withName(canonical(created, kind), name), { isApply: true })),
+          createInstead: creating(
+            planCreateInstead(core, asked, canonical(created, kind), { sent: patch.body as KubeObject, isApply: true }),
+          ),
         }),
   });
 }
@@ -163,6 +193,7 @@ function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Cre
 function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: Writer & { force: boolean }): Planner {
   const { kind, name } = asked;
   const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
+  requireSameName(config.metadata?.name ?? '', name);
   if ((config as Partial<Scale>).spec?.replicas === undefined)
     throw invalid({ group: 'autoscaling', kind: 'Scale' }, name, [
       { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
@@ -190,10 +221,6 @@ function scaleKind(kind: Kind): Kind {
 /** Brings the object into the form of a decoded body: a configuration may name empty fields that JSON leaves out. */
 function canonical(object: KubeObject, kind: Kind): NamedObject {
   return decodeKind(object, kind, { fieldValidation: 'Ignore' }).object as unknown as NamedObject;
-}
-
-function withName(object: KubeObject, name: string): KubeObject {
-  return { ...object, metadata: { ...object.metadata, name } };
 }
 
 function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { config: KubeObject; warnings: string[] } {

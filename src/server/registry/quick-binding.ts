@@ -19,7 +19,6 @@ const BOOK_FIELDS = utf8('"fieldsType":');
 /** The last entry in managedFields has fields and belongs to no subresource. */
 const BOOKS_END = utf8('}}}]');
 const UID = utf8(',"uid":');
-const GENERATION = utf8(',"generation":');
 const LABELS = utf8(',"labels":{"');
 /** A brace ends the labels, since no label contains one. */
 const BRACE = 0x7d;
@@ -52,8 +51,6 @@ export interface QuickBinding {
 
 /** The places in the stored bytes that a binding changes. */
 interface Places {
-  /** Where the number begins and ends. */
-  readonly generation: readonly [from: number, to: number];
   readonly labelsEnd: number;
   readonly booksEnd: number;
   readonly specEnd: number;
@@ -129,12 +126,8 @@ export class QuickBindings {
     if (this.#newest?.texts !== texts || this.#newest.time !== time)
       this.#newest = { texts, time, book: utf8(texts.book.join(time)), status: utf8(texts.status.join(time)) };
     const { book, status } = this.#newest;
-    const [from, to] = at.generation;
-    const generation = Number(asciiOf(bytes, from, to)) + 1;
     return joined([
-      bytes.subarray(revisionAt + revisionLength, from),
-      utf8(String(generation)),
-      bytes.subarray(to, at.labelsEnd),
+      bytes.subarray(revisionAt + revisionLength, at.labelsEnd),
       utf8(Object.entries(labels).map(textOfLabel).join('')),
       bytes.subarray(at.labelsEnd, at.booksEnd),
       book,
@@ -167,15 +160,9 @@ function placesIn(
   if (own < 0 || indexOf.call(metadata, `,"uid":${JSON.stringify(uid)}`) !== own) return undefined;
   if (LEFT_TO_OTHERS.some((key) => indexOf.call(bytes, key, revisionAt) >= 0)) return undefined;
   if (!isAfterOnly({ bytes, from: books + BOOKS.length, to: booksEnd }, { manager, time })) return undefined;
-  const generation = indexOf.call(metadata, GENERATION);
-  if (generation < 0) return undefined;
-  const from = revisionAt + revisionLength + generation + GENERATION.length;
-  let to = from;
-  while (isDigit(bytes[to])) to += 1;
-  if (to === from) return undefined;
-  const length = labels === undefined ? 0 : endOfLabels(bytes.subarray(to, books), Object.keys(labels));
+  const length = labels === undefined ? 0 : endOfLabels(metadata, Object.keys(labels));
   if (length === undefined) return undefined;
-  return { generation: [from, to], labelsEnd: to + length, booksEnd, specEnd, statusEnd };
+  return { labelsEnd: revisionAt + revisionLength + length, booksEnd, specEnd, statusEnd };
 }
 
 /** Undefined: the Pod has no labels, or has one of these already. */
@@ -205,8 +192,6 @@ function isAfterOnly(
   if (operation === undefined) return false;
   return operation === 'Apply' || when < time || (when === time && who < manager);
 }
-
-const isDigit = (code: number | undefined): boolean => code !== undefined && code >= 0x30 && code <= 0x39;
 
 /** For short pieces only. */
 const asciiOf = (bytes: Uint8Array, from: number, to: number): string =>

@@ -15,7 +15,7 @@ import type {
   SubjectAccessReviewStatus,
   TokenReview,
 } from '#src/api/objects/access.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalid, validateFields } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import { pathGrantOf, grantOf, hasFixedRules, isAllowed, type AccessQuestion, type Rbac } from './authorize.ts';
 import { reasonOf } from './rbac.ts';
@@ -52,6 +52,8 @@ export function isReview(kind: Kind): boolean {
 /** The question with its answer in `status`. @throws ApiError 400, 422 for a question that cannot be answered. */
 export async function answerReview(question: Question): Promise<NamedObject> {
   const { kind, object } = question;
+  const causes = validateFields(kind, object);
+  if (causes.length > 0) throw invalid(kind, '', causes);
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);
   const status = await (answer as Promise<unknown>);
   const { managedFields: _none, ...metadata } = object.metadata ?? {};

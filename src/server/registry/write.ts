@@ -7,7 +7,7 @@
 import type { StatusCause } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { deepEqual } from '#src/api/object.ts';
-import { invalid, validateCreate, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
+import { invalid, validateCreate, validateFields, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/command.ts';
 import { mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft } from './admission/attributes.ts';
@@ -256,7 +256,8 @@ function applyStrategy(draft: Draft): void {
   prepareForUpdate(kind, result, old, request);
   if (isServiceKind(kind) && subresource === '')
     draft.allocation = allocateAddresses({ core, view, kind }, result, old);
-  countGeneration(kind, result, old);
+  // The node is not something that the Pod's owner has asked for.
+  if (subresource !== 'binding') countGeneration(kind, result, old);
 }
 
 /** The rules of the kind. @throws ApiError 422 with all that is wrong. */
@@ -268,8 +269,21 @@ function judge(draft: Draft): void {
     ...judgeApiService(core, kind, result),
     ...judgeDevices({ core, view, kind }, result, old),
   ];
+  if (isFromOutside(draft))
+    causes.push(...validateFields(kind, result, { current: old, subresource: draft.subresource, known: causes }));
   if (causes.length > 0) throw invalid(kind, draft.name, causes);
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
+}
+
+/** Controllers, nodes, the federation and the other parts of Kontiki. */
+const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
+
+/**
+ * The tables of field rules judge what enters the cluster. Its own parts make objects from stored ones, which a release with fewer
+ * rules may have accepted: the Pods of an old template, the objects of a backup, the mirror of a Pod that runs already.
+ */
+function isFromOutside({ identity, isChecked }: Draft): boolean {
+  return isChecked !== true && !OWN_WRITER.test(identity.user);
 }
 
 /** The rules of Pods look at the spec alone: they are not asked again about one that the last new Pod had. */

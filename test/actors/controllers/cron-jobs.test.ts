@@ -42,7 +42,13 @@ async function end(plane: ControlPlane, job: Job | undefined, type: 'Complete' |
   const now = formatTime(plane.clock.wallMs());
   const before = type === 'Complete' ? 'SuccessCriteriaMet' : 'FailureTarget';
   const conditions = [before, type].map((one) => ({ type: one, status: 'True', lastTransitionTime: now }));
-  const status = { conditions, startTime: now, ...(type === 'Complete' ? { completionTime: now } : {}) };
+  const status = {
+    conditions,
+    active: 0,
+    ready: 0,
+    startTime: now,
+    ...(type === 'Complete' ? { completionTime: now } : {}),
+  };
   const options = { ...place, subresource: 'status' };
   const body = { status: { ...status, active: null } };
   await plane.run(plane.admin.patch(JOBS, job?.metadata.name ?? '', { type: 'merge', body }, options));

@@ -143,7 +143,7 @@ test('a volume is made only where its class allows it', async (t) => {
   const l = await lab();
   const allowedTopologies = [
     { matchLabelExpressions: [{ key: 'kubernetes.io/hostname', values: ['n3', 'gone'] }] },
-    { matchLabelExpressions: [] },
+    { matchLabelExpressions: [{ key: 'unknown', values: ['a'] }] },
   ];
   const made = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'zonal' } };
   const more = { provisioner: LOCAL_PATH, volumeBindingMode: 'WaitForFirstConsumer', allowedTopologies };

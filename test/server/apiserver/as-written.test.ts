@@ -95,7 +95,10 @@ test.serial('managedFields are handed over and taken away by a write', async (t)
 });
 
 test.serial('a StatefulSet mounts its own claims', async (t) => {
-  const claim = { metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'], resources: {} } };
+  const claim = {
+    metadata: { name: 'data' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  };
   const mounts = (name: string): Json => template(pod({ volumeMounts: [{ name, mountPath: '/d' }] }));
   const url = `/apis/apps/v1/${NAMESPACED}/statefulsets`;
   const made = await post(

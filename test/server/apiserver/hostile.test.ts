@@ -190,7 +190,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
   ['a path that is the prototype', requestOf('GET /openapi/v3/constructor'), [404]],
   ['limit=1e99', requestOf(`GET ${MAPS}?limit=1e99`), [400]],
   ['limit beyond 2^63', requestOf(`GET ${MAPS}?limit=99999999999999999999`), [400]],
-  ['limit below 0', requestOf(`GET ${MAPS}?limit=-5`), [400]],
+  ['limit below 0', requestOf(`GET ${MAPS}?limit=-5`), [200]],
   ['a revision below 0', requestOf(`GET ${MAPS}?resourceVersion=-1`), [400]],
   ['a timeout of ages that are none', requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=NaN`), [400]],
   ['a continue token of rubbish', requestOf(`GET ${MAPS}?continue=${'A'.repeat(20_000)}`), [400]],

@@ -92,7 +92,7 @@ const listRules: [query: string, code: number, reason: string, message: string |
   ],
   ['resourceVersion=abc', 400, 'BadRequest', /invalid resource version/],
   ['continue=%7B', 400, 'BadRequest', /^invalid continue token: continue key is not valid/],
-  ['limit=-1', 400, 'BadRequest', /limit/],
+  ['limit=-1', 200, '', ''],
   ['timeout=never', 400, 'BadRequest', /^invalid timeout specified in the request URL/],
   ['fieldSelector=spec.color%3Dred', 400, 'BadRequest', 'field label not supported: spec.color'],
   ['labelSelector=a%3D%3D%3Db', 400, 'BadRequest', /unable to parse requirement/],

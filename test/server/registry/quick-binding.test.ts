@@ -149,7 +149,9 @@ test('what clients have made of managedFields is treated as in an update', async
   const volumeClaimTemplate = { metadata, spec: { accessModes: ['ReadWriteOnce'], resources } };
   const spec = { containers, volumes: [{ name: 'v', ephemeral: { volumeClaimTemplate } }] };
   for (const [name, book] of Object.entries(books)) {
-    const made = await f.create(name, { spec });
+    // Only an earlier release took such a template from a client.
+    const controller = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: [] });
+    const made = await f.run(controller.create<Pod>(PODS, { metadata: { name, namespace }, spec }));
     const changed = { ...made, metadata: { ...made.metadata, managedFields: [book] } };
     const { uid = '' } = (await f.run(f.admin.update<Pod>(PODS, changed))).metadata;
     const wanted = await f.wanted(name, uid);

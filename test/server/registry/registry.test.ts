@@ -850,8 +850,13 @@ test('both Events are one object in two versions', async (t) => {
     regarding: { name: 'p' },
     note: 'it runs',
   });
-  await f.run(f.admin.patch(young, 'e', { type: 'merge', body: { note: 'it still runs' } }, { namespace: 'default' }));
-  t.like(await f.run(f.admin.get(old, 'e', { namespace: 'default' })), { apiVersion: 'v1', message: 'it still runs' });
+  const series = { count: 2, lastObservedTime: '2026-01-01T00:00:00.000000Z' };
+  await f.run(f.admin.patch(young, 'e', { type: 'merge', body: { series } }, { namespace: 'default' }));
+  t.like(await f.run(f.admin.get(old, 'e', { namespace: 'default' })), {
+    apiVersion: 'v1',
+    message: 'it runs',
+    series,
+  });
   const selected = await f.run(f.admin.list(old, { fieldSelector: 'involvedObject.name=p' }));
   t.is(selected.items.length, 1);
 });

@@ -1,0 +1,114 @@
+/** The words in which the tables of this folder are written. */
+import type { FieldFacts } from '../../facts/facts.ts';
+import { isDns1123Label, isDns1123Subdomain, isIp, isLabelValue, isQualifiedName } from '../../names.ts';
+import { isQuantity, parseQuantity } from '../../quantity.ts';
+import type { Causes } from '../causes.ts';
+
+/** Judges a value that is there. */
+export type Check = (causes: Causes, field: string, value: never, facts: FieldFacts) => void;
+
+/** Judges a whole struct. `field` is '' at the root. */
+export type StructCheck = (causes: Causes, field: string, value: never) => void;
+
+/** The field must not be absent or empty. */
+export const REQUIRED = 'required';
+
+export interface TypeRules {
+  /** A key may name several fields, with spaces between them. */
+  readonly fields?: Readonly<Record<string, readonly (Check | typeof REQUIRED)[]>>;
+  readonly whole?: readonly StructCheck[];
+}
+
+/** By the end of the type's name: `core.v1.Container`. */
+export type RuleTable = Readonly<Record<string, TypeRules>>;
+
+export const text =
+  (problemsOf: (value: string) => readonly string[]): Check =>
+  (causes, field, value: string) =>
+    causes.invalidEach(field, value, problemsOf(value));
+
+export const label = text(isDns1123Label);
+export const subdomain = text(isDns1123Subdomain);
+export const qualified = text(isQualifiedName);
+export const labelValue = text(isLabelValue);
+export const ip = text(isIp);
+
+export const must =
+  <T>(holds: (value: T) => boolean, detail: string): Check =>
+  (causes, field, value: T) => {
+    if (!holds(value)) causes.invalid(field, value, detail);
+  };
+
+export const between = (least: number, most: number): Check =>
+  must((value: number) => value >= least && value <= most, `must be between ${least} and ${most}, inclusive`);
+
+export const atLeast = (least: number): Check =>
+  must((value: number) => value >= least, `must be greater than or equal to ${least}`);
+
+export const nonNegativeQuantity = must(
+  (value: string) => !isQuantity(value) || parseQuantity(value).nano >= 0n,
+  'must be greater than or equal to 0',
+);
+
+export const jsonObject = must(
+  (value: unknown) => typeof value === 'object' && !Array.isArray(value),
+  'must be a valid JSON object',
+);
+
+export const atMostBytes =
+  (most: number): Check =>
+  (causes, field, value: string) => {
+    if (value.length > most) causes.tooLong(field, most);
+  };
+
+export const oneOf =
+  (...supported: string[]): Check =>
+  (causes, field, value: string) =>
+    causes.oneOf(field, value, supported);
+
+/** One of the values that the type facts list. */
+export const known: Check = (causes, field, value: string, facts) => causes.oneOf(field, value, facts.enum ?? []);
+
+export const each =
+  (check: Check): Check =>
+  (causes, field, items: never[], facts) =>
+    items.forEach((item, index) => check(causes, `${field}[${index}]`, item, facts));
+
+export const keys =
+  (check: Check): Check =>
+  (causes, field, map: object, facts) => {
+    for (const key of Object.keys(map)) check(causes, `${field}[${key}]`, key as never, facts);
+  };
+
+export const values =
+  (check: Check): Check =>
+  (causes, field, map: Record<string, never>, facts) => {
+    for (const [key, value] of Object.entries(map)) check(causes, `${field}[${key}]`, value, facts);
+  };
+
+/** No two items are equal, or equal in the members that are named. */
+export const unique =
+  (...members: string[]): Check =>
+  (causes, field, items: Record<string, unknown>[]) => {
+    const seen = new Set<string>();
+    for (const [index, item] of items.entries()) {
+      const parts = members.length === 0 ? [item] : members.map((member) => item[member]);
+      const identity = JSON.stringify(parts);
+      if (seen.has(identity)) causes.duplicate(`${field}[${index}]`, parts.length === 1 ? parts[0] : parts);
+      seen.add(identity);
+    }
+  };
+
+export const exactlyOne =
+  (...members: string[]): StructCheck =>
+  (causes, field, value: Record<string, unknown>) => {
+    const given = members.filter((member) => value[member] !== undefined);
+    if (given.length !== 1) causes.invalidTogether(field, `must specify exactly one of \`${members.join('`, `')}\``);
+  };
+
+const CONTAINER_RESOURCE = /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$/;
+
+export const containerResource = text((name) => {
+  if (name.includes('/')) return isQualifiedName(name);
+  return CONTAINER_RESOURCE.test(name) ? [] : ['must be a standard resource for containers'];
+});

@@ -1,0 +1,45 @@
+/** Rules of the fields of Services, endpoints, Ingresses and the ranges of nodes. */
+import { isCidr } from '../../cidr.ts';
+import {
+  each,
+  ip,
+  known,
+  label,
+  labelValue,
+  must,
+  oneOf,
+  qualified,
+  REQUIRED,
+  subdomain,
+  unique,
+  type Check,
+  type RuleTable,
+} from './checks.ts';
+
+const cidr = must(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)');
+
+/** Of addresses or ranges, alone or in `ip`. */
+export const onePerFamily = must((items: (string | { ip?: string })[]) => {
+  const families = items.map((item) => (typeof item === 'string' ? item : (item.ip ?? '')).includes(':'));
+  return new Set(families).size === families.length;
+}, 'may specify no more than one for each IP family');
+
+const clusterIp: Check = (causes, field, value: string, facts) => {
+  if (value !== 'None') ip(causes, field, value as never, facts);
+};
+
+export const NETWORK_RULES: RuleTable = {
+  'core.v1.ServiceSpec': { fields: { loadBalancerClass: [qualified], clusterIPs: [each(clusterIp)] } },
+  'core.v1.ServicePort': { fields: { appProtocol: [qualified] } },
+  'core.v1.EndpointPort': { fields: { name: [label], protocol: [known], appProtocol: [qualified] } },
+  'core.v1.NodeSpec': { fields: { podCIDR: [cidr], podCIDRs: [each(cidr), onePerFamily] } },
+  'discovery.v1.EndpointPort': { fields: { appProtocol: [qualified] } },
+  'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [unique('name')] } },
+  'discovery.v1.ForZone': { fields: { name: [labelValue] } },
+  'discovery.v1.ForNode': { fields: { name: [REQUIRED, subdomain] } },
+  'networking.v1.IngressTLS': { fields: { secretName: [subdomain] } },
+  'networking.v1.IngressClassParametersReference': {
+    fields: { apiGroup: [subdomain], scope: [oneOf('Cluster', 'Namespace')] },
+  },
+  'networking.v1.ParentReference': { fields: { group: [subdomain] } },
+};

@@ -1,0 +1,245 @@
+/** Rules of the fields of Pods and their containers. Those of users and profiles are in security.ts, those of volumes in storage.ts. */
+import { isConfigMapKey, isDns1123Subdomain, isLabelValue } from '../../names.ts';
+import type { Container, Probe, VolumeMount } from '../../objects/container.ts';
+import type { NodeSelectorTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
+import type { PodSpec } from '../../objects/pod.ts';
+import type { Causes } from '../causes.ts';
+import { validateNodeSelector, validateToleration } from '../pod.ts';
+import {
+  atLeast,
+  atMostBytes,
+  between,
+  containerResource,
+  each,
+  exactlyOne,
+  keys,
+  known,
+  label,
+  must,
+  nonNegativeQuantity,
+  oneOf,
+  qualified,
+  REQUIRED,
+  subdomain,
+  text,
+  unique,
+  values,
+  type RuleTable,
+  type TypeRules,
+} from './checks.ts';
+
+const RULES_MAX = 20;
+const KEY_SELECTOR: TypeRules = { fields: { name: [subdomain], key: [text(isConfigMapKey)] } };
+const ENV_SOURCE: TypeRules = {
+  fields: { name: [REQUIRED, text((name) => isDns1123Subdomain(name.replace(/-$/, 'a')))] },
+};
+const localPath = must(
+  (path: string) => !path.startsWith('/') && !path.split('/').includes('..'),
+  "must be a relative path without '..'",
+);
+
+export const POD_RULES: RuleTable = {
+  'core.v1.PodSpec': {
+    fields: {
+      hostnameOverride: [atMostBytes(64), subdomain],
+      priorityClassName: [subdomain],
+      overhead: [keys(containerResource), values(nonNegativeQuantity)],
+      resourceClaims: [unique('name')],
+      topologySpreadConstraints: [unique('topologyKey', 'whenUnsatisfiable')],
+    },
+    whole: [hostNames, hostPorts, ownResources, references, sleeps],
+  },
+  'core.v1.PodOS': { fields: { name: [REQUIRED, oneOf('linux', 'windows')] } },
+  'core.v1.PodResourceClaim': {
+    fields: { name: [REQUIRED, label], 'resourceClaimName resourceClaimTemplateName': [subdomain] },
+    whole: [exactlyOne('resourceClaimName', 'resourceClaimTemplateName')],
+  },
+  'core.v1.Container': {
+    fields: {
+      restartPolicy: [oneOf('Always', 'Never', 'OnFailure')],
+      resizePolicy: [unique('resourceName')],
+      readinessProbe: [noGraceOfItsOwn],
+    },
+    whole: [restartRules],
+  },
+  'core.v1.ContainerResizePolicy': {
+    fields: {
+      resourceName: [REQUIRED, oneOf('cpu', 'memory')],
+      restartPolicy: [REQUIRED, oneOf('NotRequired', 'RestartContainer')],
+    },
+  },
+  'core.v1.ContainerRestartRule': {
+    fields: { action: [REQUIRED, oneOf('Restart', 'RestartAllContainers')], exitCodes: [REQUIRED] },
+  },
+  'core.v1.ContainerRestartRuleOnExitCodes': { fields: { operator: [REQUIRED, oneOf('In', 'NotIn')] } },
+  'core.v1.ResourceRequirements': { fields: { claims: [unique('name', 'request')] } },
+  'core.v1.ResourceClaim': { fields: { name: [REQUIRED], request: [label] } },
+  'core.v1.EnvFromSource': { whole: [exactlyOne('configMapRef', 'secretRef')] },
+  'core.v1.ConfigMapEnvSource': ENV_SOURCE,
+  'core.v1.SecretEnvSource': ENV_SOURCE,
+  'core.v1.ConfigMapKeySelector': KEY_SELECTOR,
+  'core.v1.SecretKeySelector': KEY_SELECTOR,
+  'core.v1.FileKeySelector': {
+    fields: { volumeName: [REQUIRED, label], key: [REQUIRED], path: [REQUIRED, localPath] },
+  },
+  'core.v1.VolumeMount': { fields: { mountPropagation: [known], subPathExpr: [localPath] }, whole: [oneSubPath] },
+  'core.v1.GRPCAction': { fields: { port: [between(1, 65_535)] } },
+  'core.v1.HTTPHeader': {
+    fields: {
+      name: [
+        REQUIRED,
+        must(
+          (name: string) => /^[-A-Za-z0-9]+$/.test(name),
+          "a valid HTTP header must consist of alphanumeric characters or '-'",
+        ),
+      ],
+    },
+  },
+  'core.v1.Toleration': { whole: [validateToleration] },
+  'core.v1.NodeSelector': { whole: [validateNodeSelector, requiredValues] },
+  'core.v1.NodeSelectorTerm': { whole: [nodeNames] },
+  'core.v1.PodAffinityTerm': {
+    fields: { namespaces: [each(label)], 'matchLabelKeys mismatchLabelKeys': [each(qualified)] },
+    whole: [keysNeedSelector],
+  },
+  'core.v1.TopologySpreadConstraint': {
+    fields: {
+      matchLabelKeys: [each(qualified)],
+      minDomains: [atLeast(1)],
+      'nodeAffinityPolicy nodeTaintsPolicy': [known],
+    },
+    whole: [keysNeedSelector, domainsAreRequired],
+  },
+};
+
+/** All containers of a Pod, each with its field. */
+export function containersIn(field: string, spec: PodSpec): [field: string, container: Container][] {
+  return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((group) =>
+    (spec[group] ?? []).map((one, index): [string, Container] => [`${field}.${group}[${index}]`, one]),
+  );
+}
+
+function hostNames(causes: Causes, field: string, spec: PodSpec): void {
+  if (spec.hostnameOverride === undefined) return;
+  for (const other of ['hostNetwork', 'setHostnameAsFQDN'] as const)
+    if (spec[other] === true)
+      causes.forbidden(`${field}.hostnameOverride`, `may not be specified when ${other} is true`);
+}
+
+function hostPorts(causes: Causes, field: string, spec: PodSpec): void {
+  const taken = new Set<string>();
+  for (const [index, { ports = [] }] of (spec.containers ?? []).entries())
+    for (const [at, { hostPort = 0, containerPort, protocol, hostIP = '' }] of ports.entries()) {
+      if (hostPort === 0) continue;
+      const path = `${field}.containers[${index}].ports[${at}].hostPort`;
+      const place = `${protocol}/${hostIP}/${hostPort}`;
+      if (taken.has(place)) causes.duplicate(path, place);
+      taken.add(place);
+      if (spec.hostNetwork === true && hostPort !== containerPort)
+        causes.invalid(path, hostPort, 'must match `containerPort` when `hostNetwork` is true');
+    }
+}
+
+function ownResources(causes: Causes, field: string, { resources }: PodSpec): void {
+  if (resources?.claims !== undefined)
+    causes.forbidden(`${field}.resources.claims`, 'claims may not be set for Resources at pod-level');
+  for (const sort of ['limits', 'requests'] as const)
+    for (const name of Object.keys(resources?.[sort] ?? {}))
+      if (!name.startsWith('hugepages-')) causes.oneOf(`${field}.resources.${sort}[${name}]`, name, ['cpu', 'memory']);
+}
+
+/** What containers name must be in their Pod. */
+function references(causes: Causes, field: string, spec: PodSpec): void {
+  const volumeNamed = (name: string) => spec.volumes?.find((volume) => volume.name === name);
+  for (const [path, { resources, env = [], volumeDevices = [] }] of containersIn(field, spec)) {
+    for (const [index, { name }] of (resources?.claims ?? []).entries())
+      if (name && spec.resourceClaims?.some((claim) => claim.name === name) !== true)
+        causes.notFound(`${path}.resources.claims[${index}]`, name);
+    for (const [index, { valueFrom }] of env.entries()) {
+      const name = valueFrom?.fileKeyRef?.volumeName;
+      if (name && volumeNamed(name)?.emptyDir === undefined)
+        causes.invalid(
+          `${path}.env[${index}].valueFrom.fileKeyRef.volumeName`,
+          name,
+          'must name a volume of type emptyDir',
+        );
+    }
+    for (const [index, { name }] of volumeDevices.entries()) {
+      const volume = volumeNamed(name);
+      if (volume !== undefined && (volume.persistentVolumeClaim ?? volume.ephemeral) === undefined)
+        causes.invalid(
+          `${path}.volumeDevices[${index}].name`,
+          name,
+          'can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode',
+        );
+    }
+  }
+}
+
+function sleeps(causes: Causes, field: string, spec: PodSpec): void {
+  const { terminationGracePeriodSeconds: grace = Infinity } = spec;
+  for (const [path, { lifecycle }] of containersIn(field, spec))
+    for (const hook of ['postStart', 'preStop'] as const) {
+      const seconds = lifecycle?.[hook]?.sleep?.seconds;
+      if (seconds !== undefined && (seconds < 0 || seconds > grace))
+        causes.invalid(
+          `${path}.lifecycle.${hook}.sleep`,
+          seconds,
+          `must be non-negative and less than terminationGracePeriodSeconds (${grace})`,
+        );
+    }
+}
+
+function noGraceOfItsOwn(causes: Causes, field: string, { terminationGracePeriodSeconds: grace }: Probe): void {
+  if (grace !== undefined)
+    causes.invalid(`${field}.terminationGracePeriodSeconds`, grace, 'must not be set for readinessProbes');
+}
+
+function restartRules(causes: Causes, field: string, { restartPolicy, restartPolicyRules = [] }: Container): void {
+  if (restartPolicyRules.length > 0 && restartPolicy === undefined)
+    causes.required(`${field}.restartPolicy`, 'must specify restartPolicy when restart rules are used');
+  if (restartPolicyRules.length > RULES_MAX)
+    causes.tooMany(`${field}.restartPolicyRules`, restartPolicyRules.length, RULES_MAX);
+}
+
+function oneSubPath(causes: Causes, field: string, { subPath, subPathExpr }: VolumeMount): void {
+  if (subPath && subPathExpr)
+    causes.invalid(`${field}.subPathExpr`, subPathExpr, 'subPathExpr and subPath are mutually exclusive');
+}
+
+/** A required term with a value that no label can have would never match. */
+function requiredValues(
+  causes: Causes,
+  field: string,
+  { nodeSelectorTerms = [] }: { nodeSelectorTerms?: NodeSelectorTerm[] },
+): void {
+  for (const [index, { matchExpressions = [] }] of nodeSelectorTerms.entries())
+    for (const [at, { values: given = [] }] of matchExpressions.entries())
+      for (const value of given)
+        causes.invalidEach(
+          `${field}.nodeSelectorTerms[${index}].matchExpressions[${at}].values`,
+          value,
+          isLabelValue(value),
+        );
+}
+
+function nodeNames(causes: Causes, field: string, { matchFields = [] }: NodeSelectorTerm): void {
+  for (const [index, { values: names = [] }] of matchFields.entries())
+    for (const [at, name] of names.entries())
+      causes.invalidEach(`${field}.matchFields[${index}].values[${at}]`, name, isDns1123Subdomain(name));
+}
+
+function keysNeedSelector(causes: Causes, field: string, term: Record<string, unknown>): void {
+  for (const list of ['matchLabelKeys', 'mismatchLabelKeys'])
+    if (term[list] !== undefined && term['labelSelector'] === undefined)
+      causes.forbidden(`${field}.${list}`, 'must not be specified when labelSelector is not set');
+}
+
+function domainsAreRequired(
+  causes: Causes,
+  field: string,
+  { minDomains, whenUnsatisfiable }: TopologySpreadConstraint,
+): void {
+  if (minDomains !== undefined && whenUnsatisfiable !== 'DoNotSchedule')
+    causes.invalid(`${field}.minDomains`, minDomains, 'can only use minDomains if whenUnsatisfiable=DoNotSchedule');
+}

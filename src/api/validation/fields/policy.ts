@@ -1,0 +1,114 @@
+/** Rules of the fields of limits, flow control, admission policies, access reviews, namespaces and Events. */
+import { isDns1035Label, isDns1123Label, isQualifiedName } from '../../names.ts';
+import type { Causes } from '../causes.ts';
+import { validateLabelSelector } from '../metadata.ts';
+import type { LabelSelector } from '../../objects/reference.ts';
+import {
+  atLeast,
+  atMostBytes,
+  containerResource,
+  each,
+  exactlyOne,
+  keys,
+  must,
+  oneOf,
+  qualified,
+  REQUIRED,
+  subdomain,
+  text,
+  unique,
+  type Check,
+  type RuleTable,
+} from './checks.ts';
+
+const VERBS = ['*', 'create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'proxy', 'update', 'watch'];
+const starAlone = must(
+  (items: string[]) => items.length === 1 || !items.includes('*'),
+  "if '*' is present, must not specify others",
+);
+const finalizer = text((name) =>
+  name === 'kubernetes' || name.includes('/')
+    ? isQualifiedName(name)
+    : ['name is neither a standard finalizer name nor is it fully qualified'],
+);
+const limited = text((name) =>
+  name === 'storage' || /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$|\//.test(name)
+    ? isQualifiedName(name)
+    : ['must be a standard resource type or fully qualified'],
+);
+const limitType = text((type) =>
+  ['Pod', 'Container', 'PersistentVolumeClaim'].includes(type) || type.includes('/')
+    ? []
+    : ['must be a standard limit type or fully qualified'],
+);
+/** An operator that a later release may know is no error in a review. */
+const requirements: Check = (causes, field, all: NonNullable<LabelSelector['matchExpressions']>) => {
+  const matchExpressions = all.map((one) =>
+    /^(?:In|NotIn|Exists|DoesNotExist)$/.test(one.operator) ? one : { key: one.key, operator: 'Exists' },
+  );
+  validateLabelSelector(causes, field, { matchExpressions });
+};
+
+export const POLICY_RULES: RuleTable = {
+  'core.v1.NamespaceSpec': { fields: { finalizers: [each(finalizer)] } },
+  'core.v1.LimitRangeItem': {
+    fields: { type: [limitType], 'max min default defaultRequest maxLimitRequestRatio': [keys(limited)] },
+  },
+  'node.v1.Overhead': { fields: { podFixed: [keys(containerResource)] } },
+  'node.v1.Scheduling': { fields: { tolerations: [unique('key', 'operator', 'value', 'effect')] } },
+  'flowcontrol.v1.PriorityLevelConfigurationReference': { fields: { name: [subdomain] } },
+  'flowcontrol.v1.ResourcePolicyRule': {
+    fields: {
+      verbs: [each(oneOf(...VERBS))],
+      namespaces: [starAlone, each(text((name) => (name === '*' ? [] : isDns1123Label(name))))],
+    },
+  },
+  'flowcontrol.v1.NonResourcePolicyRule': {
+    fields: {
+      verbs: [each(oneOf(...VERBS))],
+      nonResourceURLs: [each(must((url: string) => url === '*' || url.startsWith('/'), 'must start with slash'))],
+    },
+  },
+  'admissionregistration.v1.ParamKind': {
+    fields: {
+      apiVersion: [text((both) => isDns1035Label(both.split('/').at(-1) ?? ''))],
+      kind: [text((kind) => isDns1035Label(kind.toLowerCase()))],
+    },
+  },
+  'admissionregistration.v1.Validation': {
+    fields: { reason: [oneOf('Forbidden', 'Invalid', 'RequestEntityTooLarge', 'Unauthorized')] },
+  },
+  'authorization.v1.LabelSelectorAttributes': {
+    fields: { requirements: [requirements] },
+    whole: [exactlyOne('rawSelector', 'requirements')],
+  },
+  'authorization.v1.FieldSelectorAttributes': { whole: [exactlyOne('rawSelector', 'requirements')] },
+  'meta.v1.FieldSelectorRequirement': { fields: { key: [REQUIRED] } },
+  'events.v1.Event': {
+    fields: {
+      eventTime: [REQUIRED],
+      type: [REQUIRED, oneOf('Normal', 'Warning')],
+      reportingController: [REQUIRED, qualified],
+      'reportingInstance action reason': [REQUIRED, atMostBytes(128)],
+      note: [atMostBytes(1024)],
+      'deprecatedCount deprecatedFirstTimestamp deprecatedLastTimestamp': [unset],
+    },
+    whole: [regardsItsNamespace],
+  },
+  'events.v1.EventSeries': { fields: { count: [atLeast(2)], lastObservedTime: [REQUIRED] } },
+};
+
+function unset(causes: Causes, field: string, value: unknown): void {
+  causes.invalid(field, value, 'needs to be unset');
+}
+
+/** Events about objects without a namespace are in `default` or `kube-system`. */
+function regardsItsNamespace(
+  causes: Causes,
+  _root: string,
+  event: Record<string, { namespace?: string } | undefined>,
+): void {
+  const isOfCluster = ['default', 'kube-system'].includes(event['metadata']?.namespace ?? '');
+  if (!event['regarding']?.namespace && !isOfCluster)
+    causes.invalid('regarding.namespace', '', 'does not match event.namespace');
+}

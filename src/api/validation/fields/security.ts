@@ -1,0 +1,93 @@
+/** Rules of security contexts, and of what a Pod shares with its machine. */
+import type { Container, SeccompProfile, SecurityContext } from '../../objects/container.ts';
+import type { PodSpec } from '../../objects/pod.ts';
+import type { Causes } from '../causes.ts';
+import { between, each, known, oneOf, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
+import { containersIn } from './pods.ts';
+
+const id = between(0, 2 ** 31 - 1);
+const PROFILE: TypeRules = { fields: { type: [REQUIRED, known] }, whole: [localProfile] };
+const OF_LINUX =
+  'appArmorProfile seLinuxOptions seccompProfile fsGroup fsGroupChangePolicy sysctls runAsUser runAsGroup supplementalGroups capabilities readOnlyRootFilesystem privileged allowPrivilegeEscalation procMount'.split(
+    ' ',
+  );
+
+export const SECURITY_RULES: RuleTable = {
+  'core.v1.PodSpec': { whole: [operatingSystem, userNamespace, sharedSysctls] },
+  'core.v1.Container': { whole: [propagation] },
+  'core.v1.PodSecurityContext': {
+    fields: {
+      'runAsUser runAsGroup fsGroup': [id],
+      supplementalGroups: [each(id)],
+      'fsGroupChangePolicy supplementalGroupsPolicy': [known],
+      seLinuxChangePolicy: [oneOf('MountOption', 'Recursive')],
+    },
+  },
+  'core.v1.SecurityContext': { fields: { 'runAsUser runAsGroup': [id], procMount: [known] }, whole: [escalation] },
+  'core.v1.SeccompProfile': PROFILE,
+  'core.v1.AppArmorProfile': PROFILE,
+};
+
+function localProfile(causes: Causes, field: string, { type, localhostProfile: name }: SeccompProfile): void {
+  const path = `${field}.localhostProfile`;
+  if (type !== 'Localhost') {
+    if (name !== undefined) causes.invalid(path, name, 'can only be set when type is Localhost');
+  } else if (!name) causes.required(path, 'must be set when type is Localhost');
+  else if (field.endsWith('seccompProfile') && (name.startsWith('/') || name.split('/').includes('..')))
+    causes.invalid(path, name, "must be a relative path without '..'");
+}
+
+function escalation(causes: Causes, field: string, context: SecurityContext): void {
+  if (context.allowPrivilegeEscalation !== false) return;
+  const start = 'cannot set `allowPrivilegeEscalation` to false and';
+  if (context.privileged === true) causes.invalidTogether(field, `${start} \`privileged\` to true`);
+  if (context.capabilities?.add?.includes('CAP_SYS_ADMIN') === true)
+    causes.invalidTogether(field, `${start} \`capabilities.Add\` CAP_SYS_ADMIN`);
+}
+
+function propagation(causes: Causes, field: string, { volumeMounts = [], securityContext }: Container): void {
+  for (const [index, { mountPropagation }] of volumeMounts.entries())
+    if (mountPropagation === 'Bidirectional' && securityContext?.privileged !== true)
+      causes.forbidden(
+        `${field}.volumeMounts[${index}].mountPropagation`,
+        'Bidirectional mount propagation is available only to privileged containers',
+      );
+}
+
+function operatingSystem(causes: Causes, field: string, spec: PodSpec): void {
+  const system = spec.os?.name;
+  if (system !== 'linux' && system !== 'windows') return;
+  const foreign = system === 'linux' ? ['windowsOptions'] : OF_LINUX;
+  for (const [path, { securityContext = {} }] of [[field, spec] as const, ...containersIn(field, spec)])
+    for (const name of foreign)
+      if ((securityContext as Record<string, unknown>)[name] !== undefined)
+        causes.forbidden(`${path}.securityContext.${name}`, `cannot be set for a ${system} pod`);
+}
+
+function userNamespace(causes: Causes, field: string, spec: PodSpec): void {
+  const why = 'when `hostUsers` is false';
+  for (const shared of ['hostNetwork', 'hostPID', 'hostIPC'] as const)
+    if (spec.hostUsers === false && spec[shared] === true) causes.forbidden(`${field}.${shared}`, why);
+  for (const [path, { volumeDevices = [], securityContext }] of containersIn(field, spec)) {
+    if (spec.hostUsers === false && volumeDevices.length > 0) causes.forbidden(`${path}.volumeDevices`, why);
+    if (spec.hostUsers !== false && securityContext?.procMount === 'Unmasked')
+      causes.invalid(`${path}.securityContext.procMount`, 'Unmasked', '`hostUsers` must be false to use `Unmasked`');
+  }
+}
+
+/** In a namespace of the machine, a setting would be the machine's. */
+function sharedSysctls(causes: Causes, field: string, spec: PodSpec): void {
+  for (const [index, { name = '' }] of (spec.securityContext?.sysctls ?? []).entries()) {
+    const shared = /^net[./]/.test(name)
+      ? 'hostNetwork'
+      : /^(?:kernel[./](?:shm|msg|sem)|fs[./]mqueue)/.test(name)
+        ? 'hostIPC'
+        : undefined;
+    if (shared !== undefined && spec[shared] === true)
+      causes.invalid(
+        `${field}.securityContext.sysctls[${index}].name`,
+        name,
+        `may not be specified when '${shared}' is true`,
+      );
+  }
+}

@@ -1,0 +1,167 @@
+/** Rules of the fields of a status. Controllers and proxies act on what others write there. */
+import { isDns1123Subdomain, isIp, isQualifiedName } from '../../names.ts';
+import type { Job } from '../../objects/jobs.ts';
+import type { Pod } from '../../objects/pod.ts';
+import { isQuantity, parseQuantity } from '../../quantity.ts';
+import type { Causes } from '../causes.ts';
+import {
+  atLeast,
+  ip,
+  keys,
+  nonNegativeQuantity,
+  oneOf,
+  qualified,
+  REQUIRED,
+  subdomain,
+  text,
+  unique,
+  values,
+  type RuleTable,
+  type StructCheck,
+} from './checks.ts';
+import { onePerFamily } from './network.ts';
+
+const count = [atLeast(0)];
+const hostname = text((name) =>
+  isIp(name).length === 0 ? ['must be a DNS name, not an IP address'] : isDns1123Subdomain(name),
+);
+const RESIZE_STATES = [
+  'ControllerResizeInProgress',
+  'ControllerResizeInfeasible',
+  'NodeResizeInProgress',
+  'NodeResizeInfeasible',
+  'NodeResizePending',
+];
+
+/** Each of the `parts` counts some of the Pods that `all` counts. */
+const within =
+  (all: string, ...parts: string[]): StructCheck =>
+  (causes, field, status: Record<string, number | undefined>) => {
+    for (const part of parts)
+      if ((status[part] ?? 0) > (status[all] ?? 0))
+        causes.invalid(`${field}.${part}`, status[part], `cannot be greater than status.${all}`);
+  };
+
+const REPLICAS = 'replicas readyReplicas availableReplicas observedGeneration';
+const AVAILABLE = within('readyReplicas', 'availableReplicas');
+const REPLICA_SET = {
+  fields: { [`${REPLICAS} fullyLabeledReplicas`]: count },
+  whole: [within('replicas', 'readyReplicas', 'availableReplicas', 'fullyLabeledReplicas'), AVAILABLE],
+};
+
+export const STATUS_RULES: RuleTable = {
+  'core.v1.Pod': { whole: [podStatus] },
+  'core.v1.PodStatus': {
+    fields: {
+      'podIP hostIP': [ip],
+      'podIPs hostIPs': [onePerFamily],
+      nominatedNodeName: [subdomain],
+      observedGeneration: count,
+    },
+  },
+  'core.v1.PodIP': { fields: { ip: [REQUIRED, ip] } },
+  'core.v1.HostIP': { fields: { ip: [REQUIRED, ip] } },
+  'core.v1.PodCondition': { fields: { type: [REQUIRED, qualified] } },
+  'core.v1.NodeStatus': {
+    fields: {
+      'capacity allocatable': [values(nonNegativeQuantity), wholeDevices],
+      addresses: [unique('type', 'address')],
+    },
+  },
+  'core.v1.LoadBalancerIngress': { fields: { hostname: [hostname] }, whole: [modeNeedsAddress] },
+  'networking.v1.IngressLoadBalancerIngress': { fields: { ip: [ip], hostname: [hostname] } },
+  'core.v1.PersistentVolumeClaimStatus': {
+    fields: {
+      'capacity allocatedResources': [values(nonNegativeQuantity)],
+      allocatedResourceStatuses: [values(oneOf(...RESIZE_STATES))],
+    },
+  },
+  'core.v1.ResourceQuotaStatus': { fields: { 'hard used': [keys(qualified), values(nonNegativeQuantity)] } },
+  'core.v1.ReplicationControllerStatus': REPLICA_SET,
+  'apps.v1.ReplicaSetStatus': REPLICA_SET,
+  'apps.v1.DeploymentStatus': {
+    fields: { [`${REPLICAS} updatedReplicas unavailableReplicas collisionCount`]: count },
+    whole: [within('replicas', 'readyReplicas', 'availableReplicas', 'updatedReplicas'), AVAILABLE],
+  },
+  'apps.v1.StatefulSetStatus': {
+    fields: { [`${REPLICAS} currentReplicas updatedReplicas collisionCount`]: count },
+    whole: [within('replicas', 'readyReplicas', 'availableReplicas', 'currentReplicas', 'updatedReplicas'), AVAILABLE],
+  },
+  'apps.v1.DaemonSetStatus': {
+    fields: {
+      'currentNumberScheduled numberMisscheduled desiredNumberScheduled numberReady updatedNumberScheduled numberAvailable numberUnavailable observedGeneration collisionCount':
+        count,
+    },
+  },
+  'batch.v1.Job': { whole: [jobStatus] },
+  'batch.v1.JobStatus': {
+    fields: { 'active succeeded failed ready terminating': count },
+    whole: [within('active', 'ready')],
+  },
+  'policy.v1.PodDisruptionBudgetStatus': {
+    fields: { 'disruptionsAllowed currentHealthy desiredHealthy expectedPods': count, conditions: [conditions] },
+  },
+};
+
+function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
+  for (const [index, { name }] of (status?.resourceClaimStatuses ?? []).entries())
+    if (spec?.resourceClaims?.some((claim) => claim.name === name) !== true)
+      causes.invalid(
+        `status.resourceClaimStatuses[${index}].name`,
+        name,
+        'must match the name of an entry in `spec.resourceClaims`',
+      );
+}
+
+function wholeDevices(causes: Causes, field: string, amounts: Record<string, string>): void {
+  for (const [name, amount] of Object.entries(amounts))
+    if (
+      name.includes('/') &&
+      !name.includes('kubernetes.io/') &&
+      isQuantity(amount) &&
+      parseQuantity(amount).nano % 1_000_000_000n !== 0n
+    )
+      causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
+}
+
+function modeNeedsAddress(causes: Causes, field: string, ingress: { ip?: string; ipMode?: string }): void {
+  if (ingress.ipMode !== undefined && !ingress.ip)
+    causes.forbidden(`${field}.ipMode`, 'may not be specified when `ip` is not set');
+}
+
+function conditions(causes: Causes, field: string, all: Record<string, string | undefined>[]): void {
+  for (const [index, { type = '', status = '', reason = '', lastTransitionTime }] of all.entries()) {
+    const path = `${field}[${index}]`;
+    causes.invalidEach(`${path}.type`, type, isQualifiedName(type));
+    causes.oneOf(`${path}.status`, status, ['False', 'True', 'Unknown']);
+    if (!lastTransitionTime) causes.required(`${path}.lastTransitionTime`);
+    if (!/^[A-Za-z](?:[\w,:]*\w)?$/.test(reason))
+      causes.invalid(`${path}.reason`, reason, 'must be one word, such as InsufficientPods');
+  }
+}
+
+/** Another controller may manage a Job (`spec.managedBy`); CronJobs and queues rely on these rules (KEP-4368). */
+function jobStatus(causes: Causes, _root: string, { spec, status = {} }: Job): void {
+  const has = (type: string): boolean =>
+    status.conditions?.some((one) => one.type === type && one.status === 'True') === true;
+  for (const [end, before] of [
+    ['Complete', 'SuccessCriteriaMet'],
+    ['Failed', 'FailureTarget'],
+  ] as const)
+    if (has(end) && !has(before))
+      causes.invalid('status.conditions', end, `cannot set ${end}=True condition without the ${before}=true condition`);
+  if (status.completionTime !== undefined && !has('Complete'))
+    causes.invalid(
+      'status.completionTime',
+      status.completionTime,
+      'cannot set completionTime when there is no Complete=True condition',
+    );
+  if (status.completionTime === undefined && has('Complete'))
+    causes.required('status.completionTime', 'completionTime is required for Complete jobs');
+  if (status.completedIndexes && spec?.completionMode !== 'Indexed')
+    causes.invalid(
+      'status.completedIndexes',
+      status.completedIndexes,
+      'cannot set non-empty completedIndexes when non-indexed completion mode',
+    );
+}

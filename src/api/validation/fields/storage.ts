@@ -1,0 +1,127 @@
+/** Rules of the fields of volumes, in Pods and as objects of their own. */
+import { isDns1123Subdomain } from '../../names.ts';
+import type { PersistentVolumeSpec } from '../../objects/storage.ts';
+import type { ProjectedVolumeSource } from '../../objects/volume.ts';
+import type { Causes } from '../causes.ts';
+import { validateClaimSpec, validateDriverName } from '../storage.ts';
+import {
+  atLeast,
+  between,
+  each,
+  known,
+  label,
+  must,
+  nonNegativeQuantity,
+  qualified,
+  REQUIRED,
+  subdomain,
+  text,
+  unique,
+  type RuleTable,
+  type TypeRules,
+} from './checks.ts';
+
+const subdomainOrEmpty = text((name) => (name === '' ? [] : isDns1123Subdomain(name)));
+const iqn = must(
+  (name: string) => /^(?:iqn|eui|naa)\./.test(name),
+  'must be valid format starting with iqn, eui, or naa',
+);
+const ISCSI: TypeRules = {
+  fields: { targetPortal: [REQUIRED], iqn: [REQUIRED, iqn], initiatorName: [iqn], lun: [between(0, 255)] },
+  whole: [chapSecret],
+};
+const INLINE_FIELDS = [
+  'csi',
+  'accessModes',
+  'mountOptions',
+  'persistentVolumeReclaimPolicy',
+  'volumeMode',
+  'volumeAttributesClassName',
+];
+
+export const STORAGE_RULES: RuleTable = {
+  'core.v1.EmptyDirVolumeSource': { fields: { sizeLimit: [nonNegativeQuantity] } },
+  'core.v1.HostPathVolumeSource': { fields: { type: [known] } },
+  'core.v1.ImageVolumeSource': { fields: { reference: [REQUIRED], pullPolicy: [known] } },
+  'core.v1.NFSVolumeSource': {
+    fields: {
+      server: [REQUIRED],
+      path: [REQUIRED, must((path: string) => path.startsWith('/'), 'must be an absolute path')],
+    },
+  },
+  'core.v1.ISCSIVolumeSource': ISCSI,
+  'core.v1.ISCSIPersistentVolumeSource': ISCSI,
+  'core.v1.ProjectedVolumeSource': { whole: [distinctPaths] },
+  'core.v1.EphemeralVolumeSource': { fields: { volumeClaimTemplate: [REQUIRED] } },
+  'core.v1.CSIVolumeSource': { fields: { driver: [REQUIRED, validateDriverName], nodePublishSecretRef: [secretName] } },
+  'core.v1.CSIPersistentVolumeSource': {
+    fields: {
+      driver: [REQUIRED, validateDriverName],
+      volumeHandle: [REQUIRED],
+      'controllerExpandSecretRef controllerPublishSecretRef nodeExpandSecretRef nodePublishSecretRef': [
+        secretName,
+        secretNamespace,
+      ],
+    },
+  },
+  'core.v1.PersistentVolumeClaimSpec': {
+    fields: { volumeAttributesClassName: [subdomainOrEmpty] },
+    whole: [validateClaimSpec],
+  },
+  'core.v1.TypedLocalObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
+  'core.v1.TypedObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
+  'core.v1.PersistentVolumeSpec': { fields: { volumeAttributesClassName: [subdomain] }, whole: [attributesNeedDriver] },
+  'core.v1.VolumeNodeAffinity': { fields: { required: [REQUIRED] } },
+  'core.v1.TopologySelectorTerm': { fields: { matchLabelExpressions: [REQUIRED, unique('key')] } },
+  'core.v1.TopologySelectorLabelRequirement': { fields: { key: [REQUIRED, qualified], values: [REQUIRED, unique()] } },
+  'storage.v1.StorageClass': { fields: { allowedTopologies: [unique()] } },
+  'storage.v1.CSIDriverSpec': { fields: { nodeAllocatableUpdatePeriodSeconds: [atLeast(10)] } },
+  'storage.v1.CSINodeDriver': { fields: { topologyKeys: [unique(), each(qualified)] } },
+  'storage.v1.VolumeAttachmentSource': {
+    fields: { persistentVolumeName: [subdomain], inlineVolumeSpec: [inlineVolume] },
+  },
+};
+
+function secretName(causes: Causes, field: string, { name }: { name?: string }): void {
+  if (name) causes.invalidEach(`${field}.name`, name, isDns1123Subdomain(name));
+  else causes.required(`${field}.name`);
+}
+
+function secretNamespace(...[causes, field, reference, facts]: Parameters<typeof label>): void {
+  const { namespace } = reference as { namespace?: string };
+  if (namespace) label(causes, `${field}.namespace`, namespace as never, facts);
+  else causes.required(`${field}.namespace`);
+}
+
+function chapSecret(causes: Causes, field: string, source: Record<string, unknown>): void {
+  const usesChap = source['chapAuthDiscovery'] === true || source['chapAuthSession'] === true;
+  if (usesChap && source['secretRef'] === undefined) causes.required(`${field}.secretRef`);
+}
+
+function distinctPaths(causes: Causes, field: string, { sources = [] }: ProjectedVolumeSource): void {
+  const seen = new Set<string>();
+  for (const { secret, configMap, downwardAPI } of sources)
+    for (const { path } of [secret, configMap, downwardAPI].flatMap(
+      (source): { path: string }[] => source?.items ?? [],
+    )) {
+      if (seen.has(path)) causes.invalid(field, path, 'conflicting duplicate paths');
+      seen.add(path);
+    }
+}
+
+function attributesNeedDriver(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
+  if (spec.volumeAttributesClassName !== undefined && spec.csi === undefined)
+    causes.required(`${field}.csi`, 'has to be specified when using volumeAttributesClassName');
+}
+
+function inlineVolume(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
+  const where = 'in the context of inline volumes';
+  if (spec.csi === undefined) causes.required(`${field}.csi`, `has to be specified ${where}`);
+  if ((spec.accessModes ?? []).length === 0) causes.required(`${field}.accessModes`);
+  for (const mode of spec.accessModes ?? [])
+    causes.oneOf(`${field}.accessModes`, mode, ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod']);
+  for (const name of Object.keys(spec))
+    if (!INLINE_FIELDS.includes(name)) causes.forbidden(`${field}.${name}`, `may not be specified ${where}`);
+  causes.oneOf(`${field}.persistentVolumeReclaimPolicy`, spec.persistentVolumeReclaimPolicy, ['Retain']);
+  causes.oneOf(`${field}.volumeMode`, spec.volumeMode, ['Filesystem']);
+}

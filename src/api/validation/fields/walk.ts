@@ -1,0 +1,86 @@
+/**
+ * Rules by type and field, as tables. A rule holds wherever its type occurs: that of a container in a Pod, in a Deployment and in a
+ * CronJob. Source: Kubernetes 1.36, compared with the answers of kube-apiserver.
+ * Owns: the walk through an object. Read next: checks.ts (the words of the tables), then a table for each area.
+ */
+import { findType, typeOf, type FieldFacts } from '../../facts/facts.ts';
+import type { Causes } from '../causes.ts';
+import { REQUIRED, type Check, type RuleTable, type StructCheck } from './checks.ts';
+import { DEFINITION_RULES } from './definitions.ts';
+import { DEVICE_RULES } from './devices.ts';
+import { NETWORK_RULES } from './network.ts';
+import { POD_RULES } from './pods.ts';
+import { POLICY_RULES } from './policy.ts';
+import { SECURITY_RULES } from './security.ts';
+import { STATUS_RULES } from './status.ts';
+import { STORAGE_RULES } from './storage.ts';
+import { WORKLOAD_RULES } from './workloads.ts';
+
+export const RULE_TABLES: readonly RuleTable[] = [
+  ...[POD_RULES, SECURITY_RULES, WORKLOAD_RULES, STORAGE_RULES, NETWORK_RULES],
+  ...[POLICY_RULES, DEVICE_RULES, DEFINITION_RULES, STATUS_RULES],
+];
+
+interface Member {
+  facts: FieldFacts;
+  isRequired: boolean;
+  checks: Check[];
+  below: Plan | undefined;
+}
+
+/** The fields of a type that have rules, or lead to some. */
+interface Plan {
+  members: Member[];
+  whole: StructCheck[];
+  /** False while it is being made: a type that contains itself meets it in that state. */
+  isEmpty: boolean;
+}
+
+const PLANS = new Map<string, Plan>();
+
+/** `only`: the one member of the root that the write can have changed. */
+export function checkFields(causes: Causes, typeName: string, object: object, only?: string): void {
+  if (findType(typeName) === undefined) return;
+  const plan = planOf(typeName);
+  const members = only === undefined ? plan.members : plan.members.filter(({ facts }) => facts.name === only);
+  walk(causes, { ...plan, members }, '', object);
+}
+
+function walk(causes: Causes, { members, whole }: Plan, path: string, struct: object): void {
+  for (const { facts, isRequired, checks, below } of members) {
+    const value = (struct as Record<string, unknown>)[facts.name];
+    const isEmpty = value === undefined || value === null || value === '';
+    if (isEmpty && !isRequired && (value !== '' || !facts.pointer)) continue;
+    const field = path === '' ? facts.name : `${path}.${facts.name}`;
+    if (isRequired && (isEmpty || (facts.shape !== 'single' && Object.keys(value).length === 0))) {
+      causes.required(field);
+      continue;
+    }
+    for (const check of checks) check(causes, field, value as never, facts);
+    if (below === undefined) continue;
+    if (facts.shape === 'single') walk(causes, below, field, value as object);
+    else
+      for (const [key, item] of Object.entries(value as object))
+        walk(causes, below, `${field}[${key}]`, item as object);
+  }
+  for (const check of whole) check(causes, path, struct as never);
+}
+
+function planOf(typeName: string): Plan {
+  const ready = PLANS.get(typeName);
+  if (ready !== undefined) return ready;
+  const own = RULE_TABLES.flatMap((table) => table[typeName.split('.').slice(-3).join('.')] ?? []);
+  const plan: Plan = { members: [], whole: own.flatMap(({ whole = [] }) => whole), isEmpty: false };
+  PLANS.set(typeName, plan);
+  const rows = own.flatMap(({ fields = {} }) => Object.entries(fields));
+  for (const facts of typeOf(typeName).fields) {
+    const rules = rows.flatMap(([names, some]) => (names.split(' ').includes(facts.name) ? some : []));
+    const inner = findType(facts.type) === undefined ? undefined : planOf(facts.type);
+    const below = inner?.isEmpty === false ? inner : undefined;
+    const checks = rules.filter((rule) => rule !== REQUIRED);
+    if (rules.length > 0 || below !== undefined)
+      plan.members.push({ facts, isRequired: rules.includes(REQUIRED), checks, below });
+  }
+  plan.isEmpty = plan.members.length + plan.whole.length === 0;
+  return plan;
+}

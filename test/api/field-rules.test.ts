@@ -1,0 +1,153 @@
+/** The tables of rules by type and field. kube-apiserver 1.34 refuses each of these objects. */
+import test from 'ava';
+import { findType, TYPES } from '#src/api/facts/facts.ts';
+import { KINDS } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { validateFields } from '#src/api/validation.ts';
+import { known } from '#src/api/validation/fields/checks.ts';
+import { RULE_TABLES } from '#src/api/validation/fields/walk.ts';
+
+function fieldsRefused(kindName: string, object: object, more: Parameters<typeof validateFields>[2] = {}): string {
+  const kind = KINDS.find((one) => one.kind === kindName || `${one.apiVersion} ${one.kind}` === kindName)!;
+  const causes = validateFields(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
+  return [...new Set(causes.map(({ field }) => field))].join(' ');
+}
+
+test('every row names a type and fields that exist', (t) => {
+  for (const [end, { fields = {} }] of RULE_TABLES.flatMap((table) => Object.entries(table))) {
+    const type = findType([...TYPES.keys()].find((name) => name.endsWith(`.${end}`)) ?? '');
+    t.truthy(type, end);
+    for (const [names, rules] of Object.entries(fields))
+      for (const name of names.split(' ')) {
+        t.truthy(type?.byName.get(name), `${end}.${name}`);
+        if (rules.includes(known)) t.truthy(type?.byName.get(name)?.enum, `${end}.${name} lists its values`);
+      }
+  }
+});
+
+const C = 'containers[0]';
+const port = (containerPort: number, hostPort: number) => ({ containerPort, hostPort, protocol: 'TCP' });
+const spread = { maxSkew: 1, topologyKey: 'zone', whenUnsatisfiable: 'DoNotSchedule' };
+const item = { configMap: { name: 'm', items: [{ key: 'a', path: 'a' }] } };
+
+for (const [spec, container, field] of [
+  [{}, {}, undefined],
+  [{ securityContext: { runAsUser: -1 } }, {}, 'securityContext.runAsUser'],
+  [{ securityContext: { supplementalGroups: [2 ** 31] } }, {}, 'securityContext.supplementalGroups[0]'],
+  [{ securityContext: { fsGroupChangePolicy: '' } }, {}, 'securityContext.fsGroupChangePolicy'],
+  [
+    {},
+    { securityContext: { seccompProfile: { type: 'Localhost' } } },
+    `${C}.securityContext.seccompProfile.localhostProfile`,
+  ],
+  [
+    {},
+    { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: '../a' } } },
+    `${C}.securityContext.seccompProfile.localhostProfile`,
+  ],
+  [{}, { securityContext: { appArmorProfile: { type: 'unconfined' } } }, `${C}.securityContext.appArmorProfile.type`],
+  [{}, { securityContext: { privileged: true, allowPrivilegeEscalation: false } }, `${C}.securityContext`],
+  [{}, { securityContext: { procMount: 'Unmasked' } }, `${C}.securityContext.procMount`],
+  [{}, { volumeMounts: [{ mountPropagation: 'Bidirectional' }] }, `${C}.volumeMounts[0].mountPropagation`],
+  [{}, { volumeMounts: [{ subPathExpr: '../a' }] }, `${C}.volumeMounts[0].subPathExpr`],
+  [{ os: { name: 'linux' }, securityContext: { windowsOptions: {} } }, {}, 'securityContext.windowsOptions'],
+  [{ hostUsers: false, hostPID: true }, {}, 'hostPID'],
+  [
+    { hostNetwork: true, securityContext: { sysctls: [{ name: 'net.ipv4.tcp_syncookies' }] } },
+    {},
+    'securityContext.sysctls[0].name',
+  ],
+  [{ hostNetwork: true }, { ports: [port(80, 81)] }, `${C}.ports[0].hostPort`],
+  [{}, { ports: [port(80, 81), port(82, 81)] }, `${C}.ports[1].hostPort`],
+  [{ hostnameOverride: '' }, {}, 'hostnameOverride'],
+  [
+    { terminationGracePeriodSeconds: 30 },
+    { lifecycle: { preStop: { sleep: { seconds: 31 } } } },
+    `${C}.lifecycle.preStop.sleep`,
+  ],
+  [{}, { envFrom: [{}] }, `${C}.envFrom[0]`],
+  [{}, { env: [{ valueFrom: { secretKeyRef: { name: 'a', key: 'a b' } } }] }, `${C}.env[0].valueFrom.secretKeyRef.key`],
+  [{}, { resources: { claims: [{ name: 'gpu' }] } }, `${C}.resources.claims[0]`],
+  [{ resourceClaims: [{ name: 'gpu' }] }, {}, 'resourceClaims[0]'],
+  [{}, { restartPolicy: 'Sometimes' }, `${C}.restartPolicy`],
+  [{}, { readinessProbe: { terminationGracePeriodSeconds: 1 } }, `${C}.readinessProbe.terminationGracePeriodSeconds`],
+  [
+    {},
+    { livenessProbe: { httpGet: { httpHeaders: [{ name: 'a b' }] } } },
+    `${C}.livenessProbe.httpGet.httpHeaders[0].name`,
+  ],
+  [{ topologySpreadConstraints: [spread, spread] }, {}, 'topologySpreadConstraints[1]'],
+  [
+    { topologySpreadConstraints: [{ ...spread, matchLabelKeys: ['a'] }] },
+    {},
+    'topologySpreadConstraints[0].matchLabelKeys',
+  ],
+  [{ volumes: [{ hostPath: { type: 'Folder' } }] }, {}, 'volumes[0].hostPath.type'],
+  [{ volumes: [{ ephemeral: {} }] }, {}, 'volumes[0].ephemeral.volumeClaimTemplate'],
+  [{ volumes: [{ projected: { sources: [item, item] } }] }, {}, 'volumes[0].projected'],
+] as [object, object, string | undefined][])
+  test(`a Pod, and a template of one, with ${JSON.stringify([spec, container])}`, (t) => {
+    const pod = { spec: { containers: [{ name: 'c', image: 'i', ...container }], ...spec } };
+    t.is(fieldsRefused('Pod', pod), field === undefined ? '' : `spec.${field}`);
+    const job = { spec: { jobTemplate: { spec: { template: pod } } } };
+    t.is(fieldsRefused('CronJob', job), field === undefined ? '' : `spec.jobTemplate.spec.template.spec.${field}`);
+  });
+
+const schema = (openAPIV3Schema: object) => ({ spec: { versions: [{ schema: { openAPIV3Schema } }] } });
+const SCHEMA = 'spec.versions[0].schema.openAPIV3Schema';
+
+for (const [kind, object, fields] of [
+  ['Pod', { status: { podIP: 'nonsense' } }, 'status.podIP'],
+  ['Pod', { status: { podIPs: [{ ip: '192.0.2.1' }, { ip: '192.0.2.2' }] } }, 'status.podIPs'],
+  [
+    'Node',
+    { status: { capacity: { cpu: '-1', 'example.com/gpu': '500m' } } },
+    'status.capacity[cpu] status.capacity[example.com/gpu]',
+  ],
+  ['Node', { spec: { podCIDRs: ['x'] } }, 'spec.podCIDRs[0]'],
+  ['Deployment', { status: { replicas: 1, readyReplicas: 2 } }, 'status.readyReplicas'],
+  ['Job', { status: { conditions: [{ type: 'Failed', status: 'True' }] } }, 'status.conditions'],
+  [
+    'Ingress',
+    { status: { loadBalancer: { ingress: [{ hostname: '192.0.2.1' }] } } },
+    'status.loadBalancer.ingress[0].hostname',
+  ],
+  [
+    'StatefulSet',
+    { spec: { volumeClaimTemplates: [{ metadata: { name: 'a' }, spec: { accessModes: ['ReadWriteOnce'] } }] } },
+    'spec.volumeClaimTemplates[0].spec.resources[storage]',
+  ],
+  ['PersistentVolume', { spec: { nodeAffinity: { required: {} } } }, 'spec.nodeAffinity.required.nodeSelectorTerms'],
+  ['StorageClass', { allowedTopologies: [{}] }, 'allowedTopologies[0].matchLabelExpressions'],
+  ['RuntimeClass', { overhead: { podFixed: { a: '1' } } }, 'overhead.podFixed[a]'],
+  [
+    'autoscaling/v2 HorizontalPodAutoscaler',
+    { spec: { scaleTargetRef: { kind: 'Deployment' } } },
+    'spec.scaleTargetRef.apiVersion',
+  ],
+  ['ResourceClaimTemplate', { spec: { metadata: { name: 'a' } } }, 'spec.metadata.name'],
+  [
+    'events.k8s.io/v1 Event',
+    { type: 'Normal', reason: 'A', action: 'B', reportingInstance: 'c' },
+    'eventTime reportingController',
+  ],
+  ['CustomResourceDefinition', schema({ nullable: true }), `${SCHEMA}.nullable`],
+  ['CustomResourceDefinition', schema({ additionalProperties: 'text' }), `${SCHEMA}.additionalProperties`],
+  [
+    'CustomResourceDefinition',
+    schema({ properties: { a: { additionalProperties: { items: { additionalProperties: { maximum: 'x' } } } } } }),
+    `${SCHEMA}.properties[a].additionalProperties.additionalProperties`,
+  ],
+] as const)
+  test(`${kind} with ${JSON.stringify(object)}`, (t) => t.is(fieldsRefused(kind, object), fields));
+
+test('a stored value may stay, but not become another wrong one', (t) => {
+  const pod = (runAsUser: number, qosClass = 'BestEffort') => ({
+    spec: { securityContext: { runAsUser } },
+    status: { qosClass },
+  });
+  const current = pod(-1) as KubeObject;
+  t.is(fieldsRefused('Pod', pod(-1), { current }), '');
+  t.is(fieldsRefused('Pod', pod(-2), { current }), 'spec.securityContext.runAsUser');
+  t.is(fieldsRefused('Pod', pod(-1, 'Guaranteed'), { current, subresource: 'status' }), 'status.qosClass');
+});

@@ -1,0 +1,64 @@
+/** Rules that an earlier release did not have lock nobody out. */
+import test from 'ava';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { EndpointSlice } from '#src/api/objects/service.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+import { core, DEPLOYMENTS, object, pod, PODS } from './admission/support.ts';
+
+const place = { namespace: 'default' };
+const labels = { app: 'web' };
+/** As whom a backup is restored. */
+const RESTORER = { user: 'system:apiserver', groups: ['system:masters'] };
+
+test('a workload that is refused today is restored, gets its Pods, and can be scaled and deleted', async (t) => {
+  const { admin, registry, run, pass, controllers } = await controlPlane();
+  controllers.start(1);
+  const { spec } = pod('p', {}, { lifecycle: { preStop: { sleep: { seconds: 60 } } } });
+  const old = object('apps/v1', 'Deployment', 'web', {
+    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+  });
+  await t.throwsAsync(run(admin.create(DEPLOYMENTS, old)), { message: /preStop\.sleep/ });
+  await run(registry.clientFor(RESTORER).create(DEPLOYMENTS, old));
+  await run(admin.patch(DEPLOYMENTS, 'web', { type: 'merge', body: { spec: { replicas: 2 } } }, place));
+  await pass(2000);
+  const { items } = await run(admin.list<Pod>(PODS, place));
+  t.is(items.length, 2);
+  await run(
+    admin.patch(
+      PODS,
+      items[0]?.metadata.name ?? '',
+      { type: 'merge', body: { metadata: { labels: { a: 'b' } } } },
+      place,
+    ),
+  );
+  await run(admin.delete(DEPLOYMENTS, 'web', place));
+});
+
+test('a stored Pod with a nonsensical address keeps no other Pod out of its Service', async (t) => {
+  const { admin, registry, run, pass, controllers } = await controlPlane();
+  controllers.start(1);
+  await run(
+    admin.create(
+      core('services'),
+      object('v1', 'Service', 'web', { spec: { selector: labels, ports: [{ port: 80 }] } }),
+    ),
+  );
+  const create = async (name: string): Promise<void> => {
+    await run(admin.create(PODS, { ...pod(name), metadata: { name, labels, ...place } }));
+    await pass(3000);
+  };
+  await create('bad');
+  const nonsense = { type: 'merge', body: { status: { podIP: 'nonsense', podIPs: [{ ip: 'nonsense' }] } } } as const;
+  const status = { ...place, subresource: 'status' } as const;
+  await t.throwsAsync(run(admin.patch(PODS, 'bad', nonsense, status)), { message: /status\.podIP/ });
+  await run(registry.clientFor(RESTORER).patch(PODS, 'bad', nonsense, status));
+  await create('good');
+  const slices = { group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' };
+  const { items } = await run(
+    admin.list<EndpointSlice>(slices, { ...place, labelSelector: 'kubernetes.io/service-name=web' }),
+  );
+  t.deepEqual(
+    items.flatMap(({ endpoints = [] }) => endpoints.flatMap(({ addresses }) => addresses)),
+    [(await run(admin.get<Pod>(PODS, 'good', place))).status?.podIP],
+  );
+});
