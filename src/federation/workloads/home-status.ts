@@ -245,18 +245,17 @@ const times = (copies: CopyStatus[], field: string): string[] =>
   copies.flatMap(({ status }) => (typeof status[field] === 'string' ? [status[field]] : [])).toSorted();
 
 function ofJob(copies: CopyStatus[]): Status {
-  const failed = copies.flatMap((one) =>
-    isTrue(one, 'Failed') ? conditionsOf(one).filter(({ type }) => type === 'Failed') : [],
-  );
+  const failed = copies.find((one) => isTrue(one, 'Failed'));
   const isComplete = copies.length > 0 && copies.every((one) => isTrue(one, 'Complete'));
-  const complete = isComplete
-    ? copies.flatMap((one) => conditionsOf(one).filter(({ type }) => type === 'Complete'))
-    : [];
+  // Kubernetes has no Job that ends without the condition that announces its end.
+  const endOf = (copy: CopyStatus | undefined, ...types: string[]): Condition[] =>
+    copy === undefined ? [] : conditionsOf(copy).filter(({ type }) => types.includes(type));
+  const complete = endOf(isComplete ? copies[0] : undefined, 'SuccessCriteriaMet', 'Complete');
   const starts = times(copies, 'startTime');
   const ends = times(copies, 'completionTime');
   return {
     ...sums(copies, ['active', 'succeeded', 'failed']),
-    conditions: [...failed.slice(0, 1), ...(failed.length === 0 ? complete.slice(0, 1) : [])],
+    conditions: failed === undefined ? complete : endOf(failed, 'FailureTarget', 'Failed'),
     ...(starts.length === copies.length && starts[0] !== undefined ? { startTime: starts[0] } : {}),
     ...(ends.length === copies.length && isComplete ? { completionTime: ends.at(-1) } : {}),
   };
