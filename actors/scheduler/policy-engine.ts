@@ -24,6 +24,14 @@ import { compilePolicy } from './policy.ts';
 import { Snapshot, type SnapshotFollower } from './snapshot.ts';
 import type { StorageLists, StorageCopies } from './storage.ts';
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const POLICY_FAILS: ProblemKind = {
+  part: 'scheduling-policy',
+  effect: 'Pods are placed by the default rules.',
+  remedy: 'Correct the file of the policy.',
+  afterMs: 0,
+};
 
 /** The changes of the cluster since the last question. An object that is `undefined` was deleted. */
 export interface ClusterChanges {
@@ -240,6 +248,7 @@ export class PolicySlot {
     this.#loaded = '';
     const { schedulerName: _none, ...status } = this.#status;
     this.#status = { ...status, state: 'stopped' };
+    this.#log.problems.ended(POLICY_FAILS, this.#setup.file);
   }
 
   /** Returns true if the policy now decides about Pods of this scheduler. */
@@ -287,6 +296,7 @@ export class PolicySlot {
     // Thousands of Pods may tell the same.
     if (this.#status.error !== error)
       this.#log.warn('a scheduling policy failed; the default goes on', { file, mode, error });
+    if (this.#status.state === 'failed') this.#log.problems.failed(POLICY_FAILS, error, file);
     this.#status = { ...this.#status, error, errors: this.#status.errors + 1 };
   }
 
@@ -336,6 +346,7 @@ export class PolicySlot {
       this.#running = { ...next, hasStorage: false };
       const { error: _error, ...status } = this.#status;
       this.#status = { ...status, state: 'ready', schedulerName };
+      this.#log.problems.ended(POLICY_FAILS, file);
       this.#log.info('a scheduling policy is in force', { file, mode: this.#setup.mode, schedulerName });
       this.#setup.onReady?.(schedulerName);
     } catch (error) {

@@ -12,6 +12,15 @@ import type { NodeConfig } from '#src/node/config.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { createServer } from 'node:net';
 import { ignoreDirectory } from './git-ignore.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_NOTED: ExpiringProblemKind = {
+  part: 'data-directory',
+  effect: 'Commands on this machine may not find the node.',
+  remedy: 'Free some space, and restart the node.',
+  afterMs: 0,
+  expiresMs: Infinity,
+};
 
 /** Returns true if the file exists and has content. */
 export function isWritten(path: string): boolean {
@@ -72,7 +81,7 @@ export async function noteAddresses(data: string, { api: { host, port }, peer }:
     await writeClusterFile(join(data, PEER_ADDRESS), `${peer.advertise}\n`);
     await writeClusterFile(join(data, API_ADDRESS), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
   } catch (error) {
-    log.warn('the tools will not know the address of this node', { error: messageOf(error) });
+    log.warn('the tools will not know the address of this node', { error: messageOf(error) }, NOT_NOTED);
   }
 }
 

@@ -19,6 +19,14 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from './config.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const RANGE_CONFLICT: ProblemKind = {
+  part: 'address-ranges',
+  effect: 'Pods and hosts in the overlap cannot reach each other.',
+  remedy: 'Only a new cluster can have other ranges.',
+  afterMs: 0,
+};
 
 export interface NodeIdentity {
   identity: Identity;
@@ -54,6 +62,7 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
     ? { ...known, newCluster: await unfinishedBootstrap(options, known) }
     : await join(options, config.join!);
   const { wrong, doubtful } = rangeConflicts(own.identity.ranges, await subnetsOf(ports));
+  if (wrong.length > 0) ports.log.problems.failed(RANGE_CONFLICT, wrong.join('; '));
   for (const conflict of [...wrong, ...doubtful])
     ports.log.warn(`this cluster goes on with its ranges, which only a new one can change: ${conflict}`);
   return own;

@@ -8,6 +8,14 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { PROTOCOL_VERSION, FRAME_BYTES_MAX, type Hello } from './frames.ts';
 import type { Peer } from './known-peers.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const TWICE: ExpiringProblemKind = {
+  part: 'membership',
+  effect: 'The second process is refused.',
+  remedy: 'Stop the process that runs from a copy of the data directory.',
+  expiresMs: 60_000,
+};
 
 /** Processes of one name that are remembered as copies. */
 const COPIES_MAX = 16;
@@ -102,7 +110,7 @@ export function refuseSecondProcess(
   current.whenAlive(() => {
     if (peer.link !== current || peer.copies.includes(other.incarnation)) return;
     peer.copies = [...peer.copies, other.incarnation].slice(-COPIES_MAX);
-    log.warn('two processes of one node live at the same time', { peer: peer.name });
+    log.warn('two processes of one node live at the same time', { peer: peer.name }, TWICE);
   });
   throw new Fault(
     'WIRE_DUPLICATE',

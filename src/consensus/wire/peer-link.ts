@@ -12,6 +12,14 @@ import {
   type Hello,
   type PeerMessage,
 } from './frames.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const HANDLER_FAILS: ExpiringProblemKind = {
+  part: 'links',
+  effect: 'Requests of other nodes to this one fail.',
+  remedy: "This is a bug: please report it with 'kontiki report'.",
+  expiresMs: 60_000,
+};
 
 /** Fire-and-forget messages are dropped above this; consensus sends them again. */
 const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
@@ -176,7 +184,7 @@ function createAnswers({
   let serving = 0;
 
   function refuse(id: number, method: string, error: unknown): void {
-    if (!isFault(error)) log.error('a request handler failed', { method, error: messageOf(error) });
+    if (!isFault(error)) log.error('a request handler failed', { method, error: messageOf(error) }, HANDLER_FAILS);
     const fault = isFault(error) ? error : new Fault('WIRE_HANDLER', `${method} failed: ${messageOf(error)}`, 'never');
     outbox.post(['f', id, fault.code, fault.message, fault.retry], 256);
   }

@@ -23,6 +23,13 @@ import { makeMessageFile, sandboxState } from './state.ts';
 import { randomBytes } from 'node:crypto';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const NO_SHIM: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'No container starts on this node.',
+  expiresMs: 60_000,
+};
 
 const SHIM = fileURLToPath(new URL('./shim.js', import.meta.url));
 const START_TIMEOUT_MS = 10_000;
@@ -74,7 +81,9 @@ export async function startShim(
     cwd: '/',
     env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...LIBRARIES },
   });
-  shim.on('error', (error) => log.error('a shim could not be started', { container: id, error: error.message }));
+  shim.on('error', (error) =>
+    log.error('a shim could not be started', { container: id, error: error.message }, NO_SHIM),
+  );
   shim.unref();
   await untilStarted(files, id);
 }

@@ -5,6 +5,14 @@ import type { Companions } from '#src/base/ports/companions.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { LinkCredentials } from '#src/federation/links/connect.ts';
 import type { FromRelay, RelayTable, ToRelay } from './exports.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const RELAY_FAILS: ExpiringProblemKind = {
+  part: 'federation-relay',
+  effect: 'Some connections to Services of other clusters fail.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+};
 
 const COMMAND = 'federation-relay';
 const RETRY_MS = 2_000;
@@ -87,7 +95,7 @@ export class RelayKeeper {
 
   #take(message: FromRelay, log: Log): void {
     if (message.type === 'log') {
-      log.warn(message.message);
+      log.warn(message.message, {}, RELAY_FAILS);
       return;
     }
     this.#port = message.port;

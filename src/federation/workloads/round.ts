@@ -26,6 +26,15 @@ import { isFault, messageOf } from '#src/base/fault.ts';
 import { DEADLINE_MS, putRecord } from '#src/cluster/record-data.ts';
 import type { CacheSetup } from '#src/client/cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const OBJECT_WAITS: ExpiringProblemKind = {
+  part: 'federation',
+  effect: 'That object does not reach its desired state in this cluster.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+  needsLeader: true,
+};
 
 /** Objects that are looked at in one turn of the event loop, at most. */
 const TURN_OBJECTS_MAX = 500;
@@ -148,6 +157,7 @@ export class Troubles {
       if (!this.isOfOne(error)) throw error;
       const why = messageOf(error);
       this.#now.set(`${what} ${key}`, why);
+      this.#log.problems.failed(OBJECT_WAITS, why, key);
       if (this.#before.get(`${what} ${key}`) === why) return;
       this.#log.warn('an object of the federation waits', { object: key, what, why });
     }

@@ -5,6 +5,14 @@
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const REFUSED: ExpiringProblemKind = {
+  part: 'device-plugins',
+  effect: 'Its devices cannot be used on this node.',
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 export const DEVICE_PLUGIN = 'v1beta1.DevicePlugin';
 const VERSION = 'v1beta1';
@@ -120,7 +128,7 @@ export function createPluginRegistry(options: {
       const { version, endpoint, resourceName: name, options: given } = request as Registration;
       const why = objectionTo(request as Registration);
       if (why !== undefined) {
-        log.warn('a plug-in of devices is refused', { resource: name, error: why });
+        log.warn('a plug-in of devices is refused', { resource: name, error: why }, REFUSED);
         throw new Fault('KUBELET_PLUGIN', why, 'never');
       }
       const path = plugins.folder.hostPath(`device-plugins/${endpoint}`);

@@ -10,6 +10,14 @@ import { podStatus, sameStatus, type Ending, type ResizeView } from './status.ts
 import { secondAddress } from '#src/api/cidr.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import type { PodFacts, References } from '../spec/environment.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const STEP_FAILS: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'That Pod does not advance.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
 
 export interface PodSide {
   readonly uid: string;
@@ -76,7 +84,7 @@ export class PodTasks {
     try {
       await work();
     } catch (error) {
-      this.#log.error('a pod intent failed', { pod: this.#podName, error: messageOf(error) });
+      this.#log.error('a pod intent failed', { pod: this.#podName, error: messageOf(error) }, STEP_FAILS);
     }
   }
 }

@@ -51,7 +51,7 @@ export interface Dns {
    * Resolves soon, when this node has looked for other clusters once. A Pod that got its resolver earlier would keep it for life.
    */
   looked(): Promise<void>;
-  /** IP:PORT where Pods must get answers from this node; `pending`: not known yet; undefined: kube-dns is not this node's to serve. */
+  /** IP:PORT where Pods must get answers from this node; `pending`: it is about to listen; undefined: kube-dns is not this node's to serve. */
   serverForPods(): string | undefined;
   /** A query has failed: gives this host the address of kube-dns again, in case another program removed it. */
   repair(): void;
@@ -142,7 +142,6 @@ export function createDns(options: {
     looked: () => looked.promise,
     ownAddress: () => servers.ownAddress(),
     serverForPods() {
-      if (view.service('kube-system', 'kube-dns') === undefined) return 'pending';
       const wanted = wantedIps();
       const ip = wanted.find((one) => !one.includes(':'));
       if (ip === undefined) return undefined;

@@ -15,6 +15,13 @@ import { leaderlessAt } from '../status.ts';
 import { createFeed, type Feed } from './feed.ts';
 import type { FromWorker, ToWorker, WorkerKeys } from './worker.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const WORKER_HANGS: ExpiringProblemKind = {
+  part: 'api-worker',
+  effect: 'Requests that the worker had taken fail.',
+  expiresMs: 300_000,
+};
 
 /** Of this program, and the folder in which the workers run. */
 const COMMAND = 'api-worker';
@@ -114,7 +121,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     if (!worker.isReady) return;
     worker.quietLooks += 1;
     if (worker.quietLooks < LOST_LOOKS) return;
-    log.warn('a worker of the API hangs; it is replaced', { quietMs: worker.quietLooks * LOOK_MS });
+    log.warn('a worker of the API hangs; it is replaced', { quietMs: worker.quietLooks * LOOK_MS }, WORKER_HANGS);
     worker.kept.stop();
     forget(worker);
     worker.kept.start(RETRY_MS);

@@ -20,7 +20,21 @@ import { readRecord, writeRecord, type BackupRecord } from './record.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
 import { nextNamespace, REHEARSAL_METHOD, type Rehearsal } from './rehearsals.ts';
 import { WRITE_METHOD, type WriteRequest } from './writer.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+
+const NOT_PRUNED: ProblemKind = {
+  part: 'backups',
+  effect: 'Old backups take more and more space.',
+  afterMs: 0,
+};
+
+const NOT_WRITTEN: ProblemKind = {
+  part: 'backups',
+  effect: 'Changes since the last good backup would be lost with the cluster.',
+  remedy: "After the repair, run 'kontiki backup now'.",
+  afterMs: 0,
+};
 
 const NOT_SCHEDULED: ExpiringProblemKind = {
   part: 'backups',
@@ -207,6 +221,11 @@ export function createBackupSchedule(options: {
     }
   }
 
+  function reportProblems({ error, trouble }: BackupRecord): void {
+    observe(log.problems, NOT_WRITTEN, error);
+    observe(log.problems, NOT_PRUNED, trouble);
+  }
+
   async function look(now: number): Promise<void> {
     try {
       let known = await amend(now, (same) => same);
@@ -214,6 +233,7 @@ export function createBackupSchedule(options: {
       if (set === undefined) {
         // Without a schedule nobody should wait for the next one.
         await amend(now, () => ({}));
+        reportProblems({});
         tellNext(0);
         return;
       }
@@ -234,6 +254,7 @@ export function createBackupSchedule(options: {
         known = await amend(now, (before) => ({ ...before, ...uncovered }));
       }
       if (isRehearsalDue(known, clock.wallMs()) && !isRehearsing) void tryOut(set.text, known, now);
+      if (term === now) reportProblems(known);
       tellLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
       tellNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
     } catch (error) {
@@ -253,6 +274,7 @@ export function createBackupSchedule(options: {
         loop.stop();
         term = leading;
         record = undefined;
+        reportProblems({});
         tellNext(0);
         if (leading !== undefined) loop.start();
       });

@@ -14,6 +14,7 @@ import type { Probe } from './self-tests.ts';
 
 /** In a new cluster the Services of the API and of DNS are made a moment after the first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
+const PENDING: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
 const ANSWER_MS = 5000;
 /** The telemetry process starts after the Pods, and a question would start it at once. */
 const TELEMETRY_FIRST_MS = 15_000;
@@ -43,17 +44,16 @@ export function networkProbe(parts: {
     async run() {
       const { clusterIP: ip, ports } = services.get('default', 'kubernetes')?.spec ?? {};
       const [server, port] = [dns.serverForPods(), ports?.[0]?.port];
-      const isEarly = clock.monotonicMs() - startMs < FIRST_OBJECTS_MS;
-      if (!proxy.hasBegun() || (isEarly && (ip === undefined || server === 'pending'))) {
-        const pending: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
-        return { services: pending, dns: pending };
-      }
+      const isMissing = ip === undefined || services.get('kube-system', 'kube-dns') === undefined;
+      const isEarly = isMissing && clock.monotonicMs() - startMs < FIRST_OBJECTS_MS;
+      if (!proxy.hasBegun() || isEarly) return { services: PENDING, dns: PENDING };
       const isAsked = server !== undefined && server !== 'pending' && ip !== undefined;
       const found = await dataplane.selfTest({
         service: ip === undefined || port === undefined ? undefined : { ip, port },
         dns: isAsked ? { server, name: `kubernetes.default.svc.${CLUSTER_DOMAIN}` } : undefined,
       });
       if (found.services.result === 'failed') proxy.repair();
+      if (server === 'pending') return { ...found, dns: PENDING };
       if (found.dns.result !== 'failed') return found;
       dns.repair();
       return { ...found, dns: { result: 'failed', detail: [found.dns.detail, ...dns.limits()].join('; ') } };

@@ -17,6 +17,19 @@ import {
   type VolumesCluster,
   type VolumeRecords,
 } from './records.ts';
+import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const PROCESS_DIES: ExpiringProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'Pods on this node lose their replicated volumes each time.',
+  expiresMs: 120_000,
+};
+
+const NO_PROCESS: ProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'This node holds no copies of replicated volumes, and its Pods cannot mount them.',
+  remedy: "'kontiki doctor' names what this machine lacks.",
+};
 
 /** The time between two looks at the mark, which costs next to nothing. */
 const LOOK_MS = 500;
@@ -134,9 +147,11 @@ export function createCarrier(options: {
           states = undefined;
           // Its successor has all volumes, and Pods wait until it knows the cluster.
           if (isGivingWay) loop.soon(0);
+          else log.warn('the volume process has ended', {}, PROCESS_DIES);
           isGivingWay = false;
         },
       });
+      log.problems.ended(NO_PROCESS);
       told = {};
       place = '';
       restMs = RETRY_MS;
@@ -146,6 +161,7 @@ export function createCarrier(options: {
       retryMs = clock.monotonicMs() + restMs;
       restMs = Math.min(2 * restMs, RETRY_MS_MAX);
       const missing = messageOf(error);
+      log.problems.failed(NO_PROCESS, missing);
       if (!place.includes(JSON.stringify(missing)))
         log.warn('this node cannot carry replicated volumes', { error: missing });
       await setPlace({ missing });
@@ -159,6 +175,7 @@ export function createCarrier(options: {
       // One from before may still be there.
       const { peers } = (await cluster.ask({ look: true })) as News;
       isResting = peers[nodeName] === undefined;
+      if (isResting) log.problems.ended(NO_PROCESS);
     }
     const isEmpty = states !== undefined && Object.keys(states).length === 0;
     if (isResting || !isEmpty || clock.monotonicMs() - unusedSinceMs < UNUSED_MS) return isResting;
