@@ -62,6 +62,11 @@ const COMMANDS: Record<string, Command> = {
     forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).FLAGS }],
     run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
   },
+  report: {
+    summary: 'write one archive for a bug report: versions, problems, settings and recent logs, without keys',
+    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).FLAGS }],
+    run: async (args) => (await import('./commands/report.ts')).reportCommand(args),
+  },
   member: {
     summary: 'who votes: list, promote, demote or remove members',
     forms: async () => [

@@ -78,6 +78,13 @@ n2     ✔      ✔            ✔            ✔           ✔     ✔        �
 
 20 passed, 1 failed, 1 not measured   26.9 s`,
   },
+  report: {
+    about: 'It also works while the cluster is down ([what it holds](operations.md#report-a-bug)).',
+    text: `
+$ kontiki report
+kontiki-report-20261221T090000Z.tar.gz: 17 files, 21 KiB
+Keys and tokens are removed. It names your machines, addresses and objects: read it before you pass it on.`,
+  },
   member: {
     about:
       'The cluster [chooses its voters](operations.md#members) by itself, so this is mostly for a machine that does not come back. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',

@@ -1,0 +1,37 @@
+/** `kontiki report`: writes one archive for a bug report. It needs no running cluster. */
+import { gzipSync } from 'node:zlib';
+import { tarBytes, type TarEntry } from '#src/drivers/engines/demo-image.ts';
+import { outputTo } from '#src/host/output-file.ts';
+import { layoutOf } from '../local/layout.ts';
+import { contentsOf } from '../report/contents.ts';
+import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
+
+const FOLDER = 'kontiki-report';
+
+export const FLAGS = {
+  data: DATA_FLAG,
+  config: { type: 'string', value: 'FILE', meaning: 'the settings of a stopped node that a supervisor starts' },
+  'log-file': { type: 'string', value: 'FILE', meaning: 'the log of such a node, if it is not in the journal' },
+} as const satisfies FlagTable;
+
+export async function reportCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, FLAGS, 'optional');
+  const time = new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '');
+  const [path = `${FOLDER}-${time}Z.tar.gz`] = flags.positionals;
+  const output = await outputTo(path, { isSecret: true });
+  const { files, missing } = await contentsOf(layoutOf(textFlag(flags, 'data', DATA_FLAG.default)), {
+    settings: textFlag(flags, 'config', ''),
+    log: textFlag(flags, 'log-file', ''),
+  });
+  const entries = [...files].map(
+    ([name, text]): TarEntry => ({ path: `${FOLDER}/${name}`, type: 'file', content: Buffer.from(text), mode: 0o644 }),
+  );
+  const archive = gzipSync(await tarBytes(entries));
+  await output.write(archive);
+  // The archive itself may be going to the standard output.
+  const say = output.isPlain ? console.log : console.error;
+  say(`${path}: ${files.size} files, ${Math.ceil(archive.length / 1024)} KiB`);
+  for (const one of missing) say(`  without ${one}`);
+  say('Keys and tokens are removed. It names your machines, addresses and objects: read it before you pass it on.');
+  return 0;
+}

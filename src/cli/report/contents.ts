@@ -1,0 +1,206 @@
+/**
+ * The files of a bug report. Only what is named here is read: no key file, no store, no object of a user, no output of a container.
+ * A part that cannot be had is named in README.txt, and the others are still written.
+ * Read next: redact.ts and secret-values.ts (every text passes them).
+ */
+import { execFile } from 'node:child_process';
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs';
+import { arch, release, type } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { stringify } from 'yaml';
+import type { Node } from '#src/api/objects/node.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { findProgram } from '#src/drivers/system/commands.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { readSettings } from '#src/host/user-files.ts';
+import { askAny } from '../local/admin.ts';
+import { readCluster, type Layout } from '../local/layout.ts';
+import { findEngine } from '../local/preflight.ts';
+import { settingsIn } from '../machine/anew.ts';
+import { layoutOfMachine } from '../machine/machine.ts';
+import { createRedactor, withoutSecretFields } from './redact.ts';
+import { keysIn, valuesOfSecrets } from './secret-values.ts';
+
+const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
+const LOG_BYTES = 2 * 1024 * 1024;
+const JOURNAL_LINES = 10_000;
+const OUTPUT_BYTES_MAX = 32 * 1024 * 1024;
+const TOOL_TIMEOUT_MS = 10_000;
+/** Longer than `kontiki doctor` waits for the nodes. */
+const COMMAND_TIMEOUT_MS = 90_000;
+/** Of the Debian package. */
+const PACKAGE_SETTINGS = '/etc/kontiki/node.yaml';
+const PACKAGE_DATA = '/var/lib/kontiki';
+
+/** The programs that nodes call, each with the flag that prints its version. */
+const TOOLS = {
+  nft: '--version',
+  iptables: '--version',
+  ip: '-V',
+  conntrack: '--version',
+  wg: '--version',
+  nsenter: '--version',
+  mke2fs: '-V',
+  containerd: '--version',
+  systemctl: '--version',
+};
+
+/** A node whose files are on this machine. */
+interface LocalNode {
+  /** Its folder in the archive. */
+  folder: string;
+  data: string;
+  settings: string;
+  log: string;
+}
+
+export interface Contents {
+  /** The texts by their path in the archive. */
+  files: Map<string, string>;
+  /** What the report lacks, each with the cause. */
+  missing: string[];
+}
+
+/** `given`: files of a node that a supervisor starts; '' where the usual places count. Faults: CLI_FORBIDDEN. */
+export async function contentsOf(layout: Layout, given: { settings: string; log: string }): Promise<Contents> {
+  const nodes = await localNodes(layout, given);
+  const secrets = [layout.directory, ...nodes.map(({ data }) => data)].flatMap(keysIn);
+  const files = new Map<string, string>();
+  const missing: string[] = [];
+  const add = async (path: string, read: () => string | Promise<string>): Promise<void> => {
+    try {
+      files.set(path, await read());
+    } catch (error) {
+      missing.push(`${path}: ${messageOf(error)}`);
+    }
+  };
+  const ask = (command: string) => outputOf(process.execPath, [MAIN, command, '--json', '--data', layout.directory], COMMAND_TIMEOUT_MS);
+
+  await Promise.all([
+    add('versions.txt', versions),
+    add('status.json', () => ask('status')),
+    add('doctor.json', () => ask('doctor')),
+    add('nodes.json', () => nodeObjects(layout)),
+    valuesOfSecrets(layout).then(
+      (values) => values.forEach((value) => secrets.push(value)),
+      (error: unknown) => missing.push(`the search of these files for the values of Secrets: ${messageOf(error)}`),
+    ),
+    ...nodes.flatMap(({ folder, data, settings, log }) => [
+      add(`${folder}/problems.json`, () => readFileSync(join(data, 'problems.json'), 'utf8')),
+      // Written anew, since a comment may hold a token, too.
+      add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettings(settings), secrets))),
+      add(`${folder}/command-line.txt`, async () => `${(await commandLineOf(data))?.join(' ') ?? 'the node does not run'}\n`),
+      add(`${folder}/node.log`, () => (existsSync(log) || nodes.length > 1 || given.log !== '' ? recentLines(log) : journal())),
+      ...(existsSync(join(data, 'volumes/log')) ? [add(`${folder}/volumes.log`, () => recentLines(join(data, 'volumes/log')))] : []),
+    ]),
+  ]);
+  missing.sort();
+  files.set('README.txt', readme(missing));
+  const redact = createRedactor(secrets);
+  const paths = [...files.keys()].toSorted();
+  return { files: new Map(paths.map((path) => [path, redact(files.get(path) ?? '')])), missing: missing.map(redact) };
+}
+
+function readme(missing: readonly string[]): string {
+  return [
+    `Written by 'kontiki report' at ${new Date().toISOString()}.`,
+    `Each log is cut to its last ${LOG_BYTES / 1024 / 1024} MiB. Keys, tokens and passwords are removed.`,
+    'Names and addresses of machines, and names of objects, are not removed.',
+    ...(missing.length === 0 ? [] : ['', 'Missing:', ...missing.map((one) => `- ${one}`)]),
+    '',
+  ].join('\n');
+}
+
+/** The nodes of a local cluster are found by their settings, so that a damaged cluster.json does not hide them. */
+async function localNodes(layout: Layout, given: { settings: string; log: string }): Promise<LocalNode[]> {
+  const { directory } = layout;
+  if (isThere(layout.shapeFile))
+    return readdirSync(directory)
+      .flatMap((file) => /^(n\d)\.yaml$/.exec(file)?.[1] ?? [])
+      .map((name) => ({ folder: name, data: layout.data(name), settings: layout.settings(name), log: layout.log(name) }));
+  if (!isThere(directory)) return [];
+  const own = layoutOfMachine(directory);
+  const usual = directory === PACKAGE_DATA && !existsSync(own.settings('')) ? PACKAGE_SETTINGS : own.settings('');
+  const settings = given.settings || (settingsIn((await commandLineOf(directory).catch(() => undefined)) ?? []) ?? usual);
+  return [{ folder: 'node', data: directory, settings, log: given.log || own.log('') }];
+}
+
+/** Undefined: no node runs there. */
+async function commandLineOf(data: string): Promise<string[] | undefined> {
+  const pid = await holderPidOf(data);
+  return pid === undefined ? undefined : readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+}
+
+async function versions(): Promise<string> {
+  const tools = Object.entries(TOOLS).map(async ([name, flag]) => {
+    const path = findProgram(name);
+    const said = path === undefined ? 'not installed' : await outputOf(path, [flag], TOOL_TIMEOUT_MS).catch(messageOf);
+    return `${name}: ${said.trim().split('\n')[0]}`;
+  });
+  const system = existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '';
+  const lines = await Promise.all([
+    outputOf(process.execPath, [MAIN, 'version'], COMMAND_TIMEOUT_MS).then((said) => said.trim(), messageOf),
+    Promise.resolve(`kernel: ${type()} ${release()} ${arch()}`),
+    Promise.resolve(`system: ${/^PRETTY_NAME="?([^"\n]*)/m.exec(system)?.[1] ?? 'unknown'}`),
+    findEngine().then(({ text }) => `engine: ${text}`),
+    ...tools,
+  ]);
+  return `${lines.join('\n')}\n`;
+}
+
+/** Kernel, runtime, conditions and problems of every node, also of other machines. */
+async function nodeObjects(layout: Layout): Promise<string> {
+  const request = { method: 'GET', path: '/api/v1/nodes', body: undefined, timeoutMs: TOOL_TIMEOUT_MS };
+  const { items } = (await askAny(layout, readCluster(layout), request)) as { items: Node[] };
+  const nodes = items.map(({ metadata: { name, labels, annotations = {} }, spec, status }) => ({
+    name,
+    labels,
+    // Other programs may keep anything in theirs.
+    annotations: Object.fromEntries(Object.entries(annotations).filter(([key]) => key.startsWith('kontiki/'))),
+    spec,
+    status: { ...status, images: undefined },
+  }));
+  return `${JSON.stringify(nodes, null, 2)}\n`;
+}
+
+/** The end of a log that may have been rotated a moment ago, from the beginning of a line. */
+function recentLines(path: string): string {
+  const newer = endOf(path, LOG_BYTES);
+  const older = existsSync(`${path}.1`) ? endOf(`${path}.1`, LOG_BYTES - newer.length) : Buffer.alloc(0);
+  const bytes = Buffer.concat([older, newer]);
+  // A line that is cut may begin in the middle of a key.
+  return bytes.subarray(bytes.length < LOG_BYTES ? 0 : bytes.indexOf('\n') + 1 || bytes.length).toString();
+}
+
+function endOf(path: string, bytesMax: number): Buffer {
+  const file = openSync(path, 'r');
+  try {
+    const { size } = fstatSync(file);
+    const bytes = Buffer.alloc(Math.min(size, bytesMax));
+    return bytes.subarray(0, readSync(file, bytes, 0, bytes.length, size - bytes.length));
+  } finally {
+    closeSync(file);
+  }
+}
+
+async function journal(): Promise<string> {
+  const program = findProgram('journalctl');
+  const args = ['--unit=kontiki', `--lines=${JOURNAL_LINES}`, '--output=short-iso', '--no-pager', '--quiet'];
+  const lines = program === undefined ? '' : await outputOf(program, args, TOOL_TIMEOUT_MS).catch(() => '');
+  if (lines.trim() === '' || lines.startsWith('No journal'))
+    throw new Error('neither the data directory nor the journal of the unit kontiki has it; name it with --log-file');
+  return lines;
+}
+
+/** The standard output, whatever the exit code: `status` fails when there is most to report. Some tools print their version to stderr. */
+function outputOf(program: string, args: string[], timeout: number): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { timeout, killSignal: 'SIGKILL', maxBuffer: OUTPUT_BYTES_MAX }, (error, stdout, stderr) => {
+      if (error?.killed) reject(new Error(`no answer within ${timeout / 1000} s, or too long a one`));
+      else if (error === null || stdout !== '') resolve(stdout || stderr);
+      else reject(new Error(stderr.trim() || error.message));
+    });
+  });
+}

@@ -1,0 +1,49 @@
+/** Removes keys, tokens and passwords from the texts of a bug report: by their value where it is known, by their form and name elsewhere. Pure. */
+
+export const REMOVED = '[removed]';
+/** A shorter value, such as `true` or `admin`, would be found in every line. */
+const VALUE_LENGTH_MIN = 8;
+const SECRET_WORD = 'token|secret|password|passwd|credential|(?:private|api|access|cluster)[-_]?key';
+const SECRET_FIELD = new RegExp(`(?:${SECRET_WORD})s?$|key(?:-data|Pem)$`, 'i');
+
+/** Also with escaped line breaks, and without its end. */
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----(?:[A-Za-z0-9+/=\s]|\\[nr])*(?:-----END [A-Z ]*-----)?/g;
+const FORMS: readonly [RegExp, string][] = [
+  [/kontiki\d\.[\w.-]{16,}/g, REMOVED],
+  // JSON Web Tokens, such as those of ServiceAccounts.
+  [/\beyJ[\w-]{8,}(?:\.[\w-]*){0,2}/g, REMOVED],
+  [/\b(Bearer|Basic) [\w.~+/=-]{8,}/g, `$1 ${REMOVED}`],
+  [/(:\/\/)[^/\s"]{1,500}@/g, `$1${REMOVED}@`],
+  // Webhooks of chat services have their key in the path, others in the query.
+  [/(:\/\/[^/\s"]{1,300}\/)(?=[^\s"]{0,500}(?:hook|services\/T|bot\d))[^\s"\\]+/gi, `$1${REMOVED}`],
+  [/(:\/\/hooks\.[^/\s"]{1,300}\/)[^\s"\\]+/g, `$1${REMOVED}`],
+  [/(:\/\/[^?\s"]{1,500}\?)[^\s"\\]+/g, `$1${REMOVED}`],
+  [new RegExp(`((?:${SECRET_WORD})=)(?:"(?:[^"\\\\\\n]|\\\\.)*"|[^\\s"\\\\]+)`, 'gi'), `$1${REMOVED}`],
+  [new RegExp(`((?:${SECRET_WORD})\\\\?": ?\\\\?")[^"\\\\\\n]+`, 'gi'), `$1${REMOVED}`],
+  [new RegExp(`(--[\\w-]{0,40}(?:${SECRET_WORD}) )\\S+`, 'gi'), `$1${REMOVED}`],
+];
+
+/** `values`: texts that are known to be secret. Each of their lines is removed, also as JSON writes it. */
+export function createRedactor(values: Iterable<string>): (text: string) => string {
+  const lines = [...values].flatMap((value) => value.split('\n')).map((line) => line.trim());
+  const forms = lines.filter(({ length }) => length >= VALUE_LENGTH_MIN).flatMap((line) => [line, JSON.stringify(line).slice(1, -1)]);
+  const known = [...new Set(forms)].toSorted((a, b) => b.length - a.length);
+  return (text) => {
+    // Keys come first: a known line removed from the middle of one would hide the rest from the pattern.
+    const plain = known.reduce((rest, value) => rest.replaceAll(value, REMOVED), text.replaceAll(PRIVATE_KEY, REMOVED));
+    return FORMS.reduce((rest, [form, by]) => rest.replaceAll(form, by), plain);
+  };
+}
+
+/** Settings without the values of fields whose names say that they are secret. These values are added to `found`. */
+export function withoutSecretFields(settings: unknown, found: string[]): unknown {
+  if (Array.isArray(settings)) return settings.map((one) => withoutSecretFields(one, found));
+  if (typeof settings !== 'object' || settings === null) return settings;
+  return Object.fromEntries(
+    Object.entries(settings).map(([field, value]) => {
+      if (!SECRET_FIELD.test(field)) return [field, withoutSecretFields(value, found)];
+      if (typeof value === 'string') found.push(value);
+      return [field, REMOVED];
+    }),
+  );
+}

@@ -1,0 +1,45 @@
+/** Collects the values that must not appear in a bug report, should a log line or an error message quote one. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Secret } from '#src/api/objects/namespace.ts';
+import { ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
+import { askAny } from '../local/admin.ts';
+import { readCluster, type Layout } from '../local/layout.ts';
+
+const KEY_FILES = ['pki.json', 'admin.json', 'birth.json', 'join-token', 'kubeconfig'];
+/** Keys and tokens in hex or base64, and the lines of PEM. */
+const KEY = /[A-Za-z0-9+/=]{32,}/g;
+const PAGE = 200;
+const PAGES_MAX = 500;
+const TIMEOUT_MS = 10_000;
+
+/** The keys in a data directory. */
+export function keysIn(directory: string): string[] {
+  return KEY_FILES.flatMap((name) => {
+    try {
+      return readFileSync(join(directory, name), 'utf8').replaceAll('\\n', '\n').match(KEY) ?? [];
+    } catch {
+      return []; // Not every node has each file.
+    }
+  });
+}
+
+/** The values of all Secrets, plain and in base64. Faults: those of `askAny`. */
+export async function valuesOfSecrets(layout: Layout): Promise<string[]> {
+  const shape = readCluster(layout);
+  const values: string[] = [];
+  let next = '';
+  for (let page = 0; page < PAGES_MAX; page += 1) {
+    const path = `/api/v1/secrets?limit=${PAGE}&continue=${encodeURIComponent(next)}`;
+    const list = (await askAny(layout, shape, { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS })) as {
+      items: Secret[];
+      metadata: { continue?: string };
+    };
+    for (const { type, data = {} } of list.items)
+      for (const [key, value] of Object.entries(data))
+        if (type !== ACCOUNT_TOKEN_TYPE || key !== 'namespace') values.push(value, Buffer.from(value, 'base64').toString());
+    next = list.metadata.continue ?? '';
+    if (next === '') return values;
+  }
+  throw new Error(`the cluster has more than ${PAGE * PAGES_MAX} Secrets`);
+}
