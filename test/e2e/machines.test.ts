@@ -271,7 +271,7 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
 async function passesCheck(t: ExecutionContext, { kontiki }: Machines): Promise<void> {
   const { code, stdout, stderr } = await kontiki('check', '--timeout', '300');
   t.is(code, 0, stdout + stderr);
-  t.notRegex(stdout, /^- .*(pod-to-pod|cluster-ip|node-port|ingress)/m);
+  t.notRegex(stdout, /^- .*(pod-to-pod|cluster-ip|node-port)/m);
 }
 
 const HEADLESS = `

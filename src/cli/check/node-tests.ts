@@ -136,15 +136,16 @@ async function policy(subject: Subject): Promise<Result | void> {
   });
 }
 
-async function ingress(subject: Subject): Promise<void> {
+async function ingress(subject: Subject): Promise<Result | void> {
   const { run, site } = subject;
   const target = await targetOf(subject);
   await target.ingress;
-  await until(run, async () => {
+  return await until(run, async () => {
     const own = (await run.api.list<Node>('/api/v1/nodes')).find(({ metadata }) => metadata.name === site.node);
     const [port] = own?.metadata.annotations?.[PORTS_ANNOTATION]?.split(',') ?? [];
     if (port === undefined) throw new Error("the node's ingress proxy does not listen");
-    await askFromOutside(`${site.address}:${port}`, target);
+    if (port === '') return notMeasured('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
+    return await askFromOutside(`${site.address}:${port}`, target);
   });
 }
 

@@ -38,7 +38,8 @@ export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
     const what = { serve: 'a Pod did not start', write: 'a Pod did not write', read: 'a Pod did not read' }[wish.task];
     const why = await causeOf(run, wish.name).catch(() => reasonOf(error));
     const log = error instanceof Hopeless ? await logOf(run, wish.name).catch(() => '') : '';
-    throw new Error(`${what}: ${why}${log === '' ? '' : `; its log: ${log.trim()}`}`, { cause: error });
+    const when = error instanceof Hopeless ? '' : ' within --timeout';
+    throw new Error(`${what}${when}: ${why}${log === '' ? '' : `; its log: ${log.trim()}`}`, { cause: error });
   }
 }
 
