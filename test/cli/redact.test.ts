@@ -28,13 +28,18 @@ test('a known value is removed line by line, and as JSON quotes it', (t) => {
 });
 
 test('ordinary lines stay as they are', (t) => {
-  const line = '12:00:01.000 WARN  kubelet: secret "db" not found url=https://192.0.2.1:6443/api/v1 --join-token-file /etc/t';
+  const line =
+    '12:00:01.000 WARN  kubelet: secret "db" not found url=https://192.0.2.1:6443/api/v1 --join-token-file /etc/t';
   t.is(redact(line), line);
 });
 
 test('settings lose secret fields at any depth, and keep the names of files', (t) => {
   const found: string[] = [];
-  const settings = { join: { token: 'a', tokenFile: '/t' }, list: [{ clientSecret: 'b', privateKeyPem: 'c' }], name: 'n' };
+  const settings = {
+    join: { token: 'a', tokenFile: '/t' },
+    list: [{ clientSecret: 'b', privateKeyPem: 'c' }],
+    name: 'n',
+  };
   t.deepEqual(withoutSecretFields(settings, found), {
     join: { token: '[removed]', tokenFile: '/t' },
     list: [{ clientSecret: '[removed]', privateKeyPem: '[removed]' }],

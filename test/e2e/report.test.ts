@@ -33,7 +33,9 @@ spec:
 /** Pieces of every key and token of the cluster, found without the code under test. */
 async function secretsOf(lab: Lab): Promise<{ whole: string[]; pieces: string[] }> {
   const textOf = (name: string): string => readFileSync(join(lab.data, name), 'utf8');
-  const keys = ['n1/pki.json', 'n1/admin.json'].flatMap((name) => textOf(name).match(/-----BEGIN[A-Z ]* PRIVATE KEY[^"]*/g) ?? []);
+  const keys = ['n1/pki.json', 'n1/admin.json'].flatMap(
+    (name) => textOf(name).match(/-----BEGIN[A-Z ]* PRIVATE KEY[^"]*/g) ?? [],
+  );
   const { clusterKey } = JSON.parse(textOf('n1/pki.json')) as { clusterKey: string };
   const tokens = [textOf('n1/join-token').trim(), (await lab.kubectl('create', 'token', 'default')).stdout.trim()];
   const client = /client-key-data: (\S+)/.exec(textOf('kubeconfig'))?.[1] ?? '';
@@ -54,10 +56,18 @@ async function report(t: ExecutionContext, lab: Lab, pieces: string[]): Promise<
   t.is(code, 0, stdout + stderr);
   t.is(statSync(archive).mode & 0o777, 0o600);
   const names = (await lab.exec('tar', '-tzf', archive)).stdout;
-  for (const name of ['versions.txt', 'status.json', 'doctor.json', 'n1/problems.json', 'n1/settings.yaml', 'n1/node.log'])
+  for (const name of [
+    'versions.txt',
+    'status.json',
+    'doctor.json',
+    'n1/problems.json',
+    'n1/settings.yaml',
+    'n1/node.log',
+  ])
     t.true(names.includes(`kontiki-report/${name}\n`), name);
   const all = (await lab.exec('tar', '-xzOf', archive)).stdout;
-  for (const piece of pieces) t.false(all.includes(piece), `'${piece}' in ${all.split('\n').find((line) => line.includes(piece))}`);
+  for (const piece of pieces)
+    t.false(all.includes(piece), `'${piece}' in ${all.split('\n').find((line) => line.includes(piece))}`);
   t.regex(all, /^kernel: Linux \d/m);
   t.regex(all, /^nft: nftables v\d/m);
   t.regex(all, /^ {2}nodeGraceMs: 10000$/m);
@@ -73,7 +83,9 @@ needs('root, network namespaces and kubectl', canMakeNetns() && kubectlPath !== 
     try {
       t.is((await lab.up()).code, 0);
       t.is((await lab.apply(CARELESS)).code, 0);
-      await eventually('the Pod fails', 30_000, async () => (await lab.kubectl('get', 'pod', 'careless', '-o', 'yaml')).stdout.includes('phase: Failed'));
+      await eventually('the Pod fails', 30_000, async () =>
+        (await lab.kubectl('get', 'pod', 'careless', '-o', 'yaml')).stdout.includes('phase: Failed'),
+      );
       const { whole, pieces } = await secretsOf(lab);
       t.true(pieces.length > 8 && pieces.every(({ length }) => length > 20));
       const [log, settings] = [join(lab.data, 'n1.log'), join(lab.data, 'n1.yaml')];

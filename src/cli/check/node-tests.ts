@@ -144,7 +144,8 @@ async function ingress(subject: Subject): Promise<Result | void> {
     const own = (await run.api.list<Node>('/api/v1/nodes')).find(({ metadata }) => metadata.name === site.node);
     const [port] = own?.metadata.annotations?.[PORTS_ANNOTATION]?.split(',') ?? [];
     if (port === undefined) throw new Error("the node's ingress proxy does not listen");
-    if (port === '') return notMeasured('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
+    if (port === '')
+      return notMeasured('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
     return await askFromOutside(`${site.address}:${port}`, target);
   });
 }

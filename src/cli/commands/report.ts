@@ -23,9 +23,12 @@ export async function reportCommand(args: string[]): Promise<number> {
     settings: textFlag(flags, 'config', ''),
     log: textFlag(flags, 'log-file', ''),
   });
-  const entries = [...files].map(
-    ([name, text]): TarEntry => ({ path: `${FOLDER}/${name}`, type: 'file', content: Buffer.from(text), mode: 0o644 }),
-  );
+  const entries = [...files].map(([name, text]): TarEntry => ({
+    path: `${FOLDER}/${name}`,
+    type: 'file',
+    content: Buffer.from(text),
+    mode: 0o644,
+  }));
   const archive = gzipSync(await tarBytes(entries));
   await output.write(archive);
   // The archive itself may be going to the standard output.

@@ -14,6 +14,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { isThere } from '#src/host/cluster-files.ts';
+import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { readSettings } from '#src/host/user-files.ts';
 import { askAny } from '../local/admin.ts';
 import { readCluster, type Layout } from '../local/layout.ts';
@@ -76,7 +77,8 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
       missing.push(`${path}: ${messageOf(error)}`);
     }
   };
-  const ask = (command: string) => outputOf(process.execPath, [MAIN, command, '--json', '--data', layout.directory], COMMAND_TIMEOUT_MS);
+  const ask = (command: string) =>
+    outputOf(process.execPath, [MAIN, command, '--json', '--data', layout.directory], COMMAND_TIMEOUT_MS);
 
   await Promise.all([
     add('versions.txt', versions),
@@ -88,12 +90,19 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
       (error: unknown) => missing.push(`the search of these files for the values of Secrets: ${messageOf(error)}`),
     ),
     ...nodes.flatMap(({ folder, data, settings, log }) => [
-      add(`${folder}/problems.json`, () => readFileSync(join(data, 'problems.json'), 'utf8')),
+      add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
       // Written anew, since a comment may hold a token, too.
       add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettings(settings), secrets))),
-      add(`${folder}/command-line.txt`, async () => `${(await commandLineOf(data))?.join(' ') ?? 'the node does not run'}\n`),
-      add(`${folder}/node.log`, () => (existsSync(log) || nodes.length > 1 || given.log !== '' ? recentLines(log) : journal())),
-      ...(existsSync(join(data, 'volumes/log')) ? [add(`${folder}/volumes.log`, () => recentLines(join(data, 'volumes/log')))] : []),
+      add(
+        `${folder}/command-line.txt`,
+        async () => `${(await commandLineOf(data))?.join(' ') ?? 'the node does not run'}\n`,
+      ),
+      add(`${folder}/node.log`, () =>
+        existsSync(log) || nodes.length > 1 || given.log !== '' ? recentLines(log) : journal(),
+      ),
+      ...(existsSync(join(data, 'volumes/log'))
+        ? [add(`${folder}/volumes.log`, () => recentLines(join(data, 'volumes/log')))]
+        : []),
     ]),
   ]);
   missing.sort();
@@ -119,11 +128,17 @@ async function localNodes(layout: Layout, given: { settings: string; log: string
   if (isThere(layout.shapeFile))
     return readdirSync(directory)
       .flatMap((file) => /^(n\d)\.yaml$/.exec(file)?.[1] ?? [])
-      .map((name) => ({ folder: name, data: layout.data(name), settings: layout.settings(name), log: layout.log(name) }));
+      .map((name) => ({
+        folder: name,
+        data: layout.data(name),
+        settings: layout.settings(name),
+        log: layout.log(name),
+      }));
   if (!isThere(directory)) return [];
   const own = layoutOfMachine(directory);
   const usual = directory === PACKAGE_DATA && !existsSync(own.settings('')) ? PACKAGE_SETTINGS : own.settings('');
-  const settings = given.settings || (settingsIn((await commandLineOf(directory).catch(() => undefined)) ?? []) ?? usual);
+  const settings =
+    given.settings || (settingsIn((await commandLineOf(directory).catch(() => undefined)) ?? []) ?? usual);
   return [{ folder: 'node', data: directory, settings, log: given.log || own.log('') }];
 }
 
@@ -197,10 +212,15 @@ async function journal(): Promise<string> {
 /** The standard output, whatever the exit code: `status` fails when there is most to report. Some tools print their version to stderr. */
 function outputOf(program: string, args: string[], timeout: number): Promise<string> {
   return new Promise((resolve, reject) => {
-    execFile(program, args, { timeout, killSignal: 'SIGKILL', maxBuffer: OUTPUT_BYTES_MAX }, (error, stdout, stderr) => {
-      if (error?.killed) reject(new Error(`no answer within ${timeout / 1000} s, or too long a one`));
-      else if (error === null || stdout !== '') resolve(stdout || stderr);
-      else reject(new Error(stderr.trim() || error.message));
-    });
+    execFile(
+      program,
+      args,
+      { timeout, killSignal: 'SIGKILL', maxBuffer: OUTPUT_BYTES_MAX },
+      (error, stdout, stderr) => {
+        if (error?.killed) reject(new Error(`no answer within ${timeout / 1000} s, or too long a one`));
+        else if (error === null || stdout !== '') resolve(stdout || stderr);
+        else reject(new Error(stderr.trim() || error.message));
+      },
+    );
   });
 }

@@ -26,7 +26,9 @@ const FORMS: readonly [RegExp, string][] = [
 /** `values`: texts that are known to be secret. Each of their lines is removed, also as JSON writes it. */
 export function createRedactor(values: Iterable<string>): (text: string) => string {
   const lines = [...values].flatMap((value) => value.split('\n')).map((line) => line.trim());
-  const forms = lines.filter(({ length }) => length >= VALUE_LENGTH_MIN).flatMap((line) => [line, JSON.stringify(line).slice(1, -1)]);
+  const forms = lines
+    .filter(({ length }) => length >= VALUE_LENGTH_MIN)
+    .flatMap((line) => [line, JSON.stringify(line).slice(1, -1)]);
   const known = [...new Set(forms)].toSorted((a, b) => b.length - a.length);
   return (text) => {
     // Keys come first: a known line removed from the middle of one would hide the rest from the pattern.

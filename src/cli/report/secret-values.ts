@@ -37,7 +37,8 @@ export async function valuesOfSecrets(layout: Layout): Promise<string[]> {
     };
     for (const { type, data = {} } of list.items)
       for (const [key, value] of Object.entries(data))
-        if (type !== ACCOUNT_TOKEN_TYPE || key !== 'namespace') values.push(value, Buffer.from(value, 'base64').toString());
+        if (type !== ACCOUNT_TOKEN_TYPE || key !== 'namespace')
+          values.push(value, Buffer.from(value, 'base64').toString());
     next = list.metadata.continue ?? '';
     if (next === '') return values;
   }
