@@ -217,6 +217,9 @@ export function merge(live: unknown, config: unknown, schema: Schema): unknown {
 
 function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): unknown {
   if (config === undefined) return live;
+  // A null in place of a list or map names none of its parts, and those of other managers stay.
+  const hasParts = Array.isArray(live) ? schema.shape === 'set' || schema.shape === 'list' : isRecord(live);
+  if (config === null && schema.shape !== 'leaf' && hasParts && Object.keys(live as object).length > 0) return live;
   if (live === undefined || live === null || schema.shape === 'leaf') {
     requireDistinct(config, schema, at);
     if (schema.shape === 'leaf' || live === undefined || live === null) return config;

@@ -172,3 +172,40 @@ test('definitions as charts have them are accepted, and judge their objects', as
   ])
     t.is(await boat(wrong), 422, JSON.stringify(wrong));
 });
+
+test("a Pod's tolerations can be set by a patch that does not know the default ones", async (t) => {
+  const f = await serverFixture();
+  await post(f, PODS, { metadata: { name: 'p' }, spec: { containers } });
+  const { status, json } = await patch(f, 'merge', `${PODS}/p`, {
+    spec: { tolerations: [{ key: 'a', operator: 'Exists' }] },
+  });
+  t.is(status, 200);
+  t.is((json as { spec: { tolerations: unknown[] } }).spec.tolerations.length, 3);
+});
+
+test('an applied null removes the items of its manager, and not those of others', async (t) => {
+  const f = await serverFixture();
+  const tags = { type: 'array', items: { type: 'string' }, 'x-kubernetes-list-type': 'set' };
+  const versions = [
+    { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties: { tags } } } },
+  ];
+  await post(f, DEFINITIONS, {
+    metadata: { name: 'boats.example.com' },
+    spec: { group: 'example.com', scope: 'Cluster', names: { plural: 'boats', kind: 'Boat' }, versions },
+  });
+  const apply = async (manager: string, given: string[] | null): Promise<unknown> => {
+    const body = { apiVersion: 'example.com/v1', kind: 'Boat', metadata: { name: 'a' }, tags: given };
+    const headers = { 'content-type': `application/${TYPES.apply}` };
+    const { json } = await f.ask({
+      method: 'PATCH',
+      url: `/apis/example.com/v1/boats/a?fieldManager=${manager}`,
+      headers,
+      body,
+    });
+    return (json as { tags?: string[] }).tags;
+  };
+  await apply('one', ['a']);
+  t.deepEqual(await apply('two', ['b']), ['a', 'b']);
+  t.deepEqual(await apply('one', null), ['b']);
+  t.is(await apply('two', null), undefined);
+});

@@ -32,12 +32,15 @@ const UNREACHABLE_TAINTS = [NOT_READY_TAINT, UNREACHABLE_TAINT];
 /** DefaultTolerationSeconds: limits how long a Pod stays on a node that is not ready or unreachable. */
 export const defaultTolerations: AdmissionPlugin = {
   name: 'DefaultTolerationSeconds',
-  mutate({ operation, kind, object, core }) {
+  mutate({ kind, subresource, object, old, core }) {
     const spec = (object as Pod | undefined)?.spec;
-    if (operation !== 'CREATE' || !isPodKind(kind) || spec === undefined) return;
+    if (subresource !== '' || !isPodKind(kind) || spec === undefined) return;
     const seconds = core.config.evictionTolerationSeconds;
     const tolerations = spec.tolerations ?? [];
-    const missing = UNREACHABLE_TAINTS.filter((key) => !tolerations.some((one) => tolerates(one, key)));
+    // An update from a manifest lacks them, and tolerations cannot be removed.
+    const had = (key: string): boolean =>
+      old === undefined || (old as Pod).spec?.tolerations?.some((one) => one.key === key) === true;
+    const missing = UNREACHABLE_TAINTS.filter((key) => had(key) && !tolerations.some((one) => tolerates(one, key)));
     if (missing.length === 0) return;
     spec.tolerations = [
       ...tolerations,
