@@ -140,12 +140,12 @@ kontiki join kontiki1.f43b2bc5d4c4….cf540a01ee9b…@192.0.2.2:6443`,
   token: {
     about: "A token contains a hash of the cluster's authority, so that a joiner gives its secret to no other cluster.",
     text: `
-$ kontiki token create --once > token
-on the other machine: kontiki join TOKEN@192.0.2.1:6443
+$ kontiki token create --once --role agent > token
+on the other machine: kontiki join TOKEN@192.0.2.1:6443 --agent
 $ kontiki token list
-ID         MADE                   GOOD UNTIL             FOR
-41e8c2d0   -                      for ever               any number of nodes
-9b1d73aa   2026-12-21T09:00:00Z   2026-12-22T09:00:00Z   one node: b
+ID         MADE                   GOOD UNTIL             FOR                   ROLE
+41e8c2d0   -                      for ever               any number of nodes   server or agent
+9b1d73aa   2026-12-21T09:00:00Z   2026-12-22T09:00:00Z   one node: b           agent
 $ kontiki token withdraw 41e8c2d0
 41e8c2d0 lets nobody join any more; members stay`,
   },

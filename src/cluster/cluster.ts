@@ -176,7 +176,7 @@ interface Admitting {
  */
 export async function admitNode(options: Admitting, request: JoinRequest): Promise<JoinAnswer> {
   const { crypto, clock, records } = options;
-  const joiner = { name: request.nodeName, incarnation: request.incarnation };
+  const joiner = { name: request.nodeName, incarnation: request.incarnation, role: request.role };
   const token = hashOf(crypto, request.secret);
   const isTaken = await records.tokens.use(token, joiner, clock.wallMs());
   try {

@@ -78,7 +78,14 @@ export function withAuthority(crypto: Crypto, token: string, servingAuthorityPem
   return formatToken(crypto, servingAuthorityPem, secret);
 }
 
+/** What stands in the settings in place of a token with which the node has joined. */
+export const USED_TOKEN = 'used';
+
 function parseToken(token: string): Proof {
+  if (token === USED_TOKEN) {
+    const remedy = "put another one there ('kontiki token create' on a server prints it)";
+    throw new Fault('CLUSTER_TOKEN', `join.token was removed when this node joined before; ${remedy}`, 'never');
+  }
   const [version, authorityHash, secret, ...rest] = token.split('.');
   if (version !== 'kontiki1' || !authorityHash || !secret || rest.length > 0 || !/^[0-9a-f]{64}$/.test(authorityHash)) {
     throw new Fault(

@@ -6,7 +6,7 @@
  *   /kontiki/certificates/NODE  the certificates of a node, and what it trusts (rotation.ts)
  *   /kontiki/access/SHA256      certificates of kubeconfigs and tools (access.ts)
  *   /kontiki/withdrawn/SHA256   those of them that are refused
- *   /kontiki/join-tokens/HASH   who may join
+ *   /kontiki/join-tokens/HASH   who may join; HASH.agent: as an agent only
  *   /kontiki/nodes/NAME         member's name, incarnation, addresses, Pod range, zone, starts of its process
  *   /kontiki/held/NAME          a member that the operator keeps as a standby
  *   /kontiki/decisions          the last changes of members, with their reasons
@@ -183,18 +183,24 @@ export const LIFE_MS_DEFAULT = DAY_MS;
 const LIFE_MS_MAX = 3650 * DAY_MS;
 /** A token is named by the first digits of its hash: the name helps nobody to join. */
 const ID_DIGITS = 8;
+/** Ends the key of a token for agents. An earlier release, which would ignore a field and admit a server, does not find it. */
+const FOR_AGENTS = '.agent';
 
 export interface TokenTerms {
   createdMs?: number;
   expiresMs?: number;
   /** Only one node may join with it. */
   isOnce?: boolean;
+  /** Absent: it admits servers and agents. */
+  role?: 'agent';
 }
 
 interface TokenRecord extends TokenTerms {
   /** The incarnation of the node that joined with a token for one. It may join again, since an answer can be lost. */
   usedBy?: string;
   usedByName?: string;
+  /** Absent where an earlier release has admitted the node. */
+  usedAs?: 'server' | 'agent';
 }
 
 export interface TokenView extends TokenTerms {
@@ -206,6 +212,7 @@ export interface TokenView extends TokenTerms {
 interface Joiner {
   name: string;
   incarnation: string;
+  role?: 'agent' | undefined;
 }
 
 export interface Tokens {
@@ -228,7 +235,8 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
 
   return {
-    async allow(hash, terms, nowMs) {
+    async allow(secretHash, { role, ...terms }, nowMs) {
+      const hash = role === 'agent' ? secretHash + FOR_AGENTS : secretHash;
       const known = tokensIn(await confirm());
       const expired = known.filter(({ record }) => hasExpired(record, nowMs));
       const present = known.find((one) => one.hash === hash);
@@ -250,24 +258,25 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       await write(found.map(({ hash }) => removal(hash)));
     },
     async isGood(hash, nowMs) {
-      const record = getRecord<TokenRecord>(await confirm(), TOKENS + hash);
+      const { record } = tokenIn(await confirm(), hash);
       return record !== undefined && !hasExpired(record, nowMs) && record.usedBy === undefined;
     },
-    async use(hash, { name, incarnation }, nowMs) {
+    async use(hash, { name, incarnation, role }, nowMs) {
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();
-        const record = getRecord<TokenRecord>(view, TOKENS + hash);
+        const { key, record } = tokenIn(view, hash);
         if (record === undefined) throw refused('the join token is not one of this cluster, or was withdrawn');
         if (hasExpired(record, nowMs)) throw refused(`the join token expired at ${timeOf(record.expiresMs)}`);
-        if (record.isOnce !== true || record.usedBy === incarnation) return false;
+        if (key.endsWith(FOR_AGENTS) && role !== 'agent') throw refused('the join token admits agents only (--agent)');
+        const usedAs = role ?? 'server';
+        const isRepeated =
+          record.usedBy === incarnation && record.usedByName === name && (record.usedAs ?? usedAs) === usedAs;
+        if (record.isOnce !== true || isRepeated) return false;
         if (record.usedBy !== undefined)
           throw refused(`the join token was for one node, and ${record.usedByName} has joined with it`);
         const { createdMs, expiresMs } = record;
-        const used = { createdMs, expiresMs, isOnce: true, usedBy: incarnation, usedByName: name };
-        const transaction = {
-          conditions: [unchanged(view, TOKENS + hash)],
-          operations: [putRecord(TOKENS + hash, used)],
-        };
+        const used = { createdMs, expiresMs, isOnce: true, usedBy: incarnation, usedByName: name, usedAs };
+        const transaction = { conditions: [unchanged(view, key)], operations: [putRecord(key, used)] };
         const [result] = await proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
         if (result?.ok) return true;
       }
@@ -275,15 +284,18 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
     },
     async giveBack(hash, { incarnation }) {
       const view = await confirm();
-      const record = getRecord<TokenRecord>(view, TOKENS + hash);
+      const { key, record } = tokenIn(view, hash);
       if (record?.usedBy !== incarnation) return;
       const { createdMs, expiresMs } = record;
-      const free = putRecord(TOKENS + hash, { createdMs, expiresMs, isOnce: true });
-      await proposer.propose([{ conditions: [unchanged(view, TOKENS + hash)], operations: [free] }], {
-        deadlineMs: DEADLINE_MS,
-      });
+      const free = putRecord(key, { createdMs, expiresMs, isOnce: true });
+      await proposer.propose([{ conditions: [unchanged(view, key)], operations: [free] }], { deadlineMs: DEADLINE_MS });
     },
   };
+}
+
+function tokenIn(view: StoreView, hash: string): { key: string; record: TokenRecord | undefined } {
+  const key = view.get(TOKENS + hash) === undefined ? TOKENS + hash + FOR_AGENTS : TOKENS + hash;
+  return { key, record: getRecord<TokenRecord>(view, key) };
 }
 
 const refused = (why: string): Fault =>
@@ -317,16 +329,24 @@ function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: 
     ...(createdMs === undefined ? {} : { createdMs }),
     ...(expiresMs === undefined ? {} : { expiresMs }),
     ...(isOnce === true ? { isOnce } : {}),
+    ...(hash.endsWith(FOR_AGENTS) ? { role: 'agent' } : {}),
     ...(usedByName === undefined ? {} : { usedBy: usedByName }),
   };
 }
 
 /** Reads the body of a request for a token. `lifeSeconds` 0 is a token for ever. Faults: CLUSTER_REQUEST. */
 export function parseTerms(body: unknown, nowMs: number): TokenTerms {
-  const { lifeSeconds = LIFE_MS_DEFAULT / 1000, once = false } = (body ?? {}) as {
+  const {
+    lifeSeconds = LIFE_MS_DEFAULT / 1000,
+    once = false,
+    role = 'server',
+  } = (body ?? {}) as {
     lifeSeconds?: unknown;
     once?: unknown;
+    role?: unknown;
   };
+  if (role !== 'server' && role !== 'agent')
+    throw new Fault('CLUSTER_REQUEST', 'role must be server or agent', 'never');
   if (typeof once !== 'boolean') throw new Fault('CLUSTER_REQUEST', 'once must be true or false', 'never');
   if (typeof lifeSeconds !== 'number' || !(lifeSeconds >= 0 && lifeSeconds * 1000 <= LIFE_MS_MAX)) {
     const message = `lifeSeconds must be a number from 0 (for ever) to ${LIFE_MS_MAX / 1000}`;
@@ -337,5 +357,6 @@ export function parseTerms(body: unknown, nowMs: number): TokenTerms {
     createdMs,
     ...(lifeSeconds === 0 ? {} : { expiresMs: createdMs + Math.round(lifeSeconds * 1000) }),
     ...(once ? { isOnce: true } : {}),
+    ...(role === 'agent' ? { role } : {}),
   };
 }

@@ -34,6 +34,7 @@ export async function runAgent(options: HostOptions): Promise<never> {
       isSpared: telemetry.hasFailed,
       async started() {
         keepProblemsFile(data, log);
+        await options.joined?.(log);
         await noteAddresses(data, config, log);
         keepStatus(data, node, log);
         spareMemory();

@@ -74,6 +74,7 @@ export async function runNode(options: HostOptions): Promise<never> {
         keepProblemsFile(data, log);
         keepUnusedCode();
         spareMemory(() => isCalm() || !isFollowed(node));
+        await options.joined?.(log);
         await noteAddresses(data, config, log);
         keepKubeconfig({ data, own: node.status().clients ?? apiAddressOf(config), node, log });
       },

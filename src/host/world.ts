@@ -54,6 +54,8 @@ export interface HostOptions {
   ip: string;
   /** Empty: the log goes to the error output. */
   logFile: string;
+  /** Called when the node has started, and so needs no join token any more. */
+  joined?: (log: Log) => Promise<void>;
   /** Given when the program runs from its joined files. */
   keepCode?: KeepCode | undefined;
 }

@@ -3,6 +3,6 @@ import { runAgent } from '#src/host/agent.ts';
 import { startOf } from './node-start.ts';
 
 export async function agentCommand(args: string[]): Promise<number> {
-  const options = await startOf(args);
+  const options = await startOf(args, 'agent');
   return await runAgent({ ...options, config: { ...options.config, role: 'agent' } });
 }

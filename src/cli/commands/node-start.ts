@@ -4,11 +4,12 @@ import { isThere, requireOwnAddresses } from '#src/host/cluster-files.ts';
 import { hostIpOf } from '#src/host/machine.ts';
 import type { HostOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
+import { removeUsedToken } from '../machine/used-token.ts';
 import { readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
 import { FILE_FLAGS, PLAIN_FLAGS, settingsFrom } from './node-settings.ts';
 
 /** Faults: UsageError, CONFIG_INVALID, and those of addresses that this machine does not have. */
-export async function startOf(args: string[]): Promise<HostOptions> {
+export async function startOf(args: string[], role?: 'agent'): Promise<HostOptions> {
   const flags = readFlags(args, { ...PLAIN_FLAGS, ...FILE_FLAGS });
   hideToken(flags);
   const data = textFlag(flags, 'data', '');
@@ -20,7 +21,14 @@ export async function startOf(args: string[]): Promise<HostOptions> {
       { ...config.api, use: 'its API', flag: '--port' },
       { ...config.peer, use: 'its links to other nodes', flag: '--peer-port' },
     ]);
-  return { data, config, ip, logFile: textFlag(flags, 'log-file', '') };
+  const places = {
+    ...{ data, isAgent: (role ?? config.role) === 'agent' },
+    ...{ settingsFile: textFlag(flags, 'config', ''), tokenFile: textFlag(flags, 'join-token-file', '') },
+  };
+  return {
+    ...{ data, config, ip, logFile: textFlag(flags, 'log-file', '') },
+    ...(config.join !== undefined && { joined: (log) => removeUsedToken(places, log) }),
+  };
 }
 
 /** `ps` shows every user of the host how a process was started. This leaves the token there for the first moments only. */

@@ -72,7 +72,7 @@ async function ownToken(layout: Layout, role: Role): Promise<Joining> {
       'no other server answers, and an agent needs one; let another server join first',
       'later',
     );
-  const body = { lifeSeconds: TOKEN_SECONDS, once: true };
+  const body = { lifeSeconds: TOKEN_SECONDS, once: true, role };
   const request = { method: 'POST', path: '/cluster/v1/join-tokens', body, timeoutMs: TIMEOUT_MS };
   const { token } = (await askAny(layout, shape, request)) as { token: string };
   return { server: addressOf(other), token };

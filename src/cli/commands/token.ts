@@ -1,13 +1,15 @@
 /** `kontiki token`: makes, lists and withdraws the tokens with which other machines join. */
+import { Fault } from '#src/base/fault.ts';
 import type { TokenView } from '#src/cluster/record-data.ts';
 import { askAny, bestFirst } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { choiceFlag, tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/join-tokens';
 const SECONDS = { s: 1, m: 60, h: 3600, d: 86_400 };
+const ROLES = ['server', 'agent'] as const;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const CREATE_FLAGS = {
@@ -17,6 +19,13 @@ export const CREATE_FLAGS = {
     value: 'TIME',
     default: '24h',
     meaning: 'how long it is good, as in 30m, 24h, 7d; 0: for ever',
+  },
+  role: {
+    type: 'string',
+    value: 'ROLE',
+    default: 'server',
+    choices: ROLES,
+    meaning: 'agent: it admits agents only; server: also servers, which get all keys of the cluster',
   },
   once: { type: 'boolean', meaning: 'only one machine may join with it' },
 } as const;
@@ -38,18 +47,26 @@ export async function tokenCommand(args: string[]): Promise<number> {
   } else if (task === 'list') {
     const { tokens } = (await ask('GET', PATH)) as { tokens: TokenView[] };
     if (isJson) console.log(JSON.stringify(tokens, null, 2));
-    else console.log(tableOf([['ID', 'MADE', 'GOOD UNTIL', 'FOR'], ...tokens.map(cellsOf)]));
+    else console.log(tableOf([['ID', 'MADE', 'GOOD UNTIL', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
   } else {
     const lifeSeconds = secondsOf(textFlag(flags, 'for', CREATE_FLAGS.for.default));
-    const made = (await ask('POST', PATH, { lifeSeconds, once: flags.values['once'] === true })) as {
+    const role = choiceFlag(flags, 'role', CREATE_FLAGS.role.default, ROLES);
+    const made = (await ask('POST', PATH, { lifeSeconds, once: flags.values['once'] === true, role })) as TokenView & {
       token: string;
     };
+    if (role === 'agent' && made.role !== role) {
+      await ask('DELETE', `${PATH}/${made.id}`);
+      const message =
+        'the node that answers has an earlier release, whose tokens admit servers, too; upgrade all servers first';
+      throw new Fault('CLI_OLDER_NODE', message, 'later');
+    }
     const [node] = await bestFirst(layout, shape);
     const server = node === undefined ? 'HOST:PORT' : addressOf(node).replace('https://', '');
     // Only the token goes to standard output, for `> FILE`.
     excludeStandardOutput();
     console.log(isJson ? JSON.stringify({ ...made, server }, null, 2) : made.token);
-    if (!isJson) console.error(`on the other machine: kontiki join TOKEN@${server}`);
+    if (!isJson)
+      console.error(`on the other machine: kontiki join TOKEN@${server}${role === 'agent' ? ' --agent' : ''}`);
   }
   return 0;
 }
@@ -63,9 +80,9 @@ export function secondsOf(text: string): number {
   return Number(count) * SECONDS[unit as keyof typeof SECONDS];
 }
 
-function cellsOf({ id, createdMs, expiresMs, isOnce, usedBy }: TokenView): string[] {
+function cellsOf({ id, createdMs, expiresMs, isOnce, usedBy, role }: TokenView): string[] {
   const time = (ms: number | undefined, none: string): string =>
     ms === undefined ? none : new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
   const whom = isOnce === true ? (usedBy === undefined ? 'one node' : `one node: ${usedBy}`) : 'any number of nodes';
-  return [id, time(createdMs, '-'), time(expiresMs, 'for ever'), whom];
+  return [id, time(createdMs, '-'), time(expiresMs, 'for ever'), whom, role ?? 'server or agent'];
 }
