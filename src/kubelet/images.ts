@@ -2,6 +2,8 @@
  * Images between nodes, over the links of the peers: they are listed, pushed to nodes that lack them, and fetched when no registry
  * answers. An image is an archive as `docker save` writes it; it has the same id on every node.
  */
+import type { SubjectAccessReview } from '#src/api/objects/access.ts';
+import type { Client } from '#src/client/client.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { CredentialHolder, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -57,14 +59,19 @@ export { fullImageName as fullName } from '#src/base/image-reference.ts';
 const holds = (images: NodeImages['images'], image: string): NodeImages['images'][number] | undefined =>
   images.find(({ id, names }) => id === image || names.some((name) => fullImageName(name) === fullImageName(image)));
 
-export function createImageExchange(options: { peers: Peers; runtime: Runtime; log: Log }): ImageExchange {
+export function createImageExchange(options: {
+  peers: Peers;
+  runtime: Runtime;
+  log: Log;
+  /** Asks the authorizer about agents. */ client: Pick<Client, 'create'>;
+}): ImageExchange {
   const { peers, runtime, log } = options;
   const connected = (): PeerState[] => peers.states().filter((peer) => peer.connected && peer.name !== peers.self);
   const others = (): string[] => connected().map(({ name }) => name);
   /** An image that an agent gives could be another one under the same name. */
   const servers = (): string[] => connected().flatMap(({ name, isAgent }) => (isAgent ? [] : name));
 
-  offerImages(peers, runtime);
+  offerImages(peers, runtime, options.client);
 
   async function imagesOf(node: string): Promise<NodeImages['images']> {
     if (node === peers.self) return await runtime.listImages();
@@ -152,14 +159,33 @@ export function createImageExchange(options: { peers: Peers; runtime: Runtime; l
 }
 
 /** Answers the other nodes: which images are here, an image that they want, and one that they give. */
-function offerImages(peers: Peers, runtime: Runtime): void {
-  peers.onRequest('kubelet.images', async () => await runtime.listImages());
-  peers.onStream('kubelet.image.save', async (_from, header, stream) => {
+function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
+  /** Faults: KUBELET_IMAGE. */
+  function wantedIn(header: unknown): { image: string; for?: Asking } {
     if (misfit(header, WANTED) !== undefined) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
-    const { image, for: asking } = header as { image: string; for?: Asking };
+    return header as { image: string; for?: Asking };
+  }
+
+  async function save({ image, for: asking }: { image: string; for?: Asking }, stream: ByteStream): Promise<void> {
     if (!holds(await runtime.listImages(), image) || !(await mayHave(runtime, image, asking)))
       throw new Fault('KUBELET_NO_IMAGE', `${peers.self} has no image ${image}`, 'never');
     void give(runtime, image, stream).catch((error: unknown) => stream.cancel(messageOf(error)));
+  }
+
+  peers.onRequest('kubelet.images', async () => await runtime.listImages());
+  peers.onStream('kubelet.image.save', async (_from, header, stream) => await save(wantedIn(header), stream));
+  // An agent speaks for no administrator, and only for logins that its own Pods have.
+  peers.onStream('kubelet.image.save.for-agent', async (from, header, stream) => {
+    const { image, for: asking = 'all' } = wantedIn(header);
+    // A node that has joined again is called NAME.2 on the links.
+    const [node = ''] = from.split('.');
+    if (asking !== 'all' && !(await mayRead(client, node, asking)))
+      throw new Fault(
+        'KUBELET_RIGHTS',
+        `no Pod of ${from} uses the ${asking.kind} ${asking.namespace}/${asking.name}`,
+        'never',
+      );
+    await save({ image, for: asking }, stream);
   });
   peers.onStream('kubelet.image.load', async (_from, _header, stream) => {
     void (async () => {
@@ -173,6 +199,24 @@ function offerImages(peers: Peers, runtime: Runtime): void {
     })();
     return await Promise.resolve();
   });
+}
+
+const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
+
+async function mayRead(
+  client: Pick<Client, 'create'>,
+  node: string,
+  { kind, namespace, name }: CredentialHolder,
+): Promise<boolean> {
+  const resourceAttributes = {
+    verb: 'get',
+    resource: kind === 'Secret' ? 'secrets' : 'serviceaccounts',
+    namespace,
+    name,
+  };
+  const spec = { user: `system:node:${node}`, groups: ['system:nodes', 'system:authenticated'], resourceAttributes };
+  const { status } = await client.create<SubjectAccessReview>(REVIEWS, { metadata: {}, spec });
+  return status?.allowed === true;
 }
 
 /** Returns true if the asking node's Pod may have the image. Only the holder of a login is sent, never the login itself. */

@@ -165,7 +165,7 @@ class NodeKubelet implements Kubelet {
     this.#devicePlugins = plugins && createDevicePlugins({ plugins, clock, log, pods, changed });
     this.#devices = createDeviceDrivers({ plugins, client, log, nodeName, devicePlugins: this.#devicePlugins });
     this.#csi = plugins && createCsi({ ...options, plugins, nodeName, devices: this.#devices, changed });
-    this.images = createImageExchange({ peers, runtime: this.#runtime, log });
+    this.images = createImageExchange({ peers, runtime: this.#runtime, log, client });
     this.#parts = this.#createParts();
     this.#leftovers = new Leftovers(this.#parts, this.#workers);
     this.#sync = new PodSync({

@@ -308,6 +308,8 @@ export interface KubeletConfig {
   limits: () => Promise<string[]>;
   /** Annotations of the Node object that other nodes read; absent: none. */
   annotations?: (() => Promise<Record<string, string>>) | undefined;
+  /** Returns why an agent may not connect to this port of a Pod; undefined: it may. */
+  refusalOfDial?: ((place: { namespace: string; pod: string; port: number }) => string | undefined) | undefined;
   /** Returns true if Pods can reach the nodes' own DNS; absent: they can. */
   answersNames?: (() => boolean) | undefined;
   /** The resolver of the Pods, if not at the address of kube-dns; absent: there. */

@@ -30,7 +30,7 @@ export function serveKubelet(options: {
   const { runtime, volumes, clock, log, config, metrics } = kubelet;
   const workerOf = workers.named.bind(workers);
   serveStreams({ peers, clock, runtime, workerOf });
-  serveDials({ peers, runtime, workerOf });
+  serveDials({ peers, runtime, workerOf, refusalOfAgent: config.refusalOfDial });
   const meter = createUsageMeter({ runtime, clock, log, own: config.ownUsage });
   serveUsage({ peers, meter });
   const disk = createDiskMeter({ runtime, volumes, clock });
@@ -157,6 +157,8 @@ export function serveDials(options: {
   peers: Peers;
   runtime: Runtime;
   workerOf: (namespace: string, name: string) => Pick<PodWorker, 'uid' | 'sandboxId'> | undefined;
+  /** Absent: agents get no connection. */
+  refusalOfAgent?: KubeletParts['config']['refusalOfDial'];
 }): void {
   let open = 0;
 
@@ -190,6 +192,17 @@ export function serveDials(options: {
     'kubelet.dial',
     async (_from, header, stream) => await dial(checkedHeader('dial', header), stream),
   );
+  options.peers.onStream('kubelet.dial.for-agent', async (from, header, stream) => {
+    const asked = checkedHeader('dial', header);
+    const why = options.refusalOfAgent === undefined ? 'this node has no Services' : options.refusalOfAgent(asked);
+    if (why !== undefined)
+      throw new Fault(
+        'KUBELET_RIGHTS',
+        `agent ${from} may not connect to port ${asked.port} of pod "${asked.pod}": ${why}`,
+        'never',
+      );
+    await dial(asked, stream);
+  });
 }
 
 async function copyIn(stream: ByteStream, connection: DialedConnection): Promise<void> {

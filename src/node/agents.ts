@@ -17,6 +17,7 @@ import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { PeerState } from '#src/base/ports/transport.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
+import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
 import { heardNow } from './silence.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import { bounded, problemsFrom } from '#src/api/node-problems.ts';
@@ -191,14 +192,18 @@ export function openAgentApi(
   serveCarried({ peers: wire, clock, nodeOf, handle });
 }
 
+/** Most of a report is stored, so each text has a limit. */
+const TEXT = isText(512);
+const REPORT = {
+  ...{ incarnation: TEXT, run: TEXT, apiAddress: TEXT, zone: TEXT, version: TEXT },
+  ...{ boots: isCount, runs: isListOf(TEXT, 1024), unready: optional(isText(4096)) },
+  keys: isShaped({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
+};
+
 /** Faults: AGENT_REPORT, CLUSTER_ADDRESS. */
 function checkedReport(payload: unknown): AgentReport {
   const report = (payload ?? {}) as Partial<AgentReport>;
-  const texts = [report.incarnation, report.run, report.apiAddress, report.zone, report.version];
-  const isRuns = Array.isArray(report.runs) && report.runs.every((run) => typeof run === 'string');
-  const { endsMs, authority, trustHash } = report.keys ?? {};
-  const isKeys = typeof endsMs === 'number' && typeof authority === 'string' && typeof trustHash === 'string';
-  if (!Number.isSafeInteger(report.boots) || !isRuns || !isKeys || texts.some((text) => typeof text !== 'string'))
+  if (misfit(payload, REPORT) !== undefined)
     throw new Fault('AGENT_REPORT', 'the report of an agent is malformed; bring both to one release', 'never');
   checkPeerAddress(report.peerAddress);
   return report as AgentReport;

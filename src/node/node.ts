@@ -64,6 +64,8 @@ export interface Node {
   issueAdmin(): Promise<ClusterAccess['admin']>;
   /** The replica, for checkers; undefined before the start. */
   inspect(): Replica | undefined;
+  /** The routes of its API's port and their handler, for checkers; undefined before the start. */
+  api(): Pick<ApiServer, 'routes' | 'handle'> | undefined;
   /** The federation of its cluster, for checkers, while this node speaks for the cluster. */
   federation(): Federation | undefined;
 }
@@ -186,6 +188,7 @@ export function createNode(options: NodeOptions): Node {
   return {
     ...{ start, handOver, stop, status, isOutdated, noteKubeconfig, issueAdmin },
     inspect: () => parts?.replica,
+    api: () => parts?.apiServer,
     federation: () => parts?.federation.current,
   };
 }

@@ -2,6 +2,7 @@
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
+import { createAgentDials } from '#src/network/agent-dials.ts';
 import { createDns, type Dns } from '#src/network/dns/dns.ts';
 import { createKubelet, type Kubelet } from '#src/kubelet/kubelet.ts';
 import { nodeAddressOf } from '#src/kubelet/parts.ts';
@@ -35,6 +36,7 @@ export interface PodGround extends Pick<Links, 'own' | 'wire' | 'podNetwork'> {
   peers: Peers;
   addresses: NodeAddresses;
   secondPods: string | undefined;
+  isRouted: boolean;
   /** Further annotations of the Node object; absent: none. */
   annotations?: () => Record<string, string>;
 }
@@ -87,6 +89,7 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
     config: {
       ...kubeletSettings(options, own.identity, addresses),
       secondPods,
+      refusalOfDial: createAgentDials(cache, { hasPolicies: ground.isRouted }),
       limits: async () => [
         ...(await (capabilities = ports.dataplane.capabilities())).limits,
         ...dns.limits(),

@@ -86,7 +86,7 @@ function cluster(
         return [name];
       },
     } as unknown as Runtime;
-    return createImageExchange({ peers, runtime, log: memoryLog() });
+    return createImageExchange({ peers, runtime, log: memoryLog(), client: undefined as never });
   });
   return first as ImageExchange;
 }

@@ -187,6 +187,9 @@ test('nodes of one machine evict one Pod between them, and go on alone when the 
   t.is(await evicted(), 1);
   await b.pass(10_000);
   t.is(await evicted(), 2, 'it does not come to it');
+  other = { ...other, hasEvicted: true };
+  await b.pass(80_000);
+  t.is(await evicted(), 3, 'a node that always says so cannot stop evictions here');
 });
 
 test("Kubernetes' order: above the request, then priority, then how far above; critical Pods stay", (t) => {

@@ -134,27 +134,29 @@ export const AGENT_ORGANIZATION = 'kontiki:agents';
 /** What an agent may ask of any node. */
 const REQUESTS: ReadonlySet<string> = new Set([
   'agent.report',
-  // It looks for an image that no registry gives.
-  'kubelet.images',
   // Nodes of one machine agree on who gives way when that has too little room.
   'kubelet.shortage',
   // The records of replicated volumes, for the process that carries them.
   'volumes.ask',
 ]);
-const STREAMS: ReadonlySet<string> = new Set([
-  'agent.api',
-  'kubelet.image.save',
-  // Connections of Pods, where no routes lead to other machines.
-  'kubelet.dial',
+/** The streams that an agent may open, and who answers each. Where servers use the same method, agents get a handler of their own. */
+const STREAMS: ReadonlyMap<string, string> = new Map([
+  ['agent.api', 'agent.api'],
+  // An image that no registry gives.
+  ['kubelet.image.save', 'kubelet.image.save.for-agent'],
+  // Connections to Services, where no routes lead to other machines.
+  ['kubelet.dial', 'kubelet.dial.for-agent'],
   // It asks which of its Pods are scraped, and where metrics and logs are sent.
-  'telemetry.cluster',
+  ['telemetry.cluster', 'telemetry.cluster'],
 ]);
 
 export const isAgent = (link: Link): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
 
 export const mayRequest = (link: Link, method: string): boolean => !isAgent(link) || REQUESTS.has(method);
 
-export const mayOpen = (link: Link, method: string): boolean => !isAgent(link) || STREAMS.has(method);
+/** The name of the handler for a stream on this link; undefined: the other side may not open it. */
+export const streamHandlerOf = (link: Link, method: string): string | undefined =>
+  isAgent(link) ? STREAMS.get(method) : method;
 
 // Links of clients: processes that are no members, with a certificate of the peers' authority that says
 // so (organization `kontiki:clients`). They may ask the methods opened to clients and nothing else: no

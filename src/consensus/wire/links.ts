@@ -6,7 +6,7 @@ import {
   callerOf,
   refuseSecondProcess,
   isAgent,
-  mayOpen,
+  streamHandlerOf,
   mayRequest,
   isClient,
   type Caller,
@@ -188,7 +188,10 @@ export class Links {
         admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
         refuseSecondProcess(this.peers.named(from), other, { log, areGroups });
       },
-      handlerOf: (method) => (mayOpen(link, method) ? handlers.stream(from, method) : undefined),
+      handlerOf(method) {
+        const name = streamHandlerOf(link, method);
+        return name === undefined ? undefined : handlers.stream(from, name);
+      },
     });
   }
 

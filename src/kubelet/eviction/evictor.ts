@@ -10,7 +10,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
-import { isOneOf, isText, misfit } from '#src/base/shape.ts';
+import { isFlag, isOneOf, isShaped, isText, misfit } from '#src/base/shape.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isStatic } from '../static-pods.ts';
 import { CRITICAL_PRIORITY } from '../preemption.ts';
@@ -320,6 +320,11 @@ const QUESTION = { bootId: isText(256), shortage: isOneOf(...SHORTAGES) };
 const ANSWER_MS = 2000;
 /** A node that was to evict a Pod and did not is no longer waited for after this many turns. */
 const YIELDS_MAX = 2;
+/** Nor is one that keeps saying that it has evicted a Pod: any agent can claim to be on this machine. */
+const WAITS_MAX = 6;
+const isNumber = (value: unknown): boolean => typeof value === 'number';
+const isRank = isShaped({ isOver: isFlag, priority: isNumber, excess: isNumber });
+const isBid = isShaped({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
 /** The answer of a node about a shortage that it sees, too. */
 export interface Bid {
@@ -342,6 +347,7 @@ function createMachineMates(options: {
 }): MachineMates {
   const { peers, bootId, bid } = options;
   let yields = 0;
+  let waits = 0;
 
   peers.onRequest(METHOD, async (_from, payload) => {
     if (misfit(payload, QUESTION) !== undefined) return null;
@@ -358,15 +364,16 @@ function createMachineMates(options: {
         others.map(({ name }) => name),
         (name) => peers.request(name, METHOD, { bootId, shortage }, { timeoutMs: ANSWER_MS }),
       );
-      const bids = answers.flatMap(({ node, answer }) => (answer === null ? [] : [{ ...(answer as Bid), name: node }]));
+      const bids = answers.flatMap(({ node, answer }) => (isBid(answer) ? [{ ...(answer as Bid), name: node }] : []));
       const isBefore = (other: Bid & { name: string }): boolean => {
         const order = other.rank === null ? -1 : compareRanks(rank, other.rank);
         return order < 0 || (order === 0 && peers.self < other.name);
       };
       const isTurn = bids.every((other) => !other.hasEvicted && isBefore(other));
       yields = isTurn || bids.some(({ hasEvicted }) => hasEvicted) ? 0 : yields + 1;
-      if (yields <= YIELDS_MAX) return isTurn;
-      yields = 0;
+      waits = isTurn ? 0 : waits + 1;
+      if (yields <= YIELDS_MAX && waits <= WAITS_MAX) return isTurn;
+      [yields, waits] = [0, 0];
       return true;
     },
   };

@@ -97,6 +97,7 @@ export function agentAsNode(options: NodeOptions): Node {
     noteKubeconfig: () => Promise.resolve(),
     issueAdmin: () => Promise.reject(new Fault('SIM_AGENT', 'an agent has no keys to sign with', 'never')),
     inspect: () => undefined,
+    api: () => undefined,
     federation: () => undefined,
   };
 }

@@ -74,6 +74,8 @@ export interface ApiServerOptions {
 export interface ApiServer {
   /** For the other ports of the node: their requests share seats and audit log with those of the API. */
   gate: Gate;
+  /** What its port answers beside the Kubernetes API. */
+  routes: readonly Route[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade: (upgrade: HttpUpgrade) => void;
   /** @throws the faults of Http.serve. */
@@ -114,7 +116,8 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   };
   const log = options.log.scope('apiserver');
   const gate = createGate({ registry, clock, log, metrics, audit: options.audit, outage: options.outage });
-  const port = gate.port(options.extraRoutes ?? [], {
+  const routes = options.extraRoutes ?? [];
+  const port = gate.port(routes, {
     answer: (exchange, target) => dispatch(state, exchange, target),
     upgrade: (upgrade, target, caller) => dispatchUpgrade(state, upgrade, { target, ...caller }),
   });
@@ -123,6 +126,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
   let follower: { stop(): void } | undefined;
   const server: ApiServer = {
     gate,
+    routes,
     ...port,
     async start(serveOptions) {
       const started = await options.http.serve({ ...serveOptions, handle: server.handle, upgrade: server.upgrade });

@@ -128,7 +128,7 @@ function createAgentAnswers(options: {
 
   async function view(agent: string): Promise<NodeView> {
     // Without `beyond`, there are no servers to ask for targets.
-    const { targets, dropped, settings } = await reader.viewOf(agent);
+    const { targets, dropped, settings } = await reader.viewOf(agent, { beyond: false, isAgent: true });
     if (settings === undefined) return { targets, dropped };
     const { externalLabels, remoteWrite } = settings;
     return {

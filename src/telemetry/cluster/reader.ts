@@ -10,6 +10,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
@@ -54,7 +55,7 @@ export interface ClusterReader {
   start(): void;
   stop(): void;
   /** With `beyond`, this node also asks for what is no Pod: one does it for the cluster. Faults: ApiError when an object cannot be read now. */
-  viewOf(node: string, options?: { beyond: boolean }): Promise<NodeView>;
+  viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeView>;
   /** Reads whom AlertmanagerConfigs tell of alerts. Faults: ApiError when an object cannot be read now. */
   routings(): Promise<Routings>;
 }
@@ -116,7 +117,7 @@ export function createClusterReader(options: {
     stop() {
       for (const view of views) view.stop();
     },
-    async viewOf(node, { beyond } = { beyond: false }) {
+    async viewOf(node, { beyond, isAgent } = { beyond: false }) {
       const scrapeConfigs = await listCustom<ScrapeConfig>(client, 'scrapeconfigs');
       const around: Surroundings = {
         ...{ pods: pods.byIndex('node', node), services: services.list(), nodes: nodes.list() },
@@ -127,7 +128,11 @@ export function createClusterReader(options: {
         podMonitors: await listCustom<Monitor>(client, 'podmonitors'),
         slices: (namespace: string, service: string) => slices.byIndex('service', `${namespace}/${service}`),
       };
-      const { targets, discoveries, dropped } = await withAccess(targetsOf(around), readObject, addressOf);
+      const { targets, discoveries, dropped } = await withAccess(
+        isAgent === true ? targetsOfAgent(around) : targetsOf(around),
+        readObject,
+        addressOf,
+      );
       const silent = discoveries.length > 0 ? await options.unanswered() : [];
       for (const one of [...dropped, ...silent]) {
         const monitor = one.mistake && monitorOf(one.pool, around);
@@ -140,6 +145,27 @@ export function createClusterReader(options: {
         ...(settings && { settings }),
       };
     },
+  };
+}
+
+/** An agent makes its mirror Pods itself, in any namespace and with any labels, so it gets no monitor's credentials for them. */
+function targetsOfAgent(around: Surroundings): Found {
+  const all = targetsOf(around);
+  const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_ANNOTATION] === undefined);
+  if (pods.length === around.pods.length) return all;
+  const hasCredentials = ({ wants }: Found['targets'][number]): boolean =>
+    Object.keys(wants ?? {}).some((need) => need !== 'skipsVerification');
+  const granted = targetsOf({ ...around, pods }).targets.filter(hasCredentials);
+  const pools = Map.groupBy(all.targets.filter(hasCredentials), ({ pool }) => pool);
+  const dropped = [...pools].flatMap(([pool, targets]) =>
+    targets.length > granted.filter((one) => one.pool === pool).length
+      ? [{ pool, why: 'an agent gets no credentials for its static Pods' }]
+      : [],
+  );
+  return {
+    ...all,
+    targets: [...all.targets.filter((one) => !hasCredentials(one)), ...granted],
+    dropped: [...all.dropped, ...dropped],
   };
 }
 

@@ -249,6 +249,35 @@ remoteWrite: [{ url: 'http://y', headers: { a: { secret: store, key: key } } }]
   await t.throwsAsync(c.run(c.follower.answerAgent('a1', 'metrics.api')), { code: 'TELEMETRY_QUESTION' });
 });
 
+test('an agent cannot get the credentials of a monitor by a mirror Pod that the monitor selects', async (t) => {
+  const c = await lab();
+  await definePodMonitors(c);
+  const create = (resource: typeof PODMONITORS, object: object) =>
+    c.run(c.admin.create<KubeObject>(resource, object, { namespace: 'default' }));
+  await create(core('secrets'), { metadata: { name: 'scrape' }, stringData: { key: 'the password' } });
+  const podMetricsEndpoints = [{ port: 'm', bearerTokenSecret: { name: 'scrape', key: 'key' } }];
+  await create(PODMONITORS, { metadata: { name: 'all' }, spec: { selector: {}, podMetricsEndpoints } });
+  const toldWith = async (metadata: { name: string; annotations?: object }, podIP: string): Promise<string> => {
+    const containers = [{ name: 'c', image: 'i', ports: [{ name: 'm', containerPort: 80 }] }];
+    await create(core('pods'), { metadata, spec: { nodeName: 'a1', containers } });
+    const body = { status: { phase: 'Running', podIP, podIPs: [{ ip: podIP }] } };
+    await c.run(
+      c.admin.patch(
+        core('pods'),
+        metadata.name,
+        { type: 'merge', body },
+        { namespace: 'default', subresource: 'status' },
+      ),
+    );
+    await c.pass(2000);
+    return JSON.stringify(await c.run(c.follower.answerAgent('a1', 'metrics.view')));
+  };
+  const ofMirror = await toldWith({ name: 'static', annotations: { 'kubernetes.io/config.mirror': 'x' } }, '10.0.0.5');
+  t.notRegex(ofMirror, /the password/);
+  t.regex(ofMirror, /no credentials for its static Pods/);
+  t.regex(await toldWith({ name: 'real' }, '10.0.0.6'), /the password/);
+});
+
 test('an endpoint with a field that is wrong is named by an Event of its monitor', async (t) => {
   const c = await lab();
   await definePodMonitors(c);
