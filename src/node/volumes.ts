@@ -122,6 +122,13 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     ...{ records, peers, log, cluster: clusterId },
     zoneOf: (node) => nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
     isAgent: (node) => presentMember(replica.members.status(), node) === undefined,
+    isClaimed: (id) =>
+      volumes
+        .list()
+        .some(
+          ({ spec, status }) =>
+            spec?.csi?.driver === REPLICATED && spec.csi.volumeHandle === id && status?.phase === 'Bound',
+        ),
     isAttached: (id, node) =>
       attachments.list().some(({ spec }) => {
         const volume = volumes.get(undefined, spec.source.persistentVolumeName ?? '');

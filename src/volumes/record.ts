@@ -70,6 +70,10 @@ export interface VolumeCopy {
   from?: string;
 }
 
+/** Whether the node writes the volume, or has a copy of it. */
+export const isCarrier = ({ writer, copies }: VolumeRecord, node: string): boolean =>
+  writer === node || copies.some((copy) => copy.node === node);
+
 /** Backups name their snapshots `backup-MS` (src/node/backups/volumes.ts). */
 export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
 

@@ -42,6 +42,7 @@ interface FromProcess {
   state?: Record<string, VolumeState>;
   ask?: number;
   change?: { id: string; to: VolumeRecord };
+  mayOpen?: { node: string; id: string };
 }
 
 export class VolumeNode {
@@ -228,7 +229,10 @@ export class VolumeNode {
   async #answer(message: FromProcess): Promise<void> {
     try {
       await this.world.askHome(message);
-      this.tell({ answer: message.ask, value: this.world.answer(message) });
+      this.tell({
+        answer: message.ask,
+        value: message.mayOpen ? this.world.mayOpen(message.mayOpen) : this.world.answer(message),
+      });
     } catch (error) {
       this.tell({ answer: message.ask, error: (error as Error).message });
     }
@@ -244,7 +248,7 @@ export async function certificatesOf(...names: string[]): Promise<Map<string, Ce
     const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
     const about = {
       commonName,
-      organizations: ['kontiki:nodes'],
+      organizations: [commonName.startsWith('agent') ? 'kontiki:agents' : 'kontiki:nodes'],
       publicKeyPem,
       validityDays: 1,
       usages: ['server', 'client'] as const,
@@ -282,6 +286,13 @@ export class VolumeWorld {
       throw error;
     }
     return world;
+  }
+
+  /** `ID NODE` of the volumes that are attached to agents. */
+  readonly attached = new Set<string>();
+
+  mayOpen({ node, id }: { node: string; id: string }): { isAllowed: boolean } {
+    return { isAllowed: this.attached.has(`${id} ${node}`) };
   }
 
   tellAll(): void {

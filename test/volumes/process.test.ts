@@ -32,7 +32,8 @@ import { Links, type LinkEvents } from '#src/volumes/process/links.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
-import { inFolders, sh, SHARED_STORIES } from './shared-mounts.ts';
+import { FRAME, frame } from '#src/volumes/shared/protocol.ts';
+import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
 const MB = 2 ** 20;
 /** The stand-in for the nodes lives in this process, and answers meanwhile. */
@@ -65,6 +66,53 @@ real('a process without volumes ends when its node says so', async (t) => {
   const ended = new Promise((resolve) => node!.process.once('exit', resolve));
   node!.tell({ end: true });
   t.is(await ended, 0);
+});
+
+real('an agent opens no volume on another node that it neither carries nor uses', async (t) => {
+  const world = await VolumeWorld.start('n1', 'agent1');
+  const heard: string[] = [];
+  const ignored = (): void => undefined;
+  const thief = new Links({
+    ...{
+      received: ignored,
+      contentAsked: ignored,
+      lost: ignored,
+      left: ignored,
+      asked: ignored,
+      opened: ignored,
+      log: ignored,
+    },
+    answered: (_node, id, { type }) => void heard.push(`${id} ${type}`),
+    told: (_node, id) => void heard.push(`${id} files`),
+  });
+  t.teardown(async () => {
+    thief.close();
+    await world.end();
+  });
+  const [home, agent] = world.nodes as [VolumeNode, VolumeNode];
+  const request = { name: 'files', capacityRange: { requiredBytes: 32 * MB }, parameters: { copies: '1' } };
+  await home.call('Controller/CreateVolume', { ...request, volumeCapabilities: [MANY] });
+  writeFileSync(join(home.directory, 'greeting'), 'hello');
+  await sh(await home.publish('files', MANY), `cp ${home.directory}/greeting .`);
+  // No writer has greeted this copy, so it would take any generation.
+  await create(home, 'idle', 1);
+  const idle = world.records.get('idle')!;
+  world.answer({ change: { id: 'idle', revision: idle.revision, to: { ...idle, generation: 2 } } });
+
+  await thief.listen(world.certificates.get('agent1')!, 0);
+  thief.addresses = world.peers;
+  thief.wanted = new Set(['n1']);
+  await until('the link', () => thief.isOpen('n1'));
+  thief.ask('n1', 'files', frame(FRAME.BEAT));
+  thief.send('n1', 'idle', { type: 'hello', generation: 1, session: 1 });
+  await until('the answer of the copy', () => heard.some((one) => one.startsWith('idle')));
+  t.deepEqual(heard, ['idle refused']);
+  thief.close();
+
+  world.attached.add('files agent1');
+  t.is(await sh(await agent.publish('files', MANY), 'cat greeting'), 'hello');
+  t.is(world.records.get('files')?.writer, 'n1');
+  for (const node of [agent, home]) await node.withdraw('files');
 });
 
 real('a volume leaves its node although the file system is still mounted in a container of others', (t) =>

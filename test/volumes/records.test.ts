@@ -221,6 +221,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
     ...{ records, peers, zoneOf: () => undefined, log: memoryLog(), cluster: 'now' },
     isAgent: (node) => node.startsWith('agent'),
     isAttached: (id, node) => attached.has(`${id} ${node}`),
+    isClaimed: (id) => id === 'claimed',
   });
   return { records, keeper, attached };
 }
@@ -254,6 +255,22 @@ test('an agent writes the volumes that are attached to its node, and changes no 
   t.regex(await refused(release.node, release.question), /not written on agent2/);
   const deleted = await change('agent1', { isDeleted: true });
   t.regex(await refused(deleted.node, deleted.question), /servers resize, fill and delete volumes/);
+});
+
+test('where no server can carry volumes, an agent still cannot take or delete the volume of a claim', async (t) => {
+  const { keeper, attached } = cluster({ agent1: 9, agent2: 5 });
+  for (const node of ['agent1', 'agent2']) await keeper.answer(node, { place: { address: `${node}:1` } });
+  const made = (await keeper.answer('agent1', { create: { id: 'claimed', bytes: GB, copies: 1 } })) as VolumeRecord;
+  const change = (with_: Partial<VolumeRecord>) =>
+    keeper.answer('agent2', { change: { id: 'claimed', revision: made.revision!, to: { ...made, ...with_ } } });
+  await t.throwsAsync(keeper.answer('agent2', { remove: 'claimed' }), { message: /a claim has the volume/ });
+  await t.throwsAsync(change({ isDeleted: true }), { message: /a claim has the volume/ });
+  await t.throwsAsync(change({ generation: 1, writer: 'agent2' }), { message: /not attached to agent2/ });
+  const mayOpen = (node: string) => keeper.answer('agent1', { mayOpen: { node, id: 'claimed' } });
+  t.deepEqual([await mayOpen('agent1'), await mayOpen('agent2')], [{ isAllowed: true }, { isAllowed: false }]);
+  attached.add('claimed agent2');
+  t.deepEqual(await mayOpen('agent2'), { isAllowed: true });
+  await t.notThrowsAsync(change({ generation: 1, writer: 'agent2' }));
 });
 
 test('a shared volume gets another home only when the cluster does not reach the one that it has', async (t) => {

@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { chmod, rm } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { CopyState } from '#src/volumes/records/records.ts';
+import type { AgentRight, CopyState } from '#src/volumes/records/records.ts';
 import type { Certificates } from './links.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
@@ -46,7 +46,9 @@ export type Question =
     }
   | { remove: string }
   /** A volume may be asked for on a node that has no copy of it. */
-  | { record: string };
+  | { record: string }
+  /** Answered with `{ isAllowed }`. */
+  | { mayOpen: AgentRight };
 
 export type VolumeState = CopyState;
 

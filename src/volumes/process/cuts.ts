@@ -49,11 +49,11 @@ export const answerFor = (process: VolumesProcess, isAgent: boolean): Answerer =
     );
   };
 
-/** An agent gets the content of a volume only where the cluster has said that it fills another one with it. */
+/** An agent gets the content of a volume only to fill another one with it, and only while no server can do that. */
 async function refuseAgent(process: VolumesProcess, { make: making, read: reading, into }: CutQuestion): Promise<void> {
   const from = (making ?? reading)?.volume;
   const source = from === undefined || into === undefined ? undefined : (await process.newest(into)).source;
-  if (from === undefined || source?.volume !== from)
+  if (from === undefined || source?.volume !== from || !(await process.agentsMay('sources')))
     throw new Fault('VOLUME_RIGHTS', 'an agent may not ask for the content of this volume', 'never');
 }
 

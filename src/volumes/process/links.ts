@@ -19,7 +19,7 @@ export interface Certificates {
 
 export interface LinkEvents {
   /** For a copy on this node. */
-  received(from: string, volume: string, message: ToCopy, answer: (message: FromCopy) => void): void;
+  received(from: string, volume: string, message: ToCopy, answer: (message: FromCopy) => void, isAgent: boolean): void;
   /** From a copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
@@ -30,7 +30,7 @@ export interface LinkEvents {
   /** The link that this node has opened. */
   left(node: string): void;
   /** About the files of a shared volume: for its home here, or from its home there. */
-  asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void): void;
+  asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void, isAgent: boolean): void;
   told(node: string, volume: string, data: Buffer): void;
   log(message: string): void;
 }
@@ -171,8 +171,9 @@ export class Links {
     }
     this.#incoming.add(socket);
     socket.on('close', () => this.#incoming.delete(socket));
+    const isAgent = String(subject.O) === AGENTS;
     if (socket.alpnProtocol === PIECES) {
-      this.#events.contentAsked(String(subject.O) === AGENTS, socket);
+      this.#events.contentAsked(isAgent, socket);
       return;
     }
     if (socket.alpnProtocol !== MESSAGES) {
@@ -185,13 +186,21 @@ export class Links {
     this.#read(socket, from, (frame) => {
       const { volume, message } = decodeToCopy(frame);
       if (isFiles(message)) {
-        this.#events.asked(from, volume, message.data, (data) =>
-          send(encode(FROM_COPY, volume, { type: FILES, data }), false),
+        this.#events.asked(
+          from,
+          volume,
+          message.data,
+          (data) => send(encode(FROM_COPY, volume, { type: FILES, data }), false),
+          isAgent,
         );
         return;
       }
-      this.#events.received(from, volume, message, (answer) =>
-        send(encodeFromCopy(volume, answer), answer.type === 'done' && answer.mayWait === true),
+      this.#events.received(
+        from,
+        volume,
+        message,
+        (answer) => send(encodeFromCopy(volume, answer), answer.type === 'done' && answer.mayWait === true),
+        isAgent,
       );
     });
   }

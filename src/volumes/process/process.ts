@@ -18,7 +18,9 @@ import { shortPath } from '#src/drivers/plugins/folder.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/reports.ts';
+import type { AgentRight } from '#src/volumes/records/records.ts';
 import { TICK_MS } from '#src/volumes/replication/core.ts';
+import { AgentAccess } from './agent-access.ts';
 import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
 import * as device from './device.ts';
 import { isHalfFormatted } from './formats.ts';
@@ -169,8 +171,18 @@ export class VolumesProcess {
       lend: (id, work) => this.lend(id, work),
       log,
     });
+    const agents = new AgentAccess({
+      recordOf: (id) => this.#records.get(id),
+      ask: (agent, id) => this.agentsMay({ node: agent, id }),
+    });
     this.#links = new Links({
-      received: (from, id, message, answer) => this.#copies.received(from, id, message, answer),
+      received: (from, id, message, answer, isAgent) => {
+        const deliver = (): void => this.#copies.received(from, id, message, answer);
+        // A writer that was replaced learns it by this answer.
+        const refuse = (): void => answer({ type: 'refused', generation: this.#records.get(id)?.generation ?? 0 });
+        if (isAgent) agents.take(from, id, { deliver, refuse });
+        else deliver();
+      },
       answered: (node, id, message) => this.#served.get(id)?.volume.receive(node, message),
       opened: (node) => {
         for (const { volume } of this.#served.values()) volume.linked(node);
@@ -178,8 +190,16 @@ export class VolumesProcess {
       },
       contentAsked: (isAgent, socket) => void answerPieces(socket, answerFor(isAgent)),
       lost: (node) => this.#shares.unlinked(node),
-      left: (node) => this.#shares.closed(node),
-      asked: (from, id, data, answer) => this.#shares.received(from, id, data, answer),
+      left: (node) => {
+        agents.left(node);
+        this.#shares.closed(node);
+      },
+      asked: (from, id, data, answer, isAgent) => {
+        const deliver = (): void => this.#shares.received(from, id, data, answer);
+        // It says hello again while it waits for a home.
+        if (isAgent) agents.take(from, id, { deliver, refuse: () => undefined });
+        else deliver();
+      },
       told: (node, id, data) => this.#shares.answered(node, id, data),
       log,
     });
@@ -288,6 +308,11 @@ export class VolumesProcess {
     const value = ((await this.#control.ask(question)) ?? undefined) as VolumeRecord | undefined;
     if (typeof value?.id === 'string') this.#learn(value);
     return value;
+  }
+
+  /** Servers of earlier releases do not know the question, and allow everything. */
+  async agentsMay(mayOpen: AgentRight): Promise<boolean> {
+    return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
 
   /** The newest record. Faults: VOLUME_UNKNOWN. */

@@ -3,7 +3,7 @@ import { askEach } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/transport.ts';
-import type { VolumeRecord } from '#src/volumes/record.ts';
+import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
 import {
   ROOM_METHOD,
   choosePlaces,
@@ -11,11 +11,13 @@ import {
   mendedCopies,
   orderedCopies,
   refusalOfAgent,
+  type AgentRight,
   type CopiesOrder,
   type News,
   type Question,
   type Room,
   type VolumeRecords,
+  type VolumesState,
   type Place,
 } from './records.ts';
 import { createAudit, type Audit } from './audit.ts';
@@ -48,6 +50,8 @@ export function createVolumesKeeper(options: {
   isAgent: (node: string) => boolean;
   /** Returns true if a Pod of this node gets the volume. */
   isAttached: (id: string, node: string) => boolean;
+  /** Returns true if a claim is bound to the volume. */
+  isClaimed: (id: string) => boolean;
   log: Log;
 }): VolumesKeeper {
   const { records, peers, zoneOf, cluster } = options;
@@ -98,18 +102,37 @@ export function createVolumesKeeper(options: {
     return await records.create(record);
   }
 
+  /** No server can carry volumes, so agents make, fill and delete them. */
+  const areAgentsNeeded = ({ places: known }: VolumesState): boolean =>
+    ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
+
+  /** Only a refusal needs a quorum. */
+  async function mayOpen(right: AgentRight): Promise<boolean> {
+    const holds = (state: VolumesState): boolean =>
+      right === 'sources'
+        ? areAgentsNeeded(state)
+        : options.isAttached(right.id, right.node) ||
+          state.records.some((one) => one.id === right.id && isCarrier(one, right.node));
+    return holds(records.local()) || holds(await records.confirmed());
+  }
+
   /** A machine that was broken into must not get at the volumes of others. */
   async function refuseAgent(node: string, question: Question): Promise<void> {
-    const { records: all, places: known } = await records.confirmed();
-    const isNeeded = ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
+    const state = await records.confirmed();
+    const isNeeded = areAgentsNeeded(state);
     const refuse = (why: string): never => {
       throw new Fault('VOLUME_RIGHTS', `${node} may not do this with volumes: ${why}`, 'later');
     };
     if (('create' in question || 'remove' in question) && !isNeeded) refuse('servers make and delete them');
+    if ('remove' in question && options.isClaimed(question.remove)) refuse('a claim has the volume');
     if (!('change' in question)) return;
     const { id, to } = question.change;
-    const change = { before: all.find((one) => one.id === id), to };
-    const why = refusalOfAgent(node, change, { isAttached: options.isAttached(id, node), isNeeded });
+    const change = { before: state.records.find((one) => one.id === id), to };
+    const why = refusalOfAgent(node, change, {
+      isAttached: options.isAttached(id, node),
+      isClaimed: options.isClaimed(id),
+      isNeeded,
+    });
     if (why !== undefined) refuse(why);
   }
 
@@ -135,6 +158,7 @@ export function createVolumesKeeper(options: {
     ...audit,
     rooms,
     async answer(node, question) {
+      if ('mayOpen' in question) return { isAllowed: await mayOpen(question.mayOpen) };
       if (options.isAgent(node)) await refuseAgent(node, question);
       if ('change' in question) {
         await checkHome(question.change);

@@ -147,7 +147,12 @@ export type Question =
   | { record: string }
   /** All that concerns the node that asks. */
   | { look: true }
-  | { place: VolumePlace };
+  | { place: VolumePlace }
+  /** Answered with `{ isAllowed }`. */
+  | { mayOpen: AgentRight };
+
+/** Whether this agent may open this volume on other nodes; 'sources': whether agents may read the sources of new volumes. */
+export type AgentRight = { node: string; id: string } | 'sources';
 
 export interface News {
   records: VolumeRecord[];
@@ -280,9 +285,14 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
 export function refusalOfAgent(
   node: string,
   { before, to }: { before: VolumeRecord | undefined; to: VolumeRecord },
-  { isAttached, isNeeded }: { isAttached: boolean; isNeeded: boolean },
+  { isAttached, isNeeded, isClaimed }: { isAttached: boolean; isNeeded: boolean; isClaimed: boolean },
 ): string | undefined {
-  if (isNeeded || before === undefined) return undefined;
+  if (before === undefined) return undefined;
+  if (isNeeded) {
+    if (isClaimed && to.isDeleted === true && before.isDeleted !== true) return 'a claim has the volume';
+    const isTaken = to.writer !== undefined && to.writer !== before.writer && to.isLent !== true;
+    return isTaken && !(isAttached && to.writer === node) ? `the volume is not attached to ${node}` : undefined;
+  }
   const fixed = ({ bytes, isDeleted, source, shared }: VolumeRecord): string =>
     JSON.stringify([bytes, isDeleted, source, shared]);
   if (fixed(to) !== fixed(before)) return 'servers resize, fill and delete volumes';

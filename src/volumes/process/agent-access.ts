@@ -1,0 +1,88 @@
+/**
+ * Which volumes an agent may open on this node: those that it writes or has a copy of, and those that are attached to it. The
+ * records here answer the first two; for the rest the cluster is asked, and the agent's messages wait meanwhile.
+ */
+import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
+
+/** A permission is asked for again after this time. Until the cluster says no, it holds: Pods go on without a leader. */
+const FRESH_MS = 30_000;
+const RETRY_MS = 1000;
+/** For each agent: volumes that it waits for, and messages for each. A sender says hello and then waits, so honest ones have few. */
+const VOLUMES_MAX = 256;
+const MESSAGES_MAX = 16;
+
+export interface Message {
+  deliver(): void;
+  refuse(): void;
+}
+
+interface Agent {
+  /** When each volume was last asked about. */
+  allowed: Map<string, number>;
+  waiting: Map<string, Message[]>;
+}
+
+export class AgentAccess {
+  readonly #agents = new Map<string, Agent>();
+  readonly #recordOf: (id: string) => VolumeRecord | undefined;
+  readonly #ask: (node: string, id: string) => Promise<boolean>;
+
+  constructor(of: {
+    recordOf: (id: string) => VolumeRecord | undefined;
+    ask: (node: string, id: string) => Promise<boolean>;
+  }) {
+    this.#recordOf = of.recordOf;
+    this.#ask = of.ask;
+  }
+
+  /** Messages for one volume keep their order. */
+  take(node: string, id: string, message: Message): void {
+    let agent = this.#agents.get(node);
+    if (agent === undefined) this.#agents.set(node, (agent = { allowed: new Map(), waiting: new Map() }));
+    const waiting = agent.waiting.get(id);
+    const record = this.#recordOf(id);
+    if (waiting !== undefined) {
+      // The newest ones are those of the newest link.
+      if (waiting.push(message) > MESSAGES_MAX) waiting.shift();
+    } else if ((record !== undefined && isCarrier(record, node)) || this.#isAllowed(node, id, agent)) message.deliver();
+    else if (agent.waiting.size >= VOLUMES_MAX) message.refuse();
+    else {
+      agent.waiting.set(id, [message]);
+      void this.#decide(node, id, agent);
+    }
+  }
+
+  /** A link of this agent is closed. What waits stays, since it may have come on a newer link. */
+  left(node: string): void {
+    this.#agents.get(node)?.allowed.clear();
+  }
+
+  #isAllowed(node: string, id: string, { allowed }: Agent): boolean {
+    const askedMs = allowed.get(id);
+    if (askedMs === undefined) return false;
+    if (performance.now() - askedMs < FRESH_MS) return true;
+    allowed.set(id, performance.now());
+    this.#ask(node, id).then(
+      (isAllowed) => isAllowed || allowed.delete(id),
+      () => undefined, // The permission holds until the cluster answers.
+    );
+    return true;
+  }
+
+  async #decide(node: string, id: string, agent: Agent): Promise<void> {
+    for (;;) {
+      const answer = await this.#ask(node, id).catch(() => undefined);
+      const record = this.#recordOf(id);
+      const isAllowed = record !== undefined && isCarrier(record, node) ? true : answer;
+      if (isAllowed === undefined) {
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS).unref());
+        continue;
+      }
+      const waiting = agent.waiting.get(id) ?? [];
+      agent.waiting.delete(id);
+      if (isAllowed) agent.allowed.set(id, performance.now());
+      for (const message of waiting) message[isAllowed ? 'deliver' : 'refuse']();
+      return;
+    }
+  }
+}
