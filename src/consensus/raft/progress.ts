@@ -95,8 +95,10 @@ export function reject(progress: Progress, rejectedIndex: number, agreeIndex: nu
   const { state } = progress.replication;
   // The refusal is about a message from before the snapshot: the transfer decides how sending goes on.
   if (state === 'snapshot') return false;
-  if (state === 'replicate' ? rejectedIndex <= progress.matchIndex : rejectedIndex !== progress.nextIndex - 1)
-    return false;
+  // An old refusal, or that of a member whose disk has lost what it acknowledged. The same probe would be refused again at once, without end;
+  // the next heartbeat tells that member of its loss.
+  if (rejectedIndex <= progress.matchIndex) return false;
+  if (state === 'probe' && rejectedIndex !== progress.nextIndex - 1) return false;
   becomeProbe(progress);
   progress.nextIndex = Math.max(progress.matchIndex + 1, Math.min(rejectedIndex, agreeIndex + 1));
   return true;

@@ -1271,6 +1271,13 @@ trap('A3.18: voters that the lost write has added are asked, too', 'doubt-asks-f
   t.true(answer('n4', 4));
 });
 
+test('A3.18: a leader does not repeat a probe at once that a member refuses although it had acknowledged the entry', (t) => {
+  const one = leader();
+  one.do((raft) => raft.unreachable('n2'));
+  one.propose('a');
+  t.deepEqual(only(one.deliver('n2', one.refuse(1, 0, 0)), 'append'), []);
+});
+
 test('A3.18: what a leader has sent settles a doubt, also when its commit was never heard of', (t) => {
   const refilled = (entries: Entry[]): Core => {
     const one = core({ logTerms: [1, 1], doubt: { index: 4, term: 1 } });
