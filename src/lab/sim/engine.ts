@@ -267,6 +267,11 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
   /** Ends all faults. */
   heal(): void {
     if (this.isOn) this.stop();
+    this.endPresent();
+  }
+
+  /** Ends the faults that have begun. New ones may still begin. */
+  endPresent(): void {
     for (const fault of [...this.#open.keys()]) this.#end(fault);
   }
 

@@ -3,9 +3,12 @@
  * events cost nothing.
  */
 import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
+import { SOMEBODY } from '#src/consensus/raft/core.ts';
+import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import { createClusterChecker, isDurableOnQuorum } from '#src/consensus/raft/invariants.ts';
 import { configurationOf, type Raft } from '#src/consensus/raft/raft.ts';
 import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Delivery } from './network.ts';
 import { brokenRules, VoteRules, type GroupNode, type GroupState } from './rules.ts';
 import type { NodeClock } from '../clock.ts';
@@ -44,6 +47,7 @@ export class GroupChecks {
   /** The vote of a node in a term, and the newest term it has told anyone. */
   readonly #votes = new Map<NodeId, { term: number; candidate: NodeId }>();
   readonly #told = new Map<NodeId, number>();
+  readonly #lostWrites = new Set<NodeId>();
   readonly #voteRules: VoteRules;
   /** Members of any committed configuration. */
   readonly #everMembers = new Set<NodeId>();
@@ -141,19 +145,21 @@ export class GroupChecks {
   /** Checks that a restarted process finds on its disk everything that the node has promised. */
   recovered(node: GroupNode, raft: Raft): void {
     this.done += 1;
-    // The node knows that its disk has lost data, and promises nothing until it is refilled.
-    if (raft.impaired) return;
     const { log } = raft;
     const { id } = node;
     const told = this.#told.get(id) ?? 0;
     if (raft.currentTerm < told)
       this.#report(`${id} told others of term ${told} and came back in term ${raft.currentTerm}`);
     const vote = this.#votes.get(id);
-    if (vote !== undefined && raft.currentTerm === vote.term && raft.votedFor !== vote.candidate)
+    if (
+      vote !== undefined &&
+      raft.currentTerm === vote.term &&
+      ![vote.candidate, SOMEBODY].includes(raft.votedFor ?? '')
+    )
       this.#report(`${id} voted for ${vote.candidate} in term ${vote.term} and came back with ${raft.votedFor}`);
     for (const { index, term } of (this.#promised.get(id) ?? []).toReversed()) {
       if (this.#committed.get(index) !== term) continue;
-      if (index >= log.firstIndex && log.termAt(index) !== term)
+      if (index >= log.firstIndex && log.termAt(index) !== term && !this.#knowsOfLoss(raft, { index, term }))
         this.#report(
           `${id} had acknowledged entry ${index} of term ${term}, which is committed, and came back with ${log.firstIndex}..${log.lastIndex}`,
         );
@@ -161,7 +167,22 @@ export class GroupChecks {
     }
   }
 
-  /** Forgets the node's promises after its disk has lost them. Later promises count. */
+  /**
+   * A node may lack an entry that it has acknowledged in two cases: it knows of damage up to that entry, or its disk has lost its last write
+   * and it is in doubt up to that entry. Neither excuses a lost term or vote.
+   */
+  #knowsOfLoss({ id, impaired, lostTo, doubt }: Raft, { index, term }: Promised): boolean {
+    if (impaired && index <= lostTo.index) return true;
+    if (doubt === undefined || !this.#lostWrites.has(id)) return false;
+    return !endsBefore({ index, term }, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
+  }
+
+  /** The disk of this node has lost the last write that it had called durable. */
+  lostLastWrite(id: NodeId): void {
+    this.#lostWrites.add(id);
+  }
+
+  /** Forgets the promises of a node whose disk has lost them without a trace, while a majority without it keeps them all (rot.ts). */
   forgive(id: NodeId): void {
     this.#promised.delete(id);
     this.#votes.delete(id);
@@ -359,7 +380,8 @@ export class Promises {
   }
 
   /** Intercepts the calls of this core. */
-  watch(raft: Raft, clock: NodeClock): void {
+  watch({ raft, state }: Replica, clock: NodeClock): void {
+    this.#watchInstalls(raft, () => state.snapshotReceiver.installing !== undefined);
     this.#watchReads(raft);
     this.#watchWrites(raft);
     this.#watchRepair(raft);
@@ -432,6 +454,17 @@ export class Promises {
           written.termAt(index) === undefined ? 'nothing' : `one of term ${written.termAt(index)}`
         } was written there`,
       );
+    };
+  }
+
+  /** Checks that no message changes the log while a snapshot is being installed, which decides where the log on disk goes on. */
+  #watchInstalls(raft: Raft, isInstalling: () => boolean): void {
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      const { lastIndex, lastTerm } = raft.log;
+      receive(from, message);
+      if (isInstalling() && (raft.log.lastIndex !== lastIndex || raft.log.lastTerm !== lastTerm))
+        this.#report(`${raft.id} takes entries of ${from} while it installs a snapshot`);
     };
   }
 

@@ -115,6 +115,10 @@ export class GroupFaults {
     this.#faults.happen(fault);
   }
 
+  endPresent(): void {
+    this.#faults.endPresent();
+  }
+
   /** Returns what ends the fault. */
   #begin(record: FaultRecord): () => void {
     const { kind, nodes, lastsMs, amount } = record;
@@ -311,7 +315,7 @@ class LostWrites {
     if (isSettled && isOfTerm && this.#lose(victim)) {
       this.#last = victim;
       group.lost += 1;
-      group.checks.forgive(victim);
+      group.checks.lostLastWrite(victim);
     }
   }
 

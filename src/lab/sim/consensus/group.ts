@@ -171,7 +171,7 @@ export class SimGroup extends HostedStage implements GroupState {
         node.raft = replica.raft;
         if (!this.isForeign) {
           this.checks.recovered(node, replica.raft);
-          this.promises.watch(replica.raft, process.clock);
+          this.promises.watch(replica, process.clock);
         }
         replica.start();
       },
@@ -287,6 +287,11 @@ export class SimGroup extends HostedStage implements GroupState {
     if (isFault(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
     else if (cause instanceof Error && !isFault(cause))
       this.report({ kind: 'consensus', message: `${node.id}: ${cause.stack ?? cause.message}` });
+    else if (isLost(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
+      this.report({
+        kind: 'consensus',
+        message: `${node.id} has to join anew, although its disk keeps its data: ${why}`,
+      });
     this.trace.text(`fatal ${node.id} ${why}`);
     this.world.after(0, () => {
       if (node.process === process) this.crash(node.id, 'process');
@@ -344,6 +349,14 @@ export class SimGroup extends HostedStage implements GroupState {
   describe(): string {
     return [...this.nodes.values()].map(describeNode).join('\n');
   }
+}
+
+/**
+ * Returns true if the node refuses to start for ever, because the damage may contain its newest vote. An operator would let the
+ * node join again. Only a node whose disk rots or lies may do so.
+ */
+export function isLost(fatals: readonly string[]): boolean {
+  return fatals.at(-1)?.includes('let it join anew') === true;
 }
 
 /** Describes what the node's disk has lost, or may have lost. */

@@ -17,7 +17,7 @@ import { ownCode, ownFunctions } from '../lab/recorder.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import { GroupFaults } from './faults.ts';
 import { calmQuality } from './network.ts';
-import { SimGroup } from './group.ts';
+import { isLost, SimGroup } from './group.ts';
 import { drawKnobs, type Knobs } from './knobs.ts';
 import { createGroupWorkload, type GroupWorkload } from './workload.ts';
 
@@ -303,14 +303,6 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
 function members(group: SimGroup): NodeId[] {
   const configuration = group.leader()?.process.replica.raft.configuration;
   return configuration === undefined ? [] : [...configuration.voters, ...configuration.learners];
-}
-
-/**
- * Returns true if the node refuses to start for ever, because the damage may contain its newest vote. An operator would let the
- * node join again.
- */
-function isLost(fatals: readonly string[]): boolean {
-  return fatals.at(-1)?.includes('let it join anew') === true;
 }
 
 function isLevel(group: SimGroup): boolean {

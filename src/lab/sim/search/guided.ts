@@ -11,7 +11,10 @@ import type { Finding, Situation, World } from './world.ts';
 /** The number of ways that are kept to one situation. They differ in what its sketch leaves out. */
 const PATHS_MAX = 4;
 /** The next situation is the best of this many that are drawn. */
-const TOURNAMENT = 12;
+const TOURNAMENT = 60;
+
+/** A look at the processor time costs as much as some steps of a quick world. */
+const LOOKS_PER_SETUP = 100;
 
 interface Cell<Step> {
   readonly paths: Path<Step>[];
@@ -22,7 +25,6 @@ interface Cell<Step> {
 export interface Guidance {
   prng: Prng;
   coverage: Coverage;
-  /** Asked before each walk. */
   isOver: () => boolean;
 }
 
@@ -34,7 +36,12 @@ export async function searchSetup<Setup, Step>(
 ): Promise<Finding<Setup, Step> | undefined> {
   const archive = new Archive<Step>(prng, coverage);
   coverage.setups += 1;
-  for (let spent = 0; spent < world.stepsPerSetup && !isOver();) {
+  let lookAt = 0;
+  for (let spent = 0; spent < world.stepsPerSetup;) {
+    if (spent >= lookAt) {
+      if (isOver()) break;
+      lookAt = spent + world.stepsPerSetup / LOOKS_PER_SETUP;
+    }
     let path = archive.next();
     const run = await world.begin(setup, coverage.mark);
     try {

@@ -78,7 +78,7 @@ export class Weather {
   constructor(ids: readonly NodeId[], prng: Prng) {
     const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
     const majority = (ids.length >> 1) + 1;
-    const count = pick([2, majority, majority, majority, ids.length - 1, ids.length]);
+    const count = pick([2, majority, majority, majority, ids.length - 1, ids.length, ids.length]);
     this.awake = [...ids];
     while (this.awake.length > Math.max(1, count)) this.awake.splice(prng.below(this.awake.length), 1);
     const [cutChance, hearsSleepers] = [pick([0, 0, 0.25]), prng.chance(0.4)];

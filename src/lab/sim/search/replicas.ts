@@ -3,7 +3,6 @@
  * checks. A step is a fault, or time that passes until the situation changes. So faults hit the short moments that a random time seldom
  * does: a snapshot half installed, a batch not yet synced, a member in doubt.
  */
-import { isJoint } from '#src/consensus/raft/configuration.ts';
 import { COMPLETES_MARKS } from '#src/consensus/raft/options.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -12,13 +11,13 @@ import { FaultDraw } from '../consensus/fault-draw.ts';
 import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
-import type { GroupNode } from '../consensus/rules.ts';
 import { form, groupOf, recover, shapeOf, simplerKnobs } from '../consensus/run.ts';
 import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { knownMarks } from '../state-checks.ts';
+import { inWords, situationOf, traitsOf } from './replica-traits.ts';
 import type { Broken, Run, Situation, World } from './world.ts';
 
 export interface ReplicasSetup {
@@ -32,6 +31,8 @@ export type ReplicasStep =
   /** Time passes until the situation has changed this often, at most `ms`. */
   | { do: 'pass'; changes: number; ms: number }
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
+  /** The faults that have begun end before their time. */
+  | { do: 'mend' }
   /** All faults end, the group has to recover, and the answers that clients got are judged. */
   | { do: 'heal' };
 
@@ -51,7 +52,7 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
   return {
     name: 'replicas',
     marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
-    stepsPerSetup: 400,
+    stepsPerSetup: 800,
     drawSetup,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
@@ -70,21 +71,33 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
 function drawSetup(prng: Prng): ReplicasSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const seed = prng.uint32();
-  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5]) });
+  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 5, 5]) });
   // Runs are short, so snapshots have to come early.
   const early = prng.chance(0.6) ? { snapshotEntries: pick([10, 25, 60]), trailingEntries: pick([1, 5, 20]) } : {};
   // Of the common faults only a few are kept, so that they meet each other.
   const weights = Object.entries(knobs.weights).filter(
     ([kind, weight]) => weight >= 4 || kind === 'kill' || prng.chance(0.4),
   );
+  // With one slow client, many more runs fit into a second.
+  const few = {
+    registers: 1,
+    lists: 0,
+    bank: 0,
+    watchers: 0,
+    locks: 0,
+    thinkMs: pick([10, 40]),
+    padBytes: pick([0, 600]),
+  };
+  const clients = prng.chance(0.5) ? few : knobs.clients;
   return {
     seed,
     knobs: {
       ...knobs,
+      clients,
       replica: { ...knobs.replica, ...early },
       weights: { isolate: 2, ...Object.fromEntries(weights) },
     },
-    completes: prng.chance(0.35),
+    completes: prng.chance(0.4),
   };
 }
 
@@ -126,7 +139,7 @@ class ReplicasRun implements Run<ReplicasStep> {
       if (fault !== undefined) {
         const { kind, nodes, lastsMs, amount } = fault;
         yield { do: 'fault', kind, nodes, lastsMs, amount };
-      }
+      } else if (prng.chance(0.3)) yield { do: 'mend' };
       yield { do: 'pass', changes: 1 + prng.below(prng.chance(0.7) ? 2 : 8), ms: 5 * 4 ** prng.below(5) };
     }
     if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
@@ -138,19 +151,24 @@ class ReplicasRun implements Run<ReplicasStep> {
     if (step.do === 'fault') {
       if (step.kind !== 'join' && !step.nodes.every((id) => group.nodes.has(id))) return false;
       const { do: _do, ...fault } = step;
-      // As an event, so that its consequences are settled and checked like those of any other.
-      let hasHappened = false;
-      group.world.after(0, () => {
-        hasHappened = true;
-        this.#faults.happen({ ...fault, atMs: group.world.nowMs() });
-      });
-      await group.until(() => hasHappened, 1);
-    } else if (step.do === 'pass') await this.#pass(step);
+      await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
+    } else if (step.do === 'mend') await this.#asEvent(() => this.#faults.endPresent());
+    else if (step.do === 'pass') await this.#pass(step);
     else {
       this.#isHealed = true;
       await group.play(() => recover(group, this.#faults, this.#workload));
     }
     return true;
+  }
+
+  /** The consequences of an event are settled and checked. */
+  async #asEvent(act: () => void): Promise<void> {
+    let isDone = false;
+    this.#group.world.after(0, () => {
+      isDone = true;
+      act();
+    });
+    await this.#group.until(() => isDone, 1);
   }
 
   async #pass({ changes, ms }: { changes: number; ms: number }): Promise<void> {
@@ -167,71 +185,26 @@ class ReplicasRun implements Run<ReplicasStep> {
   /** A number that changes with the situation, or with the first use of a marked branch. It is computed after every event. */
   #code(): number {
     let code = this.#group.marks.size;
-    for (const node of this.#group.nodes.values()) code = (Math.imul(code, 8191) + traitsOf(node)) | 0;
+    for (const traits of traitsOf(this.#group)) code = (Math.imul(code, 8191) + traits) | 0;
     return code;
   }
 
   situation(): Situation | undefined {
-    const { nodes, steps } = this.#group;
-    if (this.#isHealed || steps > EVENTS_MAX) return undefined;
-    const all = [...nodes.values()].map(traitsOf);
-    const rare = all.reduce((sum, traits) => sum | traits, 0);
-    const worth = RARE.reduce((product, trait) => product * (rare & trait ? 4 : 1), 1);
-    return { name: all.toSorted((a, b) => a - b).join(), worth };
+    return this.#isHealed || this.#group.steps > EVENTS_MAX ? undefined : situationOf(this.#group);
   }
 
   tell(step: ReplicasStep): string {
-    const { world, nodes } = this.#group;
+    const { world } = this.#group;
     const at = `${world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault')
       return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULTS[step.kind]})`;
+    if (step.do === 'mend') return `${at} the faults that have begun end`;
     if (step.do === 'heal') return `${at} all faults have ended\n${this.#group.describe()}`;
-    return `${at} ${[...nodes.values()].map(inWords).join('; ')}`;
+    return `${at} ${inWords(this.#group)}`;
   }
 
   close(): void {
     for (const name of this.#group.marks.keys()) this.#mark(name);
     this.#host.close();
   }
-}
-
-const TRAITS = {
-  'is down': 1,
-  starts: 2,
-  leads: 4,
-  stands: 8,
-  'knows no leader': 16,
-  'has several writes under way': 32,
-  'installs a snapshot': 64,
-  'is in doubt': 128,
-  'is damaged': 256,
-  'changes the voters': 512,
-  'hands over': 1024,
-} as const;
-const RARE = [TRAITS['installs a snapshot'], TRAITS['is in doubt'], TRAITS['is damaged'], TRAITS['changes the voters']];
-
-function traitsOf({ process }: GroupNode): number {
-  if (process?.replica === undefined) return process === undefined ? TRAITS['is down'] : TRAITS.starts;
-  const { raft, state } = process.replica;
-  const { role, log } = raft;
-  return (
-    (role === 'leader' ? TRAITS.leads : role === 'follower' ? 0 : TRAITS.stands) |
-    (raft.leader === undefined ? TRAITS['knows no leader'] : 0) |
-    (log.lastIndex - log.persistedIndex > 1 ? TRAITS['has several writes under way'] : 0) |
-    // A core of one's own has no snapshots.
-    (state?.snapshotReceiver.installing === undefined ? 0 : TRAITS['installs a snapshot']) |
-    (raft.doubt === undefined ? 0 : TRAITS['is in doubt']) |
-    (raft.impaired ? TRAITS['is damaged'] : 0) |
-    (isJoint(raft.configuration) ? TRAITS['changes the voters'] : 0) |
-    (raft.transferee === undefined ? 0 : TRAITS['hands over'])
-  );
-}
-
-function inWords(node: GroupNode): string {
-  const traits = traitsOf(node);
-  const words = Object.entries(TRAITS).flatMap(([name, bit]) => (traits & bit ? [name] : []));
-  const raft = node.process?.replica?.raft;
-  const where =
-    raft === undefined ? '' : ` (term ${raft.currentTerm}, log to ${raft.log.lastIndex}, commit ${raft.commitIndex})`;
-  return `${node.id} ${words.join(', ') || 'follows'}${where}`;
 }

@@ -59,7 +59,7 @@ export function isPossible(kind: Kind, view: View, setup: CoreSetup, history: Hi
     case 'tear-write':
       return mayCrash && view.writes > 0;
     case 'lose-write':
-      return mayCrash && view.mayLoseWrite && mayLoseWrite(view, setup, history);
+      return view.batchEntries > 0 && mayLoseWrite(view, setup, history);
     case 'damage':
       return mayCrash && view.disk.entries.length > 1;
     default:

@@ -15,7 +15,7 @@ import { Member, type Blueprint, type Effect, type Input, type View } from './me
 import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
 
 /** Bounds of a member besides those of the setup: writes that wait, times that a leader begins anew with a member, rounds of a doubt. */
-const [WRITES_MAX, GENERATION_MAX, INQUIRIES_MAX] = [2, 3, 2];
+const [WRITES_MAX, GENERATION_MAX, INQUIRIES_MAX] = [2, 2, 2];
 
 /** An action, or the arrival of a message. */
 interface Event {
@@ -135,6 +135,12 @@ function actionsOf(kind: Kind, on: string, ids: readonly string[]): Action[] {
     .map((voters) => ({ do: kind, on, change: { type: 'setVoters', voters } }));
 }
 
+/** An answer of an older term has no effect any more. A member comes back from a crash with at least the term on its disk. */
+function isIgnored({ input, at }: Event, views: readonly View[]): boolean {
+  if (input.do !== 'receive' || !input.letter.type.endsWith('Reply')) return false;
+  return input.letter.message.term < (views[at]!.disk.hardState?.currentTerm ?? 0);
+}
+
 class GroupState implements Branching<CoreStep> {
   broken: Broken | undefined;
   readonly options: bigint;
@@ -183,8 +189,9 @@ class GroupState implements Branching<CoreStep> {
     const broken = history.judge(event.input, from.view, effect, views);
     // The step that leaves the bounds is judged, too: a second leader has one more entry.
     if (to.isOutside && broken === undefined) return undefined;
-    const letters = fresh.length === 0 ? this.#letters : [...this.#letters, ...new Set(fresh)];
-    const bits = fresh.reduce((all, { bit }) => all | bit, this.options);
+    const letters = [...this.#letters, ...new Set(fresh)].filter((letter) => !isIgnored(letter, views));
+    const bits = letters.reduce((all, { bit }) => all | bit, 0n);
+    if (to === from && bits === this.options && broken === undefined) return undefined;
     return Object.assign(new GroupState(this.#tables, locals, history, { letters, bits }), { broken });
   }
 }

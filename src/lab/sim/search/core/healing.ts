@@ -8,16 +8,18 @@ import type { View } from './member.ts';
 
 /** In a round one timer fires, or one tick of the common clock passes, and then all messages arrive. */
 const ROUNDS_MAX = 400;
-const DELIVERIES_MAX = 20_000;
+const DELIVERIES_MAX = 2000;
 
 /** With a `hub` only the links to that member work, which the rule `completes` promises to survive. */
 export function heal(group: Group, wanted: NodeId | undefined): Broken | undefined {
   const { views } = group;
   const hub = wanted !== undefined && mayBeHub(group, wanted) ? wanted : undefined;
-  if (hub !== undefined) for (const { id } of views) group.give(id, { do: 'step-down', on: id });
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
-    if (!settle(group, hub))
+    if (!settle(group, hub) && !repeatsProbes(group))
       return { rule: 'Liveness', message: `the members still talk after ${DELIVERIES_MAX} messages` };
+    // Another leader would reach only the hub.
+    for (const { id, role } of views)
+      if (role === 'leader' && hub !== undefined && id !== hub) group.give(id, { do: 'step-down', on: id });
     const leaders = views.filter(({ role }) => role === 'leader');
     if (leaders.some((leader) => isLevel(leader, views))) return undefined;
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
@@ -34,6 +36,12 @@ export function heal(group: Group, wanted: NodeId | undefined): Broken | undefin
     rule: 'Liveness',
     message: `after ${ROUNDS_MAX} rounds no leader has brought all members to its commit index`,
   };
+}
+
+/** A leader of the last release repeats its probe of a member that has lost entries, without a pause, until its next heartbeat. */
+function repeatsProbes({ views, setup }: Group): boolean {
+  const isLedByOlder = views.some(({ id, role }) => role === 'leader' && setup.older.includes(id));
+  return isLedByOlder && views.some(({ lost }) => lost.length > 0);
 }
 
 /** The promise holds for a voter of a fixed group whose members are whole and still have all entries in their logs. */

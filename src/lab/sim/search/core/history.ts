@@ -1,6 +1,7 @@
 /** Remembers what the members of the world `core` have shown, and checks the guarantees of Raft (figure 3 of the paper) after each step. */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
-import type { NodeId } from '#src/consensus/raft/types.ts';
+import { endsBefore } from '#src/consensus/raft/doubt.ts';
+import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
 import type { Effect, Input, View } from './member.ts';
@@ -19,6 +20,8 @@ export class History {
   reads: readonly { on: NodeId; id: number; least: number }[] = [];
   /** The votes that have left their voters. */
   votes: readonly { voter: NodeId; term: number; candidate: NodeId }[] = [];
+  /** The configurations under which the newest entry was committed. */
+  deciders: readonly Configuration[] = [];
   termMax = 1;
   crashes = 0;
   hasLostWrite = false;
@@ -35,13 +38,15 @@ export class History {
   /** `views` has the member's new view already. */
   judge(input: Input, before: View, effect: Effect, views: readonly View[]): Broken | undefined {
     const { view } = effect;
+    const { committed } = this;
     this.#note(input, view);
     return (
       this.#oneLeader(view) ??
       this.#newTerm(view) ??
       this.#oneVote(effect) ??
-      this.#sameCommits(before, view, views) ??
+      this.#sameCommits(before, view) ??
       this.#completeLeaders(views) ??
+      (this.committed !== committed || view.lost.length > 0 ? this.#durable(views) : undefined) ??
       (view.log === before.log ? undefined : matchingLogs(view, views)) ??
       this.#freshReads(effect) ??
       soundDisk(view) ??
@@ -86,7 +91,7 @@ export class History {
     return undefined;
   }
 
-  #sameCommits(before: View, view: View, views: readonly View[]): Broken | undefined {
+  #sameCommits(before: View, view: View): Broken | undefined {
     const { id, log, commit, term } = view;
     if (commit === before.commit && log === before.log && this.committed.length > 0) return undefined;
     const known = Math.min(commit, this.committed.length);
@@ -99,14 +104,23 @@ export class History {
     if (commit === known) return undefined;
     this.committed = log.slice(0, commit);
     this.committedIn = this.committed.map((_, at) => this.committedIn[at] ?? (at === 0 ? 1 : term));
-    // A disk counts although it lacks the entry only if it had called this very entry durable.
-    const name = log[commit - 1];
-    const has = (member: NodeId): boolean =>
-      views.some(
-        (one) => one.id === member && (nameAt(one.disk, commit) === name || one.lost.includes(`${commit} ${name}`)),
-      );
-    if (hasQuorum(before.configuration, has) || hasQuorum(view.configuration, has)) return undefined;
-    return broken('Durability', `${id} commits entry ${commit} (${name}), and no quorum has it on disk`);
+    // The step may have appended a configuration behind the one that decided.
+    this.deciders = [before.configuration, view.configuration];
+    return undefined;
+  }
+
+  /** The newest committed entry, and so every one, stays with a quorum. */
+  #durable(views: readonly View[]): Broken | undefined {
+    const { committed } = this;
+    const [index, name] = [committed.length, committed.at(-1)];
+    if (index <= 1 || name === undefined) return undefined;
+    const keeps = (id: NodeId): boolean => views.some((one) => one.id === id && keepsEntry(one, index, name));
+    if (this.deciders.some((configuration) => hasQuorum(configuration, keeps))) return undefined;
+    const keepers = views.filter(({ id }) => keeps(id)).map(({ id }) => id);
+    return broken(
+      'Durability',
+      `entry ${index} (${name}) is committed, and no quorum keeps it: only ${keepers.join(', ') || 'nobody'}`,
+    );
   }
 
   #completeLeaders(views: readonly View[]): Broken | undefined {
@@ -135,6 +149,18 @@ export class History {
     }
     return undefined;
   }
+}
+
+/**
+ * A member keeps an entry that is on its disk. The only excuse for one that is not: its disk has lost this very entry, and its note of
+ * damage or doubt reaches that far, or it has the entry in memory again.
+ */
+function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, name: string): boolean {
+  if (nameAt(disk, index) === name) return true;
+  if (!lost.includes(`${index} ${name}`)) return false;
+  if (log[index - 1] === name || (impaired && index <= (disk.repairTo ?? 0))) return true;
+  const entry = { index, term: Number.parseInt(name, 10) };
+  return doubt !== undefined && !endsBefore(entry, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
 }
 
 function matchingLogs(view: View, views: readonly View[]): Broken | undefined {

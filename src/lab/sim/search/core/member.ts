@@ -1,5 +1,6 @@
 /** One member of the world `core`: the real Raft core, its disk, and the work that a replica does between them. */
 import { isFault, messageOf } from '#src/base/fault.ts';
+import type { Doubt } from '#src/consensus/raft/doubt.ts';
 import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
 import type { Configuration, Entry, Message, NodeId, Ready, Role, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { brokenRules } from '../../consensus/rules.ts';
@@ -27,8 +28,10 @@ export interface View {
   readonly writes: number;
   readonly isInstalling: boolean;
   readonly impaired: boolean;
-  readonly doubt: { index: number; term: number } | undefined;
-  readonly mayLoseWrite: boolean;
+  /** `answers`: how far the inquiry has come. */
+  readonly doubt: { index: number; term: number; answers: number } | undefined;
+  /** The number of entries in the last batch, if the disk may lose it. */
+  readonly batchEntries: number;
   readonly isHandingOver: boolean;
   /** The number of reads that this process has begun. */
   readonly reads: number;
@@ -52,6 +55,10 @@ export interface Blueprint {
 }
 
 const encoder = new TextEncoder();
+
+function answersOf({ answeredRounds = 0, lacking }: Partial<Doubt>): number {
+  return 8 * Math.min(2, answeredRounds) + (lacking?.size ?? 0);
+}
 
 export class Member {
   view: View;
@@ -300,8 +307,8 @@ export class Member {
       writes: this.#writes.length,
       isInstalling: this.#installing !== undefined,
       impaired: raft.impaired,
-      doubt: doubt && { index: doubt.index, term: doubt.term },
-      mayLoseWrite: this.#lastBatch !== undefined,
+      doubt: doubt && { index: doubt.index, term: doubt.term, answers: answersOf(doubt) },
+      batchEntries: this.#lastBatch?.entries.length ?? 0,
       isHandingOver: raft.transferee !== undefined,
       reads: this.#reads,
     };

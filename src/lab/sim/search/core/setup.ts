@@ -60,35 +60,61 @@ export type CoreStep = Action | Delivery | { do: 'heal'; hub?: NodeId };
 export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
 
-const CHANCES: Readonly<Record<Feature, number>> = {
-  proposals: 0.6,
-  heartbeats: 0.5,
-  changes: 0.45,
-  snapshots: 0.25,
-  transfers: 0.25,
-  reads: 0.25,
-  crashes: 0.4,
-  'slow disks': 0.4,
-  'small messages': 0.35,
-  'torn writes': 0.15,
-  'a lost write': 0.3,
-  damage: 0.12,
-  'no pre-vote': 0.4,
-  missing: 0.4,
-  'one clock': 0.15,
-  leases: 0.6,
-};
+/** A part of the protocol, with the chances of the features that concern it, and the sizes at which it is of interest. */
+interface Theme {
+  chances: Partial<Record<Feature, number>>;
+  voters: readonly number[];
+  terms: readonly number[];
+}
+
+/** The chance of a feature that a theme does not name. */
+const OTHER_CHANCE = 0.12;
+const THEMES: readonly Theme[] = [
+  { chances: { changes: 1, missing: 0.6, 'no pre-vote': 0.7 }, voters: [3, 4, 5, 5, 5], terms: [2, 2, 3, 4] },
+  {
+    chances: { 'a lost write': 0.9, 'slow disks': 0.7, crashes: 0.7, proposals: 0.7, changes: 0.3, 'no pre-vote': 0.7 },
+    voters: [3, 3, 3, 5],
+    terms: [3, 3, 4],
+  },
+  {
+    chances: {
+      missing: 0.6,
+      'small messages': 0.6,
+      proposals: 0.6,
+      heartbeats: 0.6,
+      snapshots: 0.3,
+      'no pre-vote': 0.3,
+    },
+    voters: [3, 3, 5],
+    terms: [4, 5, 6],
+  },
+  {
+    chances: {
+      reads: 0.6,
+      transfers: 0.6,
+      crashes: 0.6,
+      'slow disks': 0.5,
+      proposals: 0.6,
+      'one clock': 0.5,
+      leases: 0.7,
+    },
+    voters: [3, 3, 4],
+    terms: [3, 4],
+  },
+  { chances: Object.fromEntries(FEATURES.map((name) => [name, 0.5])), voters: [3, 4, 5, 6, 7], terms: [3, 4, 5, 6] },
+];
 
 /** Each setup has only some features: a fault that needs three of them is rarely met among all (Groce et al., "Swarm testing", 2012). */
 export function drawSetup(prng: Prng): CoreSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
-  const features = new Set(FEATURES.filter((feature) => prng.chance(CHANCES[feature])));
+  const theme = pick(THEMES);
+  const features = new Set(FEATURES.filter((feature) => prng.chance(theme.chances[feature] ?? OTHER_CHANCE)));
   features.delete(features.has('one clock') ? 'no pre-vote' : 'leases');
   if (features.has('leases')) features.add('reads');
   if (features.has('torn writes')) features.add('slow disks');
   const hasChanges = features.has('changes');
-  const voters = pick([3, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7]);
-  const learners = hasChanges ? Math.min(7 - voters, pick(voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 1])) : 0;
+  const voters = pick(theme.voters);
+  const learners = hasChanges ? Math.min(7 - voters, pick(voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 0, 1])) : 0;
   const joiners = hasChanges && voters + learners < 7 && prng.chance(0.15) ? 1 : 0;
   // Two members of the older release can elect a second leader while the voters change (docs/LIMITS.md).
   const olderCount = prng.chance(0.2) && !features.has('missing') ? 1 + prng.below(hasChanges ? 1 : voters - 1) : 0;
@@ -96,8 +122,8 @@ export function drawSetup(prng: Prng): CoreSetup {
     ...{ voters, learners, joiners },
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
     features: FEATURES.filter((feature) => features.has(feature)),
-    termMax: pick([2, 3, 3, 4, 5, 6]),
-    entriesMax: pick(hasChanges ? [5, 6, 8] : [3, 4, 5, 6]),
+    termMax: pick(theme.terms),
+    entriesMax: pick(hasChanges ? [5, 5, 6, 8] : [3, 4, 5]),
     crashesMax: pick([2, 4, 8]),
   };
 }

@@ -1,5 +1,4 @@
-/** Sketches the state of the world `core` for the guided search: who stands, leads or is hurt, with which log, and what is committed. */
-import { isVoter } from '#src/consensus/raft/configuration.ts';
+/** Sketches the state of the world `core` for the guided search, and says how near to harm it is. No verdict rests on this. */
 import type { Situation } from '../world.ts';
 import type { Group } from './group.ts';
 import type { View } from './member.ts';
@@ -22,34 +21,70 @@ function shapeOf(log: readonly string[]): string {
 const isActive = ({ role }: View): boolean => role === 'leader' || role === 'candidate';
 const isHurt = ({ impaired, doubt, lost }: View): boolean => impaired || doubt !== undefined || lost.length > 0;
 
-export function situationOf({ views, history }: Group): Situation {
-  const { committed, leaders, reads } = history;
+/** One sketch for all would have too many situations to try any twice, so a setup with a lost write has its own. */
+export function situationOf(group: Group): Situation {
+  const { views, history, setup } = group;
+  const { name, worth = 1 } = setup.features.includes('a lost write') ? ofLogs(group) : ofElections(group);
+  const termsLeft = Math.max(0, Math.min(2, setup.termMax - history.termMax));
+  // Harm needs a term in which it can happen.
+  const isDecided = history.leaders[setup.termMax] !== undefined && views.filter(isActive).length < 2;
+  return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
+}
+
+/** Who stands, leads or is hurt, with which log, and what is committed. */
+function ofElections({ views, history: { committed, leaders, reads } }: Group): Situation {
   const parts: string[] = [];
-  let [rivals, longest] = [0, views[0]!];
+  let [rivals, longest, isNearMiss] = [0, views[0]!, false];
+  for (const view of views) if (view.log.length > longest.log.length) longest = view;
   for (const view of views) {
-    if (view.log.length > longest.log.length) longest = view;
     if (isActive(view) || isHurt(view)) rivals += 1;
     else if (!view.isInstalling) continue;
-    parts.push(sketchOf(view, views));
+    const { id, role, term, log, writes, isHandingOver, isInstalling } = view;
+    const backers = role === 'candidate' ? views.filter((one) => one.votedFor === id && one.term === term) : [];
+    const deciding = backers.filter((one) => longest.configuration.voters.includes(one.id)).length;
+    const office = isActive(view) ? `${role[0]}${term}${writes > 0 ? 'w' : ''}${isHandingOver ? 'h' : ''}` : '';
+    parts.push(
+      `${office} ${backers.length}${deciding} ${isHurt(view) ? 'd' : ''}${isInstalling ? 's' : ''} ${shapeOf(log)}`,
+    );
+    // The term has a leader, and by the newest voters this candidate has a majority, too.
+    isNearMiss ||= leaders[term] !== undefined && 2 * deciding > longest.configuration.voters.length;
   }
-  // A change of voters is dangerous where the new voters have voted for somebody else.
-  const backers = views.map((one) => (one.role === 'candidate' ? `${backersOf(one, longest, views)}` : '')).sort();
-  const stale = reads.some(({ least }) => least === committed.length) ? 'r' : '';
+  const reading = reads.some(({ least }) => least === committed.length) ? 'r' : '';
   return {
-    name: `${parts.sort().join('|')} ${backers.join('')} ${shapeOf(committed)} ${leaders.length}${stale}`,
+    name: `${parts.sort().join('|')} ${shapeOf(committed)} ${leaders.length}${reading}`,
     // Harm needs rivals, and something to lose.
-    worth: 3 ** Math.min(2, rivals) * 2 ** Math.min(8, committed.length + longest.log.length),
+    worth: 2 ** Math.min(2, rivals) * 1.5 ** Math.min(8, committed.length + longest.log.length) * (isNearMiss ? 16 : 1),
   };
 }
 
-function sketchOf(view: View, views: readonly View[]): string {
-  const { role, term, log, doubt, impaired, lost, writes, isInstalling, isHandingOver } = view;
-  const office = isActive(view) ? `${role[0]}${term}${writes > 0 ? 'w' : ''}${isHandingOver ? 'h' : ''}` : '';
-  const votes = role === 'candidate' ? views.filter((one) => one.votedFor === view.id && one.term === term).length : '';
-  const hurt = `${impaired ? 'i' : ''}${doubt === undefined ? '' : `d${doubt.index}`}${lost.length > 0 ? 'l' : ''}`;
-  return `${office} ${votes} ${hurt}${isInstalling ? 's' : ''} ${shapeOf(log)}`;
+/** How long the logs are in memory and on disk, what the last batch has, and how far a doubt has come. */
+function ofLogs({ views, history: { committed } }: Group): Situation {
+  const parts = new Set<string>();
+  const leader = views.find(({ role }) => role === 'leader');
+  let worth = 1;
+  for (const { role, log, disk, batchEntries, doubt, lost, configuration, writes } of views) {
+    const durable = disk.prefix.length + disk.entries.length;
+    const loss =
+      lost.length === 0 ? '' : `${configuration.voters.length}-${lost.length} ${doubt?.index}.${doubt?.answers}`;
+    // Of a member that merely follows, only the end of its log is of interest.
+    const batch = role === 'leader' ? `l${durable}` : batchEntries > 1 ? 'b' : writes > 1 ? 'w' : '';
+    parts.add(`${log.length}${batch} ${loss}`);
+    // The leader is behind this member on its own disk.
+    const isAhead = leader !== undefined && leader.writes > 0 && log.length === leader.log.length && role !== 'leader';
+    if (lost.length === 0) worth = Math.max(worth, (batch === 'b' || batch === 'w' ? 3 : 1) * (isAhead ? 2 : 1));
+    else worth = Math.max(worth, worthOfLoss({ log, lost, doubt }, views, committed));
+  }
+  return { name: `${[...parts].sort().join('|')} ${committed.length}`, worth };
 }
 
-function backersOf({ id, term }: View, { configuration }: View, views: readonly View[]): number {
-  return views.filter((one) => one.votedFor === id && one.term === term && isVoter(configuration, one.id)).length;
+/** A lost entry matters if few members have it, and it is committed or its leader still counts on it. */
+function worthOfLoss(
+  { log, lost, doubt }: Pick<View, 'log' | 'lost' | 'doubt'>,
+  views: readonly View[],
+  committed: readonly string[],
+): number {
+  const has = (names: readonly string[]): boolean => lost.includes(`${log.length + 1} ${names[log.length]}`);
+  const isCounted = has(committed) || views.some((one) => one.role === 'leader' && has(one.log));
+  if (!isCounted || 2 * views.filter((one) => has(one.log)).length >= views.length) return 1;
+  return doubt === undefined ? 200 : 8 + 8 * doubt.answers;
 }

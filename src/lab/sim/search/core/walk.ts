@@ -15,7 +15,9 @@ const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(value
 export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void> {
   const ids = group.views.map(({ id }) => id);
   const actChance = pick([0.03, 0.1, 0.25], prng);
-  for (let spells = 1 + prng.below(5); spells > 0; spells -= 1) {
+  // Most walks leave out some kinds of actions, so that the others have time to take effect.
+  const kinds = group.kinds.filter((kind) => KINDS[kind].weight > 0 && prng.chance(0.65));
+  for (let spells = 1 + prng.below(4); spells > 0; spells -= 1) {
     const weather = new Weather(ids, prng);
     const busyDisks = weather.awake.filter(() => prng.chance(0.8));
     for (let steps = 1 + prng.below(6 * ids.length); steps > 0; steps -= 1) {
@@ -25,7 +27,7 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
           group.mail.draw(weather, prng) ??
           diskStep(group, busyDisks, prng));
       if (next !== undefined) yield next;
-      else yield* act(group, weather.awake, prng);
+      else yield* act(group, kinds, weather.awake, prng);
     }
   }
   if (!prng.chance(HEAL_CHANCE)) return;
@@ -41,7 +43,8 @@ function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Act
 }
 
 function* act(
-  { views, kinds, setup, history }: Group,
+  { views, setup, history }: Group,
+  kinds: readonly Kind[],
   awake: readonly NodeId[],
   prng: Prng,
 ): Generator<Action, void, void> {
@@ -51,9 +54,9 @@ function* act(
   let sum = 0;
   for (const view of present)
     for (const kind of kinds) {
-      if (KINDS[kind].weight === 0 || !isPossible(kind, view, setup, history)) continue;
-      // A leader gets some time to work.
-      const weight = KINDS[kind].weight * (kind === 'time-out' && isLed ? 0.3 : 1);
+      if (!isPossible(kind, view, setup, history)) continue;
+      // A leader gets some time to work, and a member in doubt asks soon.
+      const weight = KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
       if (prng.chance(weight / (sum += weight))) chosen = { kind, view };
     }
   if (chosen === undefined) return;

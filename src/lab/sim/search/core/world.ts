@@ -12,20 +12,19 @@ import type { Blueprint } from './member.ts';
 import { CoreRun } from './run.ts';
 import { describe, drawSetup, simpler, type CoreSetup, type CoreStep, type Feature } from './setup.ts';
 
-const small = (termMax: number, entriesMax: number, crashesMax: number, ...features: Feature[]): CoreSetup => ({
-  ...{ voters: 3, learners: 0, joiners: 0, older: [] },
-  ...{ features, termMax, entriesMax, crashesMax },
+const small = (voters: number, termMax: number, entriesMax: number, ...features: Feature[]): CoreSetup => ({
+  ...{ voters, learners: 0, joiners: 0, older: [] },
+  ...{ features, termMax, entriesMax, crashesMax: 1 },
 });
 
+/** The first term and the first entry are those with which every member begins. */
 const SMALL: readonly CoreSetup[] = [
-  small(2, 2, 0, 'no pre-vote'),
-  small(2, 2, 0),
-  small(2, 3, 0, 'no pre-vote', 'proposals'),
-  small(2, 2, 1, 'no pre-vote', 'crashes', 'slow disks'),
-  small(3, 2, 0, 'no pre-vote'),
-  small(3, 2, 0, 'no pre-vote', 'missing'),
-  small(2, 4, 0, 'no pre-vote', 'changes'),
-  small(2, 2, 1, 'no pre-vote', 'a lost write'),
+  small(3, 2, 2),
+  small(2, 3, 3, 'no pre-vote', 'missing'),
+  small(2, 2, 3, 'no pre-vote', 'proposals', 'crashes', 'slow disks'),
+  small(2, 3, 2, 'no pre-vote', 'a lost write'),
+  small(3, 2, 2, 'no pre-vote', 'crashes'),
+  small(3, 3, 2, 'no pre-vote'),
 ];
 
 export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
@@ -33,7 +32,7 @@ export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
   return {
     name: 'core',
     marks: [...RAFT_MARKS, ...COMPLETES_MARKS],
-    stepsPerSetup: 150_000,
+    stepsPerSetup: 100_000,
     drawSetup,
     describe,
     simpler,

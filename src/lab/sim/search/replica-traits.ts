@@ -1,0 +1,88 @@
+/** Sketches the state of the world `replicas`: a few traits of each node, one bit each. */
+import { isJoint } from '#src/consensus/raft/configuration.ts';
+import type { SimGroup } from '../consensus/group.ts';
+import type { GroupNode } from '../consensus/rules.ts';
+import type { Situation } from './world.ts';
+
+const TRAITS = {
+  'is down': 1,
+  starts: 2,
+  leads: 4,
+  stands: 8,
+  'has several writes under way': 16,
+  'installs a snapshot': 32,
+  'is in doubt': 64,
+  'is damaged': 128,
+  'changes the voters': 256,
+  'hands over': 512,
+  'lacks entries that a log has dropped': 1024,
+  'lacks entries that another log still has': 2048,
+} as const;
+
+/** The search prefers situations in which one node has several of these. */
+const RARE = [
+  TRAITS['installs a snapshot'],
+  TRAITS['is in doubt'],
+  TRAITS['is damaged'],
+  TRAITS['changes the voters'],
+  TRAITS['lacks entries that a log has dropped'],
+  TRAITS['lacks entries that another log still has'],
+];
+
+export function traitsOf({ nodes, isForeign }: SimGroup): number[] {
+  const all: number[] = [];
+  // A core of one's own shows only its role.
+  for (const node of nodes.values())
+    all.push(ownTraits(node, isForeign) | (isForeign ? 0 : lagOf(node, nodes.values())));
+  return all;
+}
+
+function ownTraits({ process }: GroupNode, isForeign: boolean): number {
+  if (process?.replica === undefined) return process === undefined ? TRAITS['is down'] : TRAITS.starts;
+  const { raft, state } = process.replica;
+  const { role, log } = raft;
+  const office = role === 'leader' ? TRAITS.leads : role === 'follower' ? 0 : TRAITS.stands;
+  if (isForeign) return office;
+  return (
+    office |
+    (log.lastIndex - log.persistedIndex > 1 ? TRAITS['has several writes under way'] : 0) |
+    (state.snapshotReceiver.installing === undefined ? 0 : TRAITS['installs a snapshot']) |
+    (raft.doubt === undefined ? 0 : TRAITS['is in doubt']) |
+    (raft.impaired ? TRAITS['is damaged'] : 0) |
+    (role === 'leader' && isJoint(raft.configuration) ? TRAITS['changes the voters'] : 0) |
+    (raft.transferee === undefined ? 0 : TRAITS['hands over'])
+  );
+}
+
+function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
+  if (raft === undefined) return 0;
+  const { lastIndex } = raft.log;
+  let [isDropped, isKept] = [false, false];
+  for (const { raft: other } of others) {
+    if (other === undefined || other.log.lastIndex <= lastIndex) continue;
+    if (other.log.firstIndex > lastIndex + 1) isDropped = true;
+    else isKept = true;
+  }
+  if (!isDropped) return 0;
+  return (
+    TRAITS['lacks entries that a log has dropped'] | (isKept ? TRAITS['lacks entries that another log still has'] : 0)
+  );
+}
+
+export function situationOf(group: SimGroup): Situation {
+  const all = traitsOf(group);
+  const rarest = Math.max(...all.map((traits) => RARE.filter((trait) => traits & trait).length));
+  // Nodes with equal traits count once, or five nodes would have too many situations to try any twice.
+  return { name: [...new Set(all)].sort((a, b) => a - b).join(), worth: 5 ** rarest };
+}
+
+export function inWords(group: SimGroup): string {
+  const all = traitsOf(group);
+  const lines = [...group.nodes.values()].map(({ id, process }, at) => {
+    const words = Object.entries(TRAITS).flatMap(([name, bit]) => (all[at]! & bit ? [name] : []));
+    const raft = group.isForeign ? undefined : process?.replica?.raft;
+    const where = raft && ` (term ${raft.currentTerm}, log to ${raft.log.lastIndex}, commit ${raft.commitIndex})`;
+    return `${id} ${words.join(', ') || 'follows'}${where ?? ''}`;
+  });
+  return lines.join('; ');
+}

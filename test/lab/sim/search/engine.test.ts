@@ -1,0 +1,81 @@
+/** The engine of the search, on a world that is a combination lock: only one long row of digits opens it. */
+import test from 'ava';
+import { Coverage } from '#src/lab/sim/search/coverage.ts';
+import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
+import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
+import { search } from '#src/lab/sim/search/search.ts';
+import type { Branching, World } from '#src/lab/sim/search/world.ts';
+
+const CODE = [3, 1, 4, 1, 5, 9, 2, 6, 5, 3];
+const OPENED = { rule: 'Closed', message: 'the lock is open' };
+const advanced = (right: number, digit: number): number => (digit === CODE[right] ? right + 1 : 0);
+
+function lock({ showsProgress }: { showsProgress: boolean }): World<null, number> {
+  return {
+    name: 'lock',
+    marks: ['half open', 'jammed'],
+    stepsPerSetup: 50_000,
+    drawSetup: () => null,
+    describe: () => 'ten digits',
+    begin(_setup, mark) {
+      let right = 0;
+      return {
+        get broken() {
+          return right === CODE.length ? OPENED : undefined;
+        },
+        walk: (prng) => Array.from({ length: 5 }, () => prng.below(10)),
+        take(digit) {
+          right = advanced(right, digit);
+          if (right === 5) mark('half open');
+          return true;
+        },
+        situation: () => ({ name: showsProgress ? `${right}` : '' }),
+        tell: (digit) => `dial ${digit}`,
+      };
+    },
+  };
+}
+
+const once = { seed: 1, seconds: Infinity, usedSeconds: (): number => 0, setups: 1 };
+
+test('guidance finds what chance does not; the finding is shrunk and told', async (t) => {
+  t.is((await search([lock({ showsProgress: false })], once)).finding, undefined);
+  const world = lock({ showsProgress: true });
+  const { finding, searched } = await search([world], once);
+  t.deepEqual(searched[0]?.coverage.marksMissed, ['jammed']);
+  const padded = { world: 'lock', setup: null, steps: [7, 7, ...(finding!.steps as number[]), 7], broken: OPENED };
+  const smallest = (await shrunk(world, padded, () => false))!;
+  t.deepEqual(smallest.steps, CODE);
+  const { lines } = await storyOf(world, smallest);
+  t.deepEqual([lines[0], lines[1], lines.at(-1)], ['lock: ten digits', '   1. dial 3', '✘ Closed: the lock is open']);
+});
+
+test('the search ends when its processor time is used up', async (t) => {
+  let seconds = 0;
+  const options = { seed: 1, seconds: 50, usedSeconds: (): number => (seconds += 1) };
+  const { searched } = await search([lock({ showsProgress: false })], options);
+  t.is(searched[0]?.coverage.setups, 1);
+});
+
+test('the exhaustive search visits each state once, and says when it has not seen all', (t) => {
+  const state = (right: number, bound: number): Branching<number> => ({
+    broken: right === CODE.length ? OPENED : undefined,
+    key: `${right}`,
+    options: 0n,
+    steps: () => [0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
+    after(digit) {
+      const next = advanced(right, digit);
+      return next === right || next > bound ? undefined : state(next, bound);
+    },
+  });
+  const coverage = new Coverage([]);
+  t.deepEqual(visitAll(state(0, 7), { coverage, isOver: () => false }), { isComplete: true });
+  t.is(coverage.states, 8);
+  t.deepEqual(visitAll(state(0, 10), { coverage, isOver: () => false }).found?.steps, CODE);
+  const endless = (count: number): Branching<number> => ({
+    ...state(0, 0),
+    key: `${count}`,
+    after: () => endless(count + 1),
+  });
+  t.deepEqual(visitAll(endless(0), { coverage, isOver: () => true }), { isComplete: false });
+});

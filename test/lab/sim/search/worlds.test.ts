@@ -1,0 +1,65 @@
+/** The search over the real consensus: it finds nothing in this release, and it finds what is planted. */
+import { readdirSync, readFileSync } from 'node:fs';
+import test from 'ava';
+import { usedSeconds } from '#src/cli/sim/search.ts';
+import { simCommand } from '#src/cli/sim/sim.ts';
+import { WORLDS, type Code } from '#src/cli/sim/worlds.ts';
+import { coreWorld } from '#src/lab/sim/search/core/world.ts';
+import { Coverage } from '#src/lab/sim/search/coverage.ts';
+import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
+import { replay } from '#src/lab/sim/search/finding.ts';
+import { search } from '#src/lab/sim/search/search.ts';
+import type { Finding } from '#src/lab/sim/search/world.ts';
+import { isLong } from '../seeds.ts';
+
+const DAY_MS = 86_400_000;
+
+for (const [name, setups, stepsPerSetup] of [
+  ['core', 16, 10_000],
+  ['replicas', 4, 150],
+] as const) {
+  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+    const world = { ...(await WORLDS[name]!.load({})), stepsPerSetup };
+    const { finding, searched } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups });
+    t.is(finding?.broken, undefined);
+    t.true(searched[0]!.coverage.marksReached.length > 20, 'it gets somewhere');
+  });
+}
+
+test.serial('all states of a small group are sound, and one of them is not with a planted mistake', async (t) => {
+  const setup = coreWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
+  const visit = (world: ReturnType<typeof coreWorld>): ReturnType<typeof visitAll<never>> =>
+    visitAll(
+      world.small!.begin(setup, () => undefined),
+      { coverage: new Coverage([]), isOver: () => false },
+    ) as never;
+  t.deepEqual(visit(coreWorld()), { isComplete: true });
+  const planted = coreWorld({ mutations: ['leader-counts-unsynced'] });
+  const { found } = visit(planted);
+  t.is(found?.broken.rule, 'Durability');
+  t.is((await replay(planted, { setup, steps: found!.steps })).broken?.rule, 'Durability', 'it replays on plain cores');
+});
+
+// Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
+const cases = new URL('cases/', import.meta.url);
+for (const file of readdirSync(cases)) {
+  test.serial(`the case ${file} fails with its mistake, and passes without`, async (t) => {
+    const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as Finding & { code: Code };
+    const play = async (code: Code): Promise<string | undefined> =>
+      (await replay(await WORLDS[saved.world]!.load(code), saved)).broken?.rule;
+    t.is(await play(saved.code), saved.broken.rule);
+    t.is(await play({}), undefined);
+  });
+}
+
+if (isLong) {
+  const seed = `${Math.floor(Date.now() / DAY_MS)}`;
+  for (const flags of [
+    ['--seed', seed, '--minutes', '5'],
+    ['--exhaustive', '--minutes', '10'],
+    ['--mutants', '--seconds', '300'],
+  ])
+    test.serial(`kontiki sim --search ${flags.join(' ')}`, async (t) =>
+      t.is(await simCommand(['--search', ...flags]), 0),
+    );
+}
