@@ -113,6 +113,7 @@ const LONGEST = [
   'e2e/tour',
   'e2e/one-cluster',
   'e2e/replicated',
+  'e2e/procedures',
   'lab/local',
 ];
 function inOrder() {
