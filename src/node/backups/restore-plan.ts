@@ -77,7 +77,7 @@ export function planSteps(facts: RestoreFacts): Step[] {
     ...stop.pods,
     ...deletions.awaitGone,
     ...volumes.afterClaims,
-    ...writesOf(moves, deletions.disowned),
+    ...writesOf(moves, deletions.disowned, stop.paused),
     ...volumes.release,
     ...resume,
   ];
@@ -133,10 +133,10 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
   const inBackup = new Set(wanted.map(({ title }) => title));
   const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaim(item))));
   // An interrupted run may have deleted a younger Pod, or taken the owner from a younger object.
-  for (const item of keepsNew ? itemsOf(facts.interrupted?.objects ?? [], to) : []) {
-    const there = present.get(item.title);
+  for (const item of itemsOf(facts.interrupted?.objects ?? [], to)) {
+    const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
-    else if (isPod(item)) younger.set(item.title, item);
+    else if (keepsNew && isPod(item)) younger.set(item.title, item);
   }
   const targets = inOrder([...wanted, ...[...younger.values()].filter(({ title }) => !inBackup.has(title))]);
   const owners = new Set([...targets.map(keyOf), ...facts.outsideOwners]);
@@ -221,7 +221,10 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
     const isLeftOver = heldIn(volume, to) && !named.has(name) && !isParked(volume, 'saved', to);
     const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
     const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideOf(volume)?.claim : undefined);
-    if (claim !== undefined) steps.afterClaims.push({ type: 'park', claim, volume: name });
+    // Reserved by name alone, it would be bound to the next claim of that name.
+    const isBound = (volume.spec?.claimRef?.uid ?? '') !== '';
+    if (claim !== undefined)
+      (isBound ? steps.afterClaims : steps.reserve).unshift({ type: 'park', claim, volume: name });
     else if (isUnusedFill(volume, to) && !named.has(name))
       steps.unused.push({ type: 'dropUnused', volume: name, id: volume.spec?.csi?.volumeHandle ?? name });
   }
@@ -230,6 +233,8 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
 
 interface Stop {
   pauses: Step[];
+  /** The keys of those workloads. */
+  paused: ReadonlySet<string>;
   pods: Step[];
   /** The uids of the Pods that end. */
   ending: string[];
@@ -258,16 +263,32 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   }
   for (const { now, item } of moves)
     if (now && mayDeleteClaims(now, deleted.has(now) ? undefined : item)) paused.add(now);
+  // Also one that has no Pod at this moment: with its next Pod it would create the claim itself.
+  const coming = moves.flatMap(({ claim }) =>
+    claim === undefined || claim.type === 'keep' ? [] : [nameOf(claim.item)],
+  );
+  for (const one of ours) if ([...names, ...coming].some((name) => createsClaim(one, name))) paused.add(one);
   const ending = live.filter((one) => isPod(one) && ownersOf(one).some((owner) => paused.has(owner)));
   const resumed = [...ours].filter((one) => (paused.has(one) || isPaused(one.object)) && !deleted.has(one));
   return {
     stop: {
       pauses: [...paused].map((one) => ({ type: 'pause', target: targetOf(one) })),
+      paused: new Set([...paused].map(keyOf)),
       pods: claims.length === 0 ? [] : [{ type: 'stopPods', claims: claims.map(targetOf), stops: [...stops] }],
       ending: [...users, ...ending].map(uidOf),
     },
     resume: resumed.map((one) => ({ type: 'resume', target: targetOf(one) })),
   };
+}
+
+function createsClaim({ kind, object }: Stored, claim: string): boolean {
+  if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
+  const { replicas = 1, ordinals: { start = 0 } = {}, volumeClaimTemplates = [] } = (object as StatefulSet).spec ?? {};
+  const [, prefix, ordinal] = /^(.*)-(\d+)$/.exec(claim) ?? [];
+  const isWanted = Number(ordinal) >= start && Number(ordinal) < start + replicas;
+  return (
+    isWanted && volumeClaimTemplates.some(({ metadata }) => `${metadata?.name}-${object.metadata?.name}` === prefix)
+  );
 }
 
 /** Whether the retention policy of a StatefulSet would delete claims when it becomes `next`, or is deleted. */
@@ -314,7 +335,7 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
   };
 }
 
-function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>): Step[] {
+function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused: ReadonlySet<string>): Step[] {
   const [writes, owns]: [Step[], Step[]] = [[], []];
   for (const { item, now, fields, isRecreated, claim } of moves) {
     if (item === undefined) continue;
@@ -323,7 +344,9 @@ function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>): Step[]
     const fate = claim?.type === 'create' && { fate: claim.fate };
     if (isCreated) writes.push({ type: 'create', item, ...(isRecreated && { replaces: fields }), ...fate });
     else if (fields.length > 0) writes.push({ type: 'update', item, fields });
-    if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now)))
+    // A paused StatefulSet retains its claims, so its controller takes its references off them.
+    const isLetGo = isClaim(item) && item.owners.some((owner) => paused.has(ownerKey(owner)));
+    if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now) || isLetGo))
       owns.push({ type: 'own', item });
   }
   return [...writes, ...owns];

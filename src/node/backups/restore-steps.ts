@@ -128,7 +128,9 @@ export function previewOf(steps: readonly Step[]): Preview {
     ],
     hasWork: steps.some(isWork),
     ...(save && { savesAs: save.number }),
-    setAside: all('park').map(({ claim, volume }) => ({ claim, volume })),
+    setAside: all('park')
+      .map(({ claim, volume }) => ({ claim, volume }))
+      .toSorted((a, b) => (a.claim < b.claim ? -1 : 1)),
     ...(forget && { forgets: { saved: forget.numbers, volumes: forgotten } }),
   };
 }

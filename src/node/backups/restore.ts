@@ -198,7 +198,7 @@ async function observe(
   const isResumed =
     last?.isFinished === false && last.source === source && last.namespaceUid === existing?.metadata.uid;
   const first = isResumed ? states.find(({ number }) => number === (last.continues ?? last.number)) : undefined;
-  const objects = first !== undefined && keepsNew ? (await readSaved(client, to, first)).objects : [];
+  const objects = first !== undefined && (keepsNew || keepsVolumes) ? (await readSaved(client, to, first)).objects : [];
   const all = [...wanted, ...itemsOf(live ?? [], to)];
   const nodes = (await client.list<Node>(NODES, { isLean: true })).items;
   return {
