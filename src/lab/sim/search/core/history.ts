@@ -1,5 +1,5 @@
 /** Remembers what the members of the world `core` have shown, and checks the guarantees of Raft (figure 3 of the paper) after each step. */
-import { hasQuorum } from '#src/consensus/raft/configuration.ts';
+import { hasQuorum, isJoint } from '#src/consensus/raft/configuration.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
 import type { Broken } from '../world.ts';
@@ -48,6 +48,8 @@ export class History {
       this.#completeLeaders(views) ??
       (this.committed !== committed || view.lost.length > 0 ? this.#durable(views) : undefined) ??
       (view.log === before.log ? undefined : matchingLogs(view, views)) ??
+      bothMajorities(before, view, views) ??
+      removedStayOut(before, view) ??
       this.#freshReads(effect) ??
       soundDisk(view) ??
       effect.broken
@@ -161,6 +163,24 @@ function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, n
   if (log[index - 1] === name || (impaired && index <= (disk.repairTo ?? 0))) return true;
   const entry = { index, term: Number.parseInt(name, 10) };
   return doubt !== undefined && !endsBefore(entry, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
+}
+
+/** A leader commits a joint configuration with a majority of the old voters and one of the new (Raft §6). */
+function bothMajorities(before: View, { id, commit }: View, views: readonly View[]): Broken | undefined {
+  if (before.role !== 'leader' || commit === before.commit || !isJoint(before.configuration)) return undefined;
+  const index = before.log.findLastIndex((name) => name.includes('&')) + 1;
+  const name = before.log[index - 1]!;
+  if (index <= before.commit || index > commit || views.find((one) => one.id === id)?.term !== before.term) return undefined;
+  const keeps = (member: NodeId): boolean => views.some((one) => one.id === member && keepsEntry(one, index, name));
+  if (hasQuorum(before.configuration, keeps)) return undefined;
+  return broken('Durability', `${id} commits the joint configuration ${name} without both majorities`);
+}
+
+/** A copy of a removed member's disk could vote a second time. */
+function removedStayOut(before: View, { id, role, configuration }: View): Broken | undefined {
+  if (role !== 'leader' || configuration === before.configuration) return undefined;
+  const back = configuration.learners.find((one) => before.configuration.removed?.includes(one));
+  return back === undefined ? undefined : broken('Removed members', `${id} adds ${back} again, which was removed`);
 }
 
 function matchingLogs(view: View, views: readonly View[]): Broken | undefined {

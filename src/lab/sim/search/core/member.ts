@@ -73,6 +73,8 @@ export class Member {
   #installing: { from: NodeId; offer: Offer } | undefined;
   #lost: readonly string[] = [];
   #reads = 0;
+  /** The ids under which this process has asked the leader for reads. */
+  #asked: number[] = [];
   /** The tick of the common clock up to which the core was told the time. */
   #tick = 0;
   #sent: CoreLetter[] = [];
@@ -119,11 +121,20 @@ export class Member {
       const seen = { role: before.role, term: before.term, commit: before.commit, configuration, lastTerm };
       const [message] = brokenRules(this.#raft, raft === this.#raft ? seen : undefined, Infinity);
       if (message !== undefined) broken = { rule: 'Rules of Raft', message };
+      broken ??= this.#strangeAnswer(input);
     } catch (error) {
       if (isFault(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: messageOf(error) };
       else broken = { rule: 'Assertion', message: `${before.id} ends: ${messageOf(error)}` };
     }
     return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
+  }
+
+  /** The ids of reads begin anew with each process. */
+  #strangeAnswer(input: Input): Broken | undefined {
+    if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
+    const { message, to } = input.letter;
+    if (message.type !== 'readIndexReply' || this.#asked.includes(message.id) || this.view.role === 'leader') return undefined;
+    return { rule: 'Linearizable reads', message: `${to} takes the answer to a read of an earlier process for its own` };
   }
 
   #catchUp(now: number): void {
@@ -201,6 +212,7 @@ export class Member {
     this.#writes = [];
     this.#lastBatch = this.#installing = undefined;
     this.#reads = 0;
+    this.#asked = [];
     return this.#blueprint.start({ ...this.#disk, entries: [...this.#disk.entries] }, this.#life);
   }
 
@@ -287,6 +299,7 @@ export class Member {
 
   #send(messages: Ready['messages']): void {
     const { id, sends } = this.#blueprint;
+    for (const { message } of messages) if (message.type === 'readIndex') this.#asked.push(message.id);
     for (const { to, message } of messages) this.#sent.push(letterOf(id, to, sends?.(message) ?? message));
   }
 

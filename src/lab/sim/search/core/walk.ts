@@ -79,7 +79,7 @@ function actionOf(kind: Kind, view: View, views: readonly View[], prng: Prng): A
 
 function changeOf({ configuration }: View, others: readonly NodeId[], prng: Prng): ConfigurationChange {
   const members = membersOf(configuration);
-  const joiner = others.find((id) => !members.includes(id) && configuration.removed?.includes(id) !== true);
+  const joiner = others.find((id) => !members.includes(id));
   if (joiner !== undefined && prng.chance(0.5)) return { type: 'addLearner', id: joiner, address: joiner };
   if (prng.chance(0.1)) return { type: 'remove', id: pick(members, prng) };
   const voters = members.toSorted();
