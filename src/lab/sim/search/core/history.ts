@@ -170,7 +170,8 @@ function bothMajorities(before: View, { id, commit }: View, views: readonly View
   if (before.role !== 'leader' || commit === before.commit || !isJoint(before.configuration)) return undefined;
   const index = before.log.findLastIndex((name) => name.includes('&')) + 1;
   const name = before.log[index - 1]!;
-  if (index <= before.commit || index > commit || views.find((one) => one.id === id)?.term !== before.term) return undefined;
+  if (index <= before.commit || index > commit || views.find((one) => one.id === id)?.term !== before.term)
+    return undefined;
   const keeps = (member: NodeId): boolean => views.some((one) => one.id === member && keepsEntry(one, index, name));
   if (hasQuorum(before.configuration, keeps)) return undefined;
   return broken('Durability', `${id} commits the joint configuration ${name} without both majorities`);

@@ -133,8 +133,12 @@ export class Member {
   #strangeAnswer(input: Input): Broken | undefined {
     if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
     const { message, to } = input.letter;
-    if (message.type !== 'readIndexReply' || this.#asked.includes(message.id) || this.view.role === 'leader') return undefined;
-    return { rule: 'Linearizable reads', message: `${to} takes the answer to a read of an earlier process for its own` };
+    if (message.type !== 'readIndexReply' || this.#asked.includes(message.id) || this.view.role === 'leader')
+      return undefined;
+    return {
+      rule: 'Linearizable reads',
+      message: `${to} takes the answer to a read of an earlier process for its own`,
+    };
   }
 
   #catchUp(now: number): void {
