@@ -1,7 +1,7 @@
 /**
  * The procedures of docs/repair.md and docs/operations.md that remove or replace something, one after the other on three machines. A
- * program keeps files on a replicated and a local-path volume; after each procedure a new Pod must find all of them. `npm test` runs
- * those that are marked as short, `test:long` all. Upgrades replace only the program: package.test.ts has them.
+ * program keeps files on a replicated and a local-path volume; after each procedure a new Pod must find all of them. It takes
+ * minutes, so only `test:long` runs it. Upgrades replace only the program: package.test.ts has them.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
@@ -12,7 +12,6 @@ import { missingHere } from '#src/volumes/process/device.ts';
 import { canMakeNetns, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
-import { isLong } from '../lab/sim/seeds.ts';
 
 const PORTS: Record<string, number> = { a: 6443, b: 6543, c: 6643 };
 const claim = (name: string, className: string): string =>
@@ -133,13 +132,12 @@ interface Procedure {
   /** The heading in the manual. */
   section: string;
   what: string;
-  isShort?: true;
   run(site: Site): Promise<unknown>;
 }
 
 const PROCEDURES: Procedure[] = [
   {
-    ...{ section: 'Restore a namespace', what: 'in place, and --undo', isShort: true },
+    ...{ section: 'Restore a namespace', what: 'in place, and --undo' },
     async run(site) {
       await site.kontiki('backup', 'now');
       const then = site.files;
@@ -159,7 +157,7 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'A lost disk', what: 'remove all but the named folders', isShort: true },
+    ...{ section: 'A lost disk', what: 'remove all but the named folders' },
     async run(site) {
       const [, list = ''] = /remove all but ([^.]*)\./.exec(pageOf('repair.md')) ?? [];
       const kept = [...list.matchAll(/`(\w+)`/g)].map(([, name]) => name);
@@ -283,7 +281,6 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       const backups = { schedule: '0 3 1 1 *', directory: site.path('backups'), node: 'a', rehearse: false };
       await site.kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', JSON.stringify({ spec: { backups } }));
       for (const procedure of PROCEDURES) {
-        if (!isLong && procedure.isShort !== true) continue;
         await site.healthy();
         await site.write();
         await procedure.run(site);
