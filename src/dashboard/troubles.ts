@@ -71,13 +71,16 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
       const state = ready?.status === 'False' ? 'NotReady' : 'Silent';
       return [{ ...named, severity: 'bad', state, reason, sinceMs: timeOf(ready?.lastTransitionTime, node) }];
     }
-    const problems = problemsOf(node).map((problem): Trouble => ({
-      ...named,
-      severity: 'bad',
-      state: 'Problem',
-      reason: problemText(problem),
-      sinceMs: problem.sinceMs,
-    }));
+    // A shortage has its own condition, below.
+    const problems = problemsOf(node)
+      .filter(({ part }) => part !== 'pressure')
+      .map((problem): Trouble => ({
+        ...named,
+        severity: 'bad',
+        state: 'Problem',
+        reason: problemText(problem),
+        sinceMs: problem.sinceMs,
+      }));
     const pressures = (conditions ?? [])
       .filter(
         ({ type, status, reason }) =>

@@ -213,7 +213,9 @@ function createOnce(log: Log): (what: string, act: () => void) => void {
     try {
       act();
     } catch (error) {
-      log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
+      // Without root the host's folder is out of reach: a limit, not a failure.
+      const isLimit = (error as NodeJS.ErrnoException).code === 'EACCES' && process.getuid?.() !== 0;
+      if (!isLimit) log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
       if (told.has(what)) return;
       told.add(what);
       log.warn(what, { error: messageOf(error) });

@@ -7,9 +7,12 @@ import type { Log } from '#src/base/ports/clock.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import { writeClusterFile } from './cluster-files.ts';
+import { open } from 'node:fs/promises';
 
 export const PROBLEMS_FILE = 'problems.json';
 const LOOK_MS = 2000;
+/** The file is padded to this size, so that a full disk has room for the news that it is full. */
+const RESERVED_BYTES = 8192;
 
 /** Call it once the node holds the lock of the directory. The file is updated until the process ends. */
 export function keepProblemsFile(data: string, log: Log): void {
@@ -23,12 +26,26 @@ export function keepProblemsFile(data: string, log: Log): void {
       remedy: 'Check the free space and the permissions of the data directory.',
     },
     async look() {
-      const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2)}\n`;
+      const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2).padEnd(RESERVED_BYTES - 1)}\n`;
       if (text === written) return;
-      await writeClusterFile(path, text);
+      await writeClusterFile(path, text).catch(async (error: unknown) => {
+        await overwrite(path, text).catch(() => undefined); // The first error says more.
+        throw error;
+      });
       written = text;
     },
   }).start(0);
+}
+
+/** Uses the blocks that the file has. */
+async function overwrite(path: string, text: string): Promise<void> {
+  const file = await open(path, 'r+');
+  try {
+    await file.writeFile(text);
+    await file.truncate(Buffer.byteLength(text));
+  } finally {
+    await file.close();
+  }
 }
 
 /** What the node of this directory wrote last. */

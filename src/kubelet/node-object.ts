@@ -28,6 +28,13 @@ import type { Lease } from '#src/api/objects/namespace.ts';
 import { observe } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
+const PRESSURE: ProblemKind = {
+  part: 'pressure',
+  effect: 'Pods are evicted from this node, and few or none are placed there.',
+  remedy: 'Free memory, disk space or process ids. The node takes Pods again 5 minutes after the shortage has ended.',
+  afterMs: 0,
+};
+
 const RUNTIME_DOWN: ProblemKind = {
   part: 'container-runtime',
   effect: 'No container starts or stops on this node, and it is not ready.',
@@ -175,6 +182,8 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
     (error: unknown) => `container runtime is down: ${messageOf(error)}`,
   );
   observe(log.problems, RUNTIME_DOWN, notReady);
+  const pressures = options.pressures();
+  observe(log.problems, PRESSURE, pressures.map(({ message }) => message).join('; ') || undefined);
   if (notReady === undefined || engine.info === undefined) engine.info = await runtime.info();
   if (notReady === undefined) engine.images = await options.images.list();
   if (options.isGoingDown()) notReady = 'node is shutting down';
@@ -184,7 +193,7 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
       limits: [...limits, ...(await config.limits())],
       // The limits come first: to look for them may find problems.
       problems: log.problems.list(),
-      pressures: options.pressures(),
+      pressures,
       notReady,
       wallMs: clock.wallMs(),
     },

@@ -108,6 +108,30 @@ export const BREAKAGES: Breakage[] = [
     ...{ cause: /the rules of Services were removed/, serves: true, concernsServices: true },
   },
   {
+    title: 'the chain of a Service is flushed',
+    apply: async ({ sh }) => (
+      await sh(`${NFT} flush chain ip $(${NFT} list tables | grep -o 'kontiki-[0-9a-f]*$') r1`),
+      NOTHING
+    ),
+    serves: true,
+  },
+  {
+    title: 'the bridge and the links of all Pods are deleted',
+    apply: async ({ sh }) => (
+      await sh("for link in $(ip -o link | grep -o ' kt[0-9a-f]*'); do ip link del $link; done"),
+      NOTHING
+    ),
+    ...{ cause: /the link .* was removed/, serves: true, concernsServices: true },
+  },
+  {
+    title: 'the routes to Pods are deleted',
+    apply: async ({ sh }) => (
+      await sh("for pod in $(ip route | grep -o '^[0-9.]* '); do ip route del $pod; done"),
+      NOTHING
+    ),
+    ...{ cause: /the link or route of the Pod/, serves: true, concernsServices: true },
+  },
+  {
     title: 'forwarding is switched off',
     apply: async ({ sh }) => (await sh('echo 0 > /proc/sys/net/ipv4/ip_forward'), NOTHING),
     ...{ cause: /ip_forward was set to 0/, serves: true, concernsServices: true },

@@ -10,7 +10,16 @@ const SERVICES = [...NETWORK, 'dns', 'conntrack', 'load-balancers', 'kernel-sett
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   Service: SERVICES,
   Ingress: ['ingress-proxy', 'ingress-routes', 'ingress-certificates', 'pod-network', 'pod-routes'],
-  Pod: [...SERVICES, 'container-runtime', 'kubelet', 'host-ports', 'plugins', 'image-credentials', 'volumes'],
+  Pod: [
+    ...SERVICES,
+    'container-runtime',
+    'pressure',
+    'kubelet',
+    'host-ports',
+    'plugins',
+    'image-credentials',
+    'volumes',
+  ],
 };
 const LISTED_MAX = 5;
 

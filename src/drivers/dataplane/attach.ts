@@ -31,7 +31,10 @@ const setting = (family: 'ipv4' | 'ipv6', device: string, name: string): string 
  * The commands for a second address. Without one IPv6 is off: through the address that each link gives itself Pods would get past
  * all policies.
  */
-function secondFamily({ ip, ip6 }: PodAttachment, { device, network }: Link): { inside: string[]; outside: string[] } {
+function secondFamily(
+  { ip, ip6 }: PodAttachment,
+  { device, network }: HostSide,
+): { inside: string[]; outside: string[] } {
   const { ipv6 } = network;
   if (ip6 === undefined || !ipv6) return { inside: [], outside: [] };
   return {
@@ -47,6 +50,20 @@ function secondFamily({ ip, ip6 }: PodAttachment, { device, network }: Link): { 
     ],
   };
 }
+
+type HostSide = Pick<Link, 'device' | 'network'>;
+
+const hostSideIpv4 = ({ ip }: PodAttachment, { device, network }: HostSide): string[] => [
+  `link set dev ${device} up`,
+  `route replace ${ip}/32 dev ${device} scope link src ${network.nodeIp}`,
+  `neighbour replace ${ip} lladdr ${podMac(ip)} dev ${device} nud permanent`,
+];
+
+/** The commands of `ip` for the host's end of an existing link. Pure. */
+export const hostSideOf = (pod: PodAttachment, link: HostSide): string[] => [
+  ...hostSideIpv4(pod, link),
+  ...secondFamily(pod, link).outside,
+];
 
 const batch = (program: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : `${program} -batch - <<'END'\n${lines.join('\n')}\nEND\n`;
@@ -66,18 +83,14 @@ export interface Link {
 /** The shell script that connects a Pod, or brings its link to what it should be. Pure. */
 export function attachScript(programs: Programs, pod: PodAttachment, link: Link): string {
   const { ip, nsenter } = programs;
-  const { device, mtu, network } = link;
+  const { device, mtu } = link;
   const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1] ?? '';
   const second = secondFamily(pod, link);
   const hasSecond = second.inside.length > 0;
   const mac = podMac(pod.ip);
   const entered = `${nsenter} --net=${pod.netnsPath}`;
   const make = `link add ${device} mtu ${mtu} address ${HOST_MAC} type veth peer name eth0 mtu ${mtu} address ${mac} netns ${pid}`;
-  const outside = [
-    `link set dev ${device} up`,
-    `route replace ${pod.ip}/32 dev ${device} scope link src ${network.nodeIp}`,
-    `neighbour replace ${pod.ip} lladdr ${mac} dev ${device} nud permanent`,
-  ];
+  const outside = hostSideIpv4(pod, link);
   const inside = [
     'link set dev lo up',
     'link set dev eth0 up',

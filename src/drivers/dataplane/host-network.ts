@@ -74,6 +74,17 @@ export function keepForwarding({ ipv6 }: NodeNetwork, log: Log): void {
   reportRestored(log, 'net.ipv6.conf.all.forwarding was set to 0');
 }
 
+/** The same for one link. Returns true if it was off. */
+export function keepLinkForwarding(device: string): boolean {
+  const file = `/proc/sys/net/ipv4/conf/${device}/forwarding`;
+  try {
+    return set(file, '1');
+  } catch (error) {
+    if (existsSync(file)) throw error;
+    return false; // The link has just gone.
+  }
+}
+
 /**
  * Makes missing routes again. Another cluster of this host may have the same ranges; when it goes, the kernel drops the
  * routes with its bridge.

@@ -1,30 +1,22 @@
 /**
  * The data plane of a privileged node: a routed point-to-point veth per Pod, host routes, and
  * Services as nftables maps. The same for every container engine.
- * Read next: attach.ts (the link of a Pod), host-network.ts (bridge and settings), service-families.ts (Services),
+ * Read next: pod-links.ts (the links of Pods), host-network.ts (bridge and settings), service-families.ts (Services),
  * routes.ts (other machines), policy-program.ts, self-test.ts.
  */
-import { readlink } from 'node:fs/promises';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import type { Dataplane, NodeNetwork, PodAttachment, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NodeNetwork, TestResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/clock.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, messageOf } from '#src/base/fault.ts';
 import { createAnnouncer, createFlowCleaner, createHealthChecks } from './announcer.ts';
-import { attach } from './attach.ts';
+import { createPodLinks, type PodLinks } from './pod-links.ts';
+import { reportRestored } from './restored.ts';
 import { findProgram, run } from '../system/commands.ts';
-import { deviceOf, devicePrefix } from './devices.ts';
+import { devicePrefix } from './devices.ts';
 import { familyOf } from './family.ts';
 import { createHostPortProgram, type HostPortRules } from './host-port-rules.ts';
-import {
-  hasDevice,
-  hasKernelIpv6,
-  ipBatch,
-  ipv6TableOf,
-  keepForwarding,
-  keepOwnRoutes,
-  prepareHost,
-} from './host-network.ts';
-import { createOwnership, hasIpv6, removeClusterNetwork, type Ownership } from './remains.ts';
+import { hasDevice, hasKernelIpv6, ipBatch, keepForwarding, keepOwnRoutes, prepareHost } from './host-network.ts';
+import { createOwnership, removeClusterNetwork, type Ownership } from './remains.ts';
 import { createPaths, createRouteKeeper } from './routes.ts';
 import { createWireguard, type Wireguard } from './wireguard.ts';
 import { createServiceFamilies } from './service-families.ts';
@@ -34,6 +26,11 @@ import { tableName } from './ruleset.ts';
 import { createPodView, selfTestService } from './self-test.ts';
 import { attempt, observe } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+
+const NOT_REPAIRED: ProblemKind = {
+  part: 'pod-network',
+  effect: 'Some Pods on this node have no network.',
+};
 
 const UNREACHED: ProblemKind = {
   part: 'pod-routes',
@@ -97,20 +94,6 @@ function subnetsOfHost(hostIp: string | undefined): string[] {
   return found.length === 0 && hostIp !== undefined ? [`${hostIp}/32`] : found;
 }
 
-/** The process that holds the network namespace of a Pod. It must not be the network of the machine. */
-async function holderOf(pod: PodAttachment): Promise<string> {
-  const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1];
-  assert(pid, `netns path ${pod.netnsPath} is not /proc/<pid>/ns/net`);
-  // A Pod's address and default route in the machine's own network would cut the machine off.
-  if ((await readlink(pod.netnsPath)) === (await readlink('/proc/self/ns/net')))
-    throw new Fault(
-      'DATAPLANE_NAMESPACE',
-      `process ${pid} of pod ${pod.podUid} has no network namespace of its own`,
-      'later',
-    );
-  return pid;
-}
-
 async function factsOf(wireguard: Wireguard): Promise<{ publicKey?: string; wireguardPort?: number }> {
   const publicKey = await wireguard.publicKey();
   const wireguardPort = publicKey === undefined ? undefined : await wireguard.port?.();
@@ -118,20 +101,6 @@ async function factsOf(wireguard: Wireguard): Promise<{ publicKey?: string; wire
     ...(publicKey === undefined ? {} : { publicKey }),
     ...(wireguardPort === undefined ? {} : { wireguardPort }),
   };
-}
-
-/** The link of a Pod as far as it is there. */
-async function linkOf(
-  pod: PodAttachment,
-  { clusterId }: NodeNetwork,
-): Promise<{ device: string; isThere: boolean; isStale: boolean; losesIpv6: boolean }> {
-  const pid = await holderOf(pod);
-  const device = deviceOf(clusterId, pod.podUid);
-  const hasLink = hasDevice(device);
-  const isStale = hasLink && !hasDevice('eth0', pid);
-  const isThere = hasLink && !isStale;
-  const losesIpv6 = isThere && pod.ip6 === undefined && hasIpv6(ipv6TableOf(pid, 'if_inet6'), 'eth0');
-  return { device, isThere, isStale, losesIpv6 };
 }
 
 /** Create the routed data plane; `findTools` must have found all programs. */
@@ -153,17 +122,26 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   const health = createHealthChecks(log);
   const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
   const policies = createPolicyProgram(tools.nft, hostPorts, log);
-  const podView = createPodView({ nsenter: tools.nsenter, attach: connect });
+  const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
+  // The self-test replaces its link by itself.
+  const [links, ownLink] = [linksOf(), linksOf()];
+  const podView = createPodView({ nsenter: tools.nsenter, attach: (pod) => ownLink.attach(pod, known()) });
   let hasPassed = false;
+  let hasFailed = false;
 
   function known(): NodeNetwork {
     assert(network, 'prepareNode comes before every other call of the data plane');
     return network;
   }
 
-  async function connect(pod: PodAttachment): Promise<void> {
-    const link = { ...(await linkOf(pod, known())), mtu: await paths.uplinkMtu(), network: known() };
-    if (!(await attach(tools, pod, link))) log.info('node ports do not answer on 127.0.0.1', { device: link.device });
+  /** Puts back what other programs have removed of this node's network. */
+  async function repair(): Promise<void> {
+    const bridge = devicePrefix(known().clusterId);
+    const isGone = !hasDevice(bridge);
+    // After a failed test it may also be down, or lack its address.
+    if (isGone || hasFailed) await prepareHost(tools.ip, known());
+    if (isGone) reportRestored(log, `the link ${bridge} was removed`);
+    await links.repair(known());
   }
 
   /** Does work that only the owner of the data plane may do. */
@@ -205,7 +183,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     useCarrier: () => false,
     async attachPod(pod) {
       try {
-        await connect(pod);
+        await links.attach(pod, known());
         log.problems.ended(NOT_ATTACHED);
       } catch (error) {
         log.problems.failed(NOT_ATTACHED, messageOf(error));
@@ -216,9 +194,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       await hostPorts.connected(pod);
     },
     async detachPod(podUid) {
-      const device = deviceOf(known().clusterId, podUid);
       hostPorts.disconnected(podUid);
-      if (hasDevice(device)) await run(tools.ip, ['link', 'del', 'dev', device]);
+      await links.detach(podUid, known());
     },
     applyServices: (wanted, nodeIps = [], around) =>
       asOwner('applies rules', async () => {
@@ -231,10 +208,12 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     async selfTest(request) {
       if (ended) return PENDING;
       if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;
+      await attempt(log, NOT_REPAIRED, repair);
       const results = await podView.test(known(), request);
+      hasFailed = results.services.result === 'failed';
       hasPassed = results.services.result === 'passed';
       if (ended) podView.close();
-      if (results.services.result !== 'failed') return results;
+      if (!hasFailed) return results;
       firewalls.lookSoon();
       return owns() || !(await lacksSelfTest(tools.nft, known())) ? results : PENDING;
     },

@@ -23,8 +23,10 @@ import { observe } from '#src/base/problems.ts';
  * does not show.
  */
 const RENEW_MS = 600_000;
-/** The same while parts are left out: a little less than the time after which unchanged rules are applied again. */
-const REDUCED_RENEW_MS = 25_000;
+/** The same for a small table, and while parts are left out: a little less than the time after which unchanged rules are applied again. */
+const SOON_RENEW_MS = 25_000;
+/** A table with up to so many ports is cheap to write. */
+const SMALL_TABLE_MAX = 500;
 const STAMP_MAX = 2 ** 31;
 
 export interface ServiceProgram {
@@ -100,7 +102,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   return {
     async apply(network, services) {
       const known = table;
-      const isDue = performance.now() - wroteAllMs > (reduction === undefined ? RENEW_MS : REDUCED_RENEW_MS);
+      const isDue = performance.now() - wroteAllMs > (reduction === undefined ? RENEW_MS : SOON_RENEW_MS);
       if (known === undefined || isDue) return await writeAll(network, services);
       // The content of the kernel's table is unknown until the write has ended.
       table = undefined;
@@ -108,7 +110,8 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
         const wanted = reduction === undefined ? services : reduced(services, reduction);
         const text = changeText(network, await sliced(known.updateSteps(wanted)), family);
         if (text !== '') await write(text);
-        if (text !== '' || (await isIntact(network)) === true) {
+        const isRenewed = services.length <= SMALL_TABLE_MAX && performance.now() - wroteAllMs > SOON_RENEW_MS;
+        if (!isRenewed && (text !== '' || (await isIntact(network)) === true)) {
           table = known;
           return;
         }

@@ -195,7 +195,7 @@ export function createEvictor(options: {
   async function evictOne(now: HostRoom, shortage: Shortage, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
-      log.warn('this machine runs short, and no Pod may be ended for it', { shortage, words }, NO_VICTIM);
+      log.warn('this machine runs short, and no Pod may be ended for it', { shortage, why: words.trim() }, NO_VICTIM);
       return;
     }
     if (!(await mates.isTurnOf(rankOf(victim), shortage))) return;

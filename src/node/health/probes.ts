@@ -15,6 +15,7 @@ import type { Probe } from './self-tests.ts';
 /** In a new cluster the Services of the API and of DNS are made a moment after the first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
 const PENDING: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
+const RESTART = 'If the process hangs, kill it: the node starts another.';
 const ANSWER_MS = 5000;
 /** The telemetry process starts after the Pods, and a question would start it at once. */
 const TELEMETRY_FIRST_MS = 15_000;
@@ -63,7 +64,9 @@ export function networkProbe(parts: {
 
 export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'> {
   return {
-    tests: { ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.' } },
+    tests: {
+      ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.', remedy: RESTART },
+    },
     async run() {
       const target = ingress.probeTarget();
       if (target === undefined)
@@ -78,7 +81,14 @@ export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
   return {
     firstMs: TELEMETRY_FIRST_MS,
     // The process gives way to all others, so on a busy machine it may be late.
-    tests: { telemetry: { part: 'telemetry', effect: 'This node stores no metrics, logs or traces.', afterMs: 8000 } },
+    tests: {
+      telemetry: {
+        part: 'telemetry',
+        effect: 'This node stores no metrics, logs or traces.',
+        remedy: RESTART,
+        afterMs: 8000,
+      },
+    },
     run: async () => ({
       telemetry: await resultOf(
         'a write by the telemetry process',

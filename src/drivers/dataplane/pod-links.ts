@@ -1,0 +1,104 @@
+/** The links of this node's Pods: makes them, removes them, and puts back what another program has undone on the host's side. */
+import { readFileSync, readlinkSync } from 'node:fs';
+import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { assert, Fault } from '#src/base/fault.ts';
+import { createSequences } from '#src/base/loop.ts';
+import { run } from '../system/commands.ts';
+import { attach, hostSideOf } from './attach.ts';
+import { deviceOf } from './devices.ts';
+import { hasDevice, ipBatch, ipv6TableOf, keepLinkForwarding } from './host-network.ts';
+import { hasIpv6 } from './remains.ts';
+import { reportRestored } from './restored.ts';
+import { routedRanges } from './routes.ts';
+
+export interface PodLinks {
+  /** Idempotent. */
+  attach(pod: PodAttachment, network: NodeNetwork): Promise<void>;
+  detach(podUid: string, network: NodeNetwork): Promise<void>;
+  /** Starts no program while all is in place. */
+  repair(network: NodeNetwork): Promise<void>;
+}
+
+export function createPodLinks(options: {
+  tools: { ip: string; nsenter: string };
+  uplinkMtu: () => Promise<number>;
+  log: Log;
+}): PodLinks {
+  const { tools, log } = options;
+  /** With the identity of the namespace: after the Pod's end its process id may belong to another program. */
+  const attached = new Map<string, { pod: PodAttachment; namespace: string }>();
+  const inSequence = createSequences();
+
+  async function connect(pod: PodAttachment, network: NodeNetwork): Promise<void> {
+    const namespace = readlinkSync(pod.netnsPath);
+    const link = { ...linkOf(pod, namespace, network), mtu: await options.uplinkMtu(), network };
+    if (!(await attach(tools, pod, link))) log.info('node ports do not answer on 127.0.0.1', { device: link.device });
+    attached.set(pod.podUid, { pod, namespace });
+  }
+
+  async function repairOne(podUid: string, network: NodeNetwork): Promise<void> {
+    const { pod, namespace } = attached.get(podUid) ?? {};
+    if (pod === undefined || namespaceOf(pod) !== namespace) return void attached.delete(podUid);
+    if (routed().has(`${pod.ip}/32`)) return;
+    const device = deviceOf(network.clusterId, podUid);
+    // The inside of a link that is still there is the Pod's own business.
+    if (hasDevice(device)) await ipBatch(tools.ip, hostSideOf(pod, { device, network }));
+    else await connect(pod, network);
+    reportRestored(log, `the link or route of the Pod at ${pod.ip} was removed`);
+  }
+
+  return {
+    attach: (pod, network) => inSequence(pod.podUid, () => connect(pod, network)),
+    detach: (podUid, { clusterId }) =>
+      inSequence(podUid, async () => {
+        attached.delete(podUid);
+        const device = deviceOf(clusterId, podUid);
+        if (hasDevice(device)) await run(tools.ip, ['link', 'del', 'dev', device]);
+      }),
+    async repair(network) {
+      const there = routed();
+      const failures: unknown[] = [];
+      for (const [podUid, { pod }] of attached) {
+        if (!there.has(`${pod.ip}/32`))
+          await inSequence(podUid, () => repairOne(podUid, network)).catch((error: unknown) => failures.push(error));
+        else if (keepLinkForwarding(deviceOf(network.clusterId, podUid)))
+          reportRestored(log, `forwarding on the link of the Pod at ${pod.ip} was switched off`);
+      }
+      if (failures.length > 0) throw failures[0];
+    },
+  };
+}
+
+const routed = (): ReadonlyMap<string, string> => routedRanges(readFileSync('/proc/self/net/route', 'utf8'));
+
+function namespaceOf({ netnsPath }: PodAttachment): string | undefined {
+  try {
+    return readlinkSync(netnsPath);
+  } catch {
+    return undefined; // The Pod has ended.
+  }
+}
+
+/** The link of a Pod as far as it is there. */
+function linkOf(
+  pod: PodAttachment,
+  namespace: string,
+  { clusterId }: NodeNetwork,
+): { device: string; isThere: boolean; isStale: boolean; losesIpv6: boolean } {
+  const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1];
+  assert(pid, `netns path ${pod.netnsPath} is not /proc/<pid>/ns/net`);
+  // A Pod's address and default route in the machine's own network would cut the machine off.
+  if (namespace === readlinkSync('/proc/self/ns/net'))
+    throw new Fault(
+      'DATAPLANE_NAMESPACE',
+      `process ${pid} of pod ${pod.podUid} has no network namespace of its own`,
+      'later',
+    );
+  const device = deviceOf(clusterId, pod.podUid);
+  const hasLink = hasDevice(device);
+  const isStale = hasLink && !hasDevice('eth0', pid);
+  const isThere = hasLink && !isStale;
+  const losesIpv6 = isThere && pod.ip6 === undefined && hasIpv6(ipv6TableOf(pid, 'if_inet6'), 'eth0');
+  return { device, isThere, isStale, losesIpv6 };
+}
