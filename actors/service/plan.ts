@@ -43,10 +43,23 @@ export interface ServiceInput {
   zoneOf?: ((node: string) => string | undefined) | undefined;
 }
 
-export function planSlices({ service, pods, slices, endpoints, zoneOf }: ServiceInput): SlicesPlan {
+export function planSlices(input: ServiceInput): SlicesPlan {
+  const plan = planWanted(input);
+  const { deletionTimestamp, uid } = input.service.metadata;
+  if (deletionTimestamp === undefined) return plan;
+  // A Service that a finalizer holds still gets traffic, so its endpoints follow its Pods. Nothing is created or taken back: the garbage
+  // collector may be deleting or orphaning what the Service owns.
+  const isOwn = (object: EndpointSlice | Endpoints | undefined): boolean =>
+    object !== undefined && controllerOf(object)?.uid === uid;
+  const isUpdate = (slice: EndpointSlice): boolean =>
+    input.slices.some((one) => one.metadata.name === slice.metadata.name && isOwn(one));
+  const endpoints = isOwn(input.endpoints) ? plan.endpoints : undefined;
+  return { create: [], update: plan.update.filter(isUpdate), remove: plan.remove.filter(isOwn), endpoints };
+}
+
+function planWanted({ service, pods, slices, endpoints, zoneOf }: ServiceInput): SlicesPlan {
   const owned = slices.filter((slice) => slice.metadata.labels?.[MANAGED_BY] === MANAGER);
   const existing = owned.filter((slice) => slice.metadata.deletionTimestamp === undefined);
-  if (service.metadata.deletionTimestamp !== undefined) return NOTHING;
   if (!hasEndpoints(service)) return { ...NOTHING, remove: existing };
 
   const create: EndpointSlice[] = [];

@@ -274,11 +274,9 @@ function healthOf({ newest }: Scene, { metadata }: Pod): string {
 }
 
 /** A text that says what has to happen before the Pod can be made. */
-function newPod({ set, claimOf, current, newest }: Scene, ordinal: number): NewPod | string {
-  const { updateStrategy, ordinals } = set.spec ?? {};
-  const partition = updateStrategy?.rollingUpdate?.partition ?? 0;
-  const isOld = updateStrategy?.type !== 'OnDelete' && ordinal < (ordinals?.start ?? 0) + partition;
-  const revision = isOld ? current : newest;
+function newPod(scene: Scene, ordinal: number): NewPod | string {
+  const { set, claimOf, current, newest } = scene;
+  const revision = isBeforeRollout(scene, ordinal) ? current : newest;
   const pod = podAt(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name ?? '' });
   const claims = claimsAt(set, ordinal);
   for (const { metadata } of claims) {
@@ -287,6 +285,26 @@ function newPod({ set, claimOf, current, newest }: Scene, ordinal: number): NewP
       return `claim ${metadata.name ?? ''} to be gone`;
   }
   return { pod, claims: claims.filter(({ metadata }) => claimOf(metadata.name ?? '') === undefined) };
+}
+
+/**
+ * Whether a missing Pod comes back with the template from before the rollout. With a partition that alone decides. Without one the
+ * rollout has come down to the Pods that still have the old template, and a stuck rollout must not spread to a Pod that is lost.
+ */
+function isBeforeRollout(scene: Scene, ordinal: number): boolean {
+  const { set, pods, current, newest } = scene;
+  const { updateStrategy, ordinals } = set.spec ?? {};
+  const first = ordinals?.start ?? 0;
+  if (updateStrategy?.type === 'OnDelete' || current === newest) return false;
+  if (updateStrategy?.rollingUpdate !== undefined)
+    return ordinal < first + (updateStrategy.rollingUpdate.partition ?? 0);
+  const has = (pod: Pod, { metadata }: ControllerRevision): boolean =>
+    pod.metadata.labels?.[REVISION_HASH_LABEL] === metadata.name;
+  const above = pods.filter((pod) => (ordinalOf(set, pod) ?? -1) > ordinal);
+  if (pods.some((pod) => (ordinalOf(set, pod) ?? Infinity) < ordinal && has(pod, newest))) return false;
+  // In parallel a Pod that is not ready is replaced out of turn, as long as the new template works.
+  const isOrdered = set.spec?.podManagementPolicy !== 'Parallel';
+  return above.some((pod) => (has(pod, newest) ? !isAvailable(scene, pod) : isOrdered && has(pod, current)));
 }
 
 function shrink(scene: Scene, { surplus }: Ranks): Steps {
@@ -329,7 +347,7 @@ function update(scene: Scene, { first, end, kept }: Ranks): Steps {
     if (isRunningAndReady(pod)) {
       if (lost >= most) continue;
       lost += 1;
-    }
+    } else if (isBeforeRollout(scene, ordinal)) continue;
     pods.push(pod);
   }
   if (pods.length > 0) return { state: 'updating', intents: [{ kind: 'deletePods', pods, ended: false }] };

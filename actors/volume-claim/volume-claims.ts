@@ -22,6 +22,7 @@ import {
 import { formatTime, withCondition, deepEqual } from '#src/api/object.ts';
 import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity.ts';
 import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
+import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { keyOf, objectKey } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -87,7 +88,12 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
   const isComplete = metadata.annotations?.[BIND_COMPLETED] !== undefined;
   const state = isComplete ? 'bound' : 'binding';
   if (!isProtected) return { state, intents: [{ kind: 'protectClaim' }] };
-  if ((spec.volumeName ?? '') === '') return planUnbound(facts);
+  if ((spec.volumeName ?? '') === '') {
+    // The copy of a claim of another cluster has the annotations of that one, and a volume of its own.
+    if (!isComplete || metadata.labels?.[HOME_LABEL] !== undefined) return planUnbound(facts);
+    const message = `Bound claim has lost reference to PersistentVolume. Set spec.volumeName, or remove the annotation ${BIND_COMPLETED} to get a new, empty volume.`;
+    return lost(claim, 'ClaimLost', message);
+  }
   if (volume === undefined) {
     const message = 'Bound claim has lost its PersistentVolume. Data on the volume is lost!';
     return isComplete ? lost(claim, 'ClaimLost', message) : pending();

@@ -35,6 +35,7 @@ const BOUND = { 'pv.kubernetes.io/bind-completed': 'yes' };
 
 for (const [name, facts, state, intent] of [
   ['its volume is gone', { claim: claimOf(BOUND, 'v') }, 'lost', undefined],
+  ['it was bound, and names no volume', { claim: claimOf(BOUND), volumes: [volumeOf('u1')] }, 'lost', undefined],
   ['another claim has its volume', { claim: claimOf(BOUND, 'v'), volume: volumeOf('u2') }, 'lost', undefined],
   ['a leader ended between the two writes', { claim: claimOf({}), volumes: [volumeOf('u1')] }, 'binding', 'bindClaim'],
   ['the volume is of an earlier claim', { claim: claimOf({}), volumes: [volumeOf('u0')] }, 'waitingForPod', undefined],

@@ -201,12 +201,14 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
   const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;
   const node = makerOf(informers, { driver, ability: 'attach', sidecar: isOurs ? undefined : 'csi-attacher' });
   if (node !== undefined) return { is: 'driver', node };
-  const isAble = informers
+  const abilities = informers
     .whole<CSINode>(CSI_NODES)
     .list()
-    .some((one) => abilitiesOf(one, driver).includes('attach'));
-  // A driver that attaches volumes and is away for now is waited for.
-  return { is: isAble || hasSidecar(informers, 'csi-attacher') ? 'cluster' : 'nobody' };
+    .flatMap((one) => abilitiesOf(one, driver));
+  // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs beside an
+  // attacher, now or later. A driver that attaches volumes and is away for now is waited for, too.
+  const needsNone = abilities.length > 0 && !abilities.includes('attach');
+  return { is: needsNone && !hasSidecar(informers, 'csi-attacher') ? 'nobody' : 'cluster' };
 }
 
 function volumeOf({ object, context }: Act<VolumeAttachment>): PersistentVolume | undefined {

@@ -37,11 +37,11 @@ export function defaultStatefulSet(object: StatefulSet): void {
   if (spec === undefined) return;
   spec.podManagementPolicy ??= 'OrderedReady';
   spec.updateStrategy ??= {};
+  // The type alone, as most charts write it, gets no partition. That decides which template a lost Pod gets during a rollout.
+  if (spec.updateStrategy.type === undefined) spec.updateStrategy.rollingUpdate ??= {};
   spec.updateStrategy.type ??= 'RollingUpdate';
-  if (spec.updateStrategy.type === 'RollingUpdate') {
-    spec.updateStrategy.rollingUpdate ??= {};
+  if (spec.updateStrategy.type === 'RollingUpdate' && spec.updateStrategy.rollingUpdate !== undefined)
     spec.updateStrategy.rollingUpdate.partition ??= 0;
-  }
   spec.persistentVolumeClaimRetentionPolicy ??= {};
   spec.persistentVolumeClaimRetentionPolicy.whenDeleted ??= 'Retain';
   spec.persistentVolumeClaimRetentionPolicy.whenScaled ??= 'Retain';

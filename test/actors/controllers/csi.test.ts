@@ -350,3 +350,23 @@ test('what was attached and made here is detached and deleted here, also when pr
   t.deepEqual([await l.attachments(), await l.volumes()], [[], []]);
   t.deepEqual([driver.attached.size, driver.volumes.size], [0, 0]);
 });
+
+test('an attachment counts as done without a call only when the driver has said that it attaches nothing', async (t) => {
+  const l = await lab();
+  const name = 'other.example.com';
+  const register = async (abilities: string[]): Promise<void> => {
+    const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [name]: abilities }) };
+    const body = { metadata: { annotations }, spec: { drivers: [{ name, nodeID: 'id-n1' }] } };
+    await l.run(l.admin.patch(CSI_NODES, 'n1', { type: 'merge', body }));
+    await l.pass(2_000);
+  };
+  await l.create(VOLUME_ATTACHMENTS, {
+    apiVersion: 'storage.k8s.io/v1',
+    metadata: { name: 'waits' },
+    spec: { attacher: name, nodeName: 'n1', source: { persistentVolumeName: 'some' } },
+  });
+  await register([]);
+  t.not((await l.attachments())[0]?.status?.attached, true);
+  await register(['create']);
+  t.is((await l.attachments())[0]?.status?.attached, true);
+});

@@ -222,3 +222,28 @@ test('with two families a Service has slices of each; the older form has the fir
   t.deepEqual(made(['IPv4', 'IPv6']), { slices: [`IPv4 ${four.join()}`, 'IPv6 fd00::a40:2'], older: four });
   t.deepEqual(made(['IPv6']), { slices: ['IPv6 fd00::a40:2'], older: ['fd00::a40:2'] });
 });
+
+test('a Service that a finalizer holds follows its Pods, and gets no slice back that was deleted', async (t) => {
+  const plane = await controlPlane();
+  const { admin, run, pass } = plane;
+  const place = { namespace: 'default' };
+  plane.controllers.start(1);
+  const held = service();
+  await run(admin.create(SERVICES, { ...held, metadata: { ...held.metadata, finalizers: ['example.com/hold'] } }));
+  await run(admin.create(PODS, pod('a')));
+  await pass(2_000);
+  await run(admin.delete(SERVICES, 'web', place));
+  await run(admin.delete(PODS, 'a', place));
+  await run(admin.create(PODS, pod('b')));
+  await pass(2_000);
+  t.deepEqual(
+    (await endpoints(plane)).map(({ targetRef }) => targetRef?.name),
+    ['b'],
+  );
+  t.like((await run(admin.get<Endpoints>(ENDPOINTS, 'web', place))).subsets?.[0]?.addresses, [
+    { targetRef: { name: 'b' } },
+  ]);
+  for (const { metadata } of await slices(plane)) await run(admin.delete(ENDPOINT_SLICES, metadata.name ?? '', place));
+  await pass(2_000);
+  t.deepEqual(await slices(plane), []);
+});

@@ -241,6 +241,28 @@ test('RollingUpdate: from the highest ordinal, one at a time, down to the partit
   t.like(done, { currentReplicas: 3, updatedReplicas: 3, currentRevision: done?.updateRevision ?? '' });
 });
 
+for (const podManagementPolicy of ['OrderedReady', 'Parallel'] as const)
+  test(`${podManagementPolicy} without a partition: a stuck rollout does not spread to a Pod that is lost`, async (t) => {
+    const l = await lab();
+    l.plane.kubelet.accepts = ({ metadata, spec }) =>
+      metadata.deletionTimestamp !== undefined || spec?.containers[0]?.image !== 'broken';
+    await l.create({ updateStrategy: { type: 'RollingUpdate' }, podManagementPolicy });
+    await l.plane.pass(5_000);
+    t.deepEqual((await l.set()).spec?.updateStrategy, { type: 'RollingUpdate' });
+    await l.patch({ template: templateOf('broken') });
+    await l.plane.pass(5_000);
+    for (const name of ['db-0', 'db-1']) {
+      await l.plane.run(l.plane.admin.delete(PODS, name, place));
+      await l.plane.pass(5_000);
+      t.deepEqual(await l.images(), ['one', 'one', 'broken'], name);
+      t.regex(l.seen.at(-1) ?? '', /^0\+ 1\+ /, name);
+    }
+    await l.patch({ template: templateOf('two') });
+    await l.plane.run(l.plane.admin.delete(PODS, 'db-2', place));
+    await l.plane.pass(10_000);
+    t.deepEqual(await l.images(), ['two', 'two', 'two']);
+  });
+
 test('maxUnavailable lets several go at once; OnDelete waits for the user', async (t) => {
   const l = await lab();
   const rollingUpdate = { maxUnavailable: 2 };
