@@ -14,6 +14,7 @@ import {
   FEDERATION_MANAGER,
   HOME_LABEL,
 } from './well-known.ts';
+import { withEmptied } from './patch/emptied.ts';
 import { applyMergePatch } from './patch/merge-patch.ts';
 import { typeNameOf } from './kinds.ts';
 import { strategicDifference } from './patch/strategic-difference.ts';
@@ -246,7 +247,7 @@ export function notedChanges(
   const same = isScaled ? { spec: { replicas: (to['spec'] as { replicas?: number }).replicas } } : undefined;
   const patch = deepEqual(from, to)
     ? same
-    : strategicDifference(from, to, typeNameOf(old.apiVersion ?? '', old.kind ?? '') ?? '');
+    : strategicDifference(from, withEmptied(to, from), typeNameOf(old.apiVersion ?? '', old.kind ?? '') ?? '');
   if (patch === undefined) return before;
   const id = old.metadata?.resourceVersion ?? '';
   const text = JSON.stringify([...changes, { id, patch } satisfies CopyChange]);

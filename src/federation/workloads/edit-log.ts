@@ -10,6 +10,7 @@
 import { changesAfter, changesOf, type CopyChange } from '#src/api/claims.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import { withEmptied } from '#src/api/patch/emptied.ts';
 import { applyMergePatch, differenceOf, isFields } from '#src/api/patch/merge-patch.ts';
 import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
@@ -102,7 +103,7 @@ const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => type
 export function editOfChanges(object: KubeObject, changes: CopyChange[]): object | undefined {
   const type = typeNameFor(object);
   const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
-  return differenceOf(object, changed) as object | undefined;
+  return differenceOf(withEmptied(object, changed), withEmptied(changed, object)) as object | undefined;
 }
 
 // ── take ────────────────────────────────────────────────────────────────────
@@ -137,7 +138,8 @@ export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): obj
   const sent = asSent(atHome);
   const change = strategicDifference({ ...before }, applyMergePatch(before, edit) as Record<string, unknown>, type);
   const merged = change === undefined ? sent : applyStrategicMerge(sent, change, type);
-  return differenceOf(sent, applyMergePatch(merged, withoutLists(patchOf(edit)) ?? {})) as object | undefined;
+  const wanted = applyMergePatch(merged, withoutLists(patchOf(edit)) ?? {});
+  return differenceOf(withEmptied(sent, wanted), wanted) as object | undefined;
 }
 
 /** Undefined: nothing is left. */

@@ -97,3 +97,21 @@ test('a change that the home refuses does not take the changes of others with it
   t.deepEqual(await seen(c), ['3 one', '3 one', '3 one']);
   t.notRegex(JSON.stringify((await c.deployment('c')).spec), /privileged/);
 });
+
+test('the removal of the last item of a list leaves an item that was added at home meanwhile', async (t) => {
+  const [c, a, , home] = await spread(t);
+  const env = (item: object): object => ({
+    spec: { template: { spec: { containers: [{ name: 'c', env: [item] }] } } },
+  });
+  await change(home, env({ name: 'OLD', value: '1' }));
+  await c.pass(2_000);
+  await change(a, env({ name: 'OLD', $patch: 'delete' }));
+  await change(home, env({ name: 'NEW', value: '1' }));
+  await c.pass(3_000);
+  for (const name of NAMES)
+    t.deepEqual(
+      (await c.deployment(name)).spec?.template?.spec?.containers[0]?.env,
+      [{ name: 'NEW', value: '1' }],
+      name,
+    );
+});
