@@ -8,8 +8,12 @@ import { rulesFrom } from '#src/host/rules-module.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { CoreCode } from '#src/lab/sim/search/core/blueprints.ts';
 import { coreWorld } from '#src/lab/sim/search/core/world.ts';
+import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
+import { federationWorld } from '#src/lab/sim/search/federation/world.ts';
 import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
+import { volumeWorld } from '#src/lab/sim/search/volume.ts';
 import type { World } from '#src/lab/sim/search/world.ts';
+import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
 import { coreFrom } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
@@ -55,6 +59,17 @@ export const WORLDS: Readonly<Record<string, Known>> = {
       const core = await coreFrom(code.core, { rules });
       return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
     },
+  },
+  volume: {
+    mutations: VOLUME_MUTATIONS,
+    takes: [],
+    load: (code) => Promise.resolve(volumeWorld(planted(VOLUME_MUTATIONS, code)[0])),
+  },
+  federation: {
+    mutations: FEDERATION_MUTATIONS,
+    takes: [],
+    load: (code) =>
+      Promise.resolve(federationWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] })),
   },
 };
 

@@ -55,16 +55,39 @@ export interface VolumeResult {
   faults: Partial<Record<VolumeFault, number>>;
 }
 
-export async function runVolume(options: {
+export interface VolumeOptions {
   seed: number;
-  faultsMs: number;
   mutation?: VolumeMutation;
   faults?: readonly VolumeFault[];
   /** False: no cuts are made. */
   cuts?: boolean;
   log?: (line: string) => void;
-}): Promise<VolumeResult> {
-  const { seed, faultsMs, mutation, faults: kinds = VOLUME_FAULTS, log } = options;
+}
+
+/** A run before its first event. */
+export interface PreparedVolume {
+  sim: SimVolume;
+  faults: Faults<FaultRecord<VolumeFault>>;
+  isPossible: (kind: VolumeFault, node: string) => boolean;
+  /** With `script` no faults are drawn, and each lasts as long as it says. */
+  start(script?: readonly FaultRecord<VolumeFault>[]): void;
+  /** The end of the story: all faults end, and the result is judged. */
+  heal: () => Promise<void>;
+  result(): VolumeResult;
+}
+
+export async function runVolume(options: VolumeOptions & { faultsMs: number }): Promise<VolumeResult> {
+  const volume = prepareVolume(options);
+  await volume.sim.play(async () => {
+    volume.start();
+    await volume.sim.pass(options.faultsMs);
+    await volume.heal();
+  });
+  return volume.result();
+}
+
+export function prepareVolume(options: VolumeOptions): PreparedVolume {
+  const { seed, mutation, faults: kinds = VOLUME_FAULTS, log } = options;
   const prng = createPrng(seed, 'volume');
   const copies = NODES.slice(0, 2 + prng.below(2)).map((node) => ({ node, state: 'whole' as const }));
   const sim = new SimVolume({
@@ -80,18 +103,19 @@ export async function runVolume(options: {
   const cluster = new Cluster(sim, prng.fork('cluster'));
   const cuts = new Cuts(sim, prng.fork('cuts'), { checker: pods.checker, current: () => pods.current() });
   pods.answeredCut = (answer) => cuts.answered(answer);
-  const faults = volumeFaults(sim, prng.fork('faults'), { kinds, pods });
+  const { faults, isPossible } = volumeFaults(sim, prng.fork('faults'), { kinds, pods });
   let healedMs = 0;
   const isWhole = (): boolean =>
     sim.record.copies.every(({ state }) => state === 'whole') && pods.current() !== undefined;
   const demand = (what: string, holds: () => boolean): Promise<void> =>
     sim.demand(() => `without faults ${what}: ${JSON.stringify(sim.record)}`, HEAL_MS, holds);
-  await sim.play(async () => {
+  const start: PreparedVolume['start'] = (script) => {
     cluster.start();
     pods.start();
-    faults.start();
+    faults.start(script);
     if (options.cuts !== false) cuts.start();
-    await sim.pass(faultsMs);
+  };
+  const heal = async (): Promise<void> => {
     faults.heal();
     cuts.stop();
     const endMs = world.nowMs();
@@ -116,18 +140,12 @@ export async function runVolume(options: {
     pods.all('read');
     await demand('a read is not answered', () => pods.isQuiet);
     cuts.check();
-  });
-  const { acknowledged, flushes, reads } = pods;
-  return {
-    healedMs,
-    violations: sim.violations,
-    acknowledged,
-    flushes,
-    reads,
-    cuts: cuts.made,
-    generations: sim.record.generation,
-    faults: faults.byKind,
   };
+  const result = (): VolumeResult => ({
+    ...{ healedMs, violations: sim.violations, cuts: cuts.made, generations: sim.record.generation },
+    ...{ acknowledged: pods.acknowledged, flushes: pods.flushes, reads: pods.reads, faults: faults.byKind },
+  });
+  return { sim, faults, isPossible, start, heal, result };
 }
 
 function checkEqual(sim: SimVolume): void {
@@ -312,10 +330,10 @@ function volumeFaults(
   sim: SimVolume,
   prng: Prng,
   { kinds, pods }: { kinds: readonly VolumeFault[]; pods: Pods },
-): Faults<FaultRecord<VolumeFault>> {
+): Pick<PreparedVolume, 'faults' | 'isPossible'> {
   /** The time until the next fault, if it is drawn already. */
   let drawnMs: number | undefined;
-  return new Faults(sim.world, {
+  const faults = new Faults<FaultRecord<VolumeFault>>(sim.world, {
     waitMs() {
       const waitMs = drawnMs ?? prng.below(2 * FAULT_EVERY_MS);
       drawnMs = undefined;
@@ -331,6 +349,7 @@ function volumeFaults(
     },
     begin(fault) {
       const end = begin(fault);
+      if (fault.lastsMs > 0) return end;
       // Drawn last, and after the time until the next fault: the seeds that are known to show a mistake stay what they were.
       drawnMs = prng.below(2 * FAULT_EVERY_MS);
       const [part, ms] = [prng.below(10), prng.below(FAULT_LASTS_MS)];
@@ -339,6 +358,7 @@ function volumeFaults(
       return end;
     },
   });
+  return { faults, isPossible };
 
   function isPossible(kind: VolumeFault, name: string): boolean {
     const { nodes, record } = sim;

@@ -1,0 +1,62 @@
+/** A log that commits at once, and stores that follow it as far as they are told to. Consensus has worlds of its own. */
+import { assert } from '#src/base/fault.ts';
+import type { Command, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { createStore, type Store } from '#src/consensus/store/store.ts';
+
+export type Entry = Parameters<Store['apply']>[0];
+const SESSION = 'search';
+
+export class Follower {
+  readonly store = createStore();
+  #applied = 0;
+  readonly #entries: readonly Entry[];
+
+  constructor(entries: readonly Entry[]) {
+    this.#entries = entries;
+  }
+
+  get lag(): number {
+    return this.#entries.length - this.#applied;
+  }
+
+  /** Applies so many entries; by default all. Returns the results of the last. */
+  follow(count = Infinity): ReturnType<Store['apply']> {
+    let results: ReturnType<Store['apply']> = [];
+    for (let left = Math.min(count, this.lag); left > 0; left -= 1)
+      results = this.store.apply(this.#entries[this.#applied++]!);
+    return results;
+  }
+}
+
+export class CommittedLog {
+  readonly entries: Entry[];
+  /** Of new entries. Writes with the fence of an older one fail. */
+  term: number;
+  readonly #newest: Follower;
+
+  /** `entries`: of an earlier log, which this one goes on from. */
+  constructor(entries: readonly Entry[] = []) {
+    this.entries = [...entries];
+    this.term = entries.at(-1)?.term ?? 1;
+    this.#newest = new Follower(this.entries);
+    this.#newest.follow();
+    if (entries.length === 0) this.#append({ version: 1, type: 'openSession', session: SESSION });
+  }
+
+  get store(): Store {
+    return this.#newest.store;
+  }
+
+  commit(transactions: Transaction[]): TransactionResult[] {
+    const items = [{ session: SESSION, sequence: this.entries.length, transactions }];
+    const [item] = this.#append({ version: 1, type: 'batch', items });
+    assert(item?.outcome.type === 'done', 'the store executes a new proposal');
+    return item.outcome.results;
+  }
+
+  #append(command: Command): ReturnType<Store['apply']> {
+    this.entries.push({ index: this.entries.length + 1, term: this.term, data: encodeCommand(command) });
+    return this.#newest.follow();
+  }
+}

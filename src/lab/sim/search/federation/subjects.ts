@@ -1,0 +1,117 @@
+/** The objects that the world `federation` spreads, with the fields that people change. Each field has few values, so that they recur. */
+import type { KubeObject } from '#src/api/object.ts';
+import { CONFIG_MAPS, DEPLOYMENTS, SECRETS, type ResourceRef } from '#src/api/resources.ts';
+
+export interface Field {
+  /** The object begins with the first. */
+  values: readonly string[];
+  read(object: Shown): string;
+  /** A strategic merge patch. */
+  patch(value: string): object;
+  subresource?: 'scale';
+}
+
+export interface Shown extends KubeObject {
+  data?: Record<string, string>;
+  spec?: { replicas: number; template: { spec: { containers: { name: string; image: string; env?: Variable[] }[] } } };
+}
+
+interface Variable {
+  name: string;
+  value: string;
+}
+
+export interface Subject {
+  resource: ResourceRef;
+  object: KubeObject;
+  fields: Record<string, Field>;
+}
+
+export const OBJECT_NAME = 'web';
+const metadata = { name: OBJECT_NAME, namespace: 'default' };
+const ABSENT = 'absent';
+const orNull = (value: string): string | null => (value === ABSENT ? null : value);
+
+const label: Field = {
+  values: [ABSENT, 'red', 'blue'],
+  read: (object) => object.metadata?.labels?.['colour'] ?? ABSENT,
+  patch: (value) => ({ metadata: { labels: { colour: orNull(value) } } }),
+};
+
+const imageOf = (name: string): Field => ({
+  values: ['one', 'two', 'three'],
+  read: ({ spec }) => spec!.template.spec.containers.find((one) => one.name === name)!.image,
+  patch: (image) => ({ spec: { template: { spec: { containers: [{ name, image }] } } } }),
+});
+
+const variable = (name: string): Field => ({
+  values: [ABSENT, 'on', 'off'],
+  read: ({ spec }) =>
+    spec!.template.spec.containers.flatMap(({ env = [] }) => env).find((one) => one.name === name)?.value ?? ABSENT,
+  patch: (value) => {
+    const env = [value === ABSENT ? { name, $patch: 'delete' } : { name, value }];
+    return { spec: { template: { spec: { containers: [{ name: 'main', env }] } } } };
+  },
+});
+
+/** The values are base64, too. */
+const entry = (key: string): Field => ({
+  values: [ABSENT, 'left', 'east'],
+  read: ({ data }) => data?.[key] ?? ABSENT,
+  patch: (value) => ({ data: { [key]: orNull(value) } }),
+});
+
+const labels = { app: OBJECT_NAME };
+const containers = ['main', 'side'].map((name) => ({ name, image: 'one' }));
+const template = { metadata: { labels }, spec: { containers } };
+
+export const SUBJECTS = {
+  Deployment: {
+    resource: DEPLOYMENTS,
+    object: {
+      ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata },
+      spec: { replicas: 2, selector: { matchLabels: labels }, template },
+    } as KubeObject,
+    fields: {
+      replicas: {
+        values: ['2', '1', '3'],
+        read: ({ spec }) => String(spec!.replicas),
+        patch: (value) => ({ spec: { replicas: Number(value) } }),
+        subresource: 'scale',
+      },
+      image: imageOf('main'),
+      'second image': imageOf('side'),
+      variable: variable('FIRST'),
+      'second variable': variable('SECOND'),
+      label,
+    },
+  },
+  ConfigMap: {
+    resource: CONFIG_MAPS,
+    object: { apiVersion: 'v1', kind: 'ConfigMap', metadata },
+    fields: { entry: entry('first'), 'second entry': entry('second'), label },
+  },
+  Secret: {
+    resource: SECRETS,
+    object: { apiVersion: 'v1', kind: 'Secret', metadata },
+    fields: { entry: entry('first'), 'second entry': entry('second'), label },
+  },
+} satisfies Record<string, Subject>;
+
+export const POLICIES: ResourceRef = {
+  group: 'policy.karmada.io',
+  version: 'v1alpha1',
+  resource: 'propagationpolicies',
+};
+
+const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+
+/** Without the real schema, which every run would have to compile. */
+export const POLICY_DEFINITION = {
+  ...{ apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' },
+  metadata: { name: `${POLICIES.resource}.${POLICIES.group}` },
+  spec: {
+    ...{ group: POLICIES.group, scope: 'Namespaced', names: { kind: 'PropagationPolicy', plural: POLICIES.resource } },
+    versions: [{ name: POLICIES.version, served: true, storage: true, schema }],
+  },
+} as KubeObject;

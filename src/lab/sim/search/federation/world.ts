@@ -1,0 +1,385 @@
+/**
+ * The world `federation`: people change one object in three clusters, while leaders die between two writes, writes of the shared state get
+ * no answer or arrive late, and copies of that state lag. Every change that was acknowledged must be in force everywhere in the end, unless
+ * a later or simultaneous one has replaced it. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
+ * Read next: site.ts (the real code and where it is stopped), field-history.ts (the verdict), mistakes.ts.
+ */
+import { changesOf } from '#src/api/claims.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { NAMESPACES } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Authority } from '#src/base/ports/crypto.ts';
+import { OBJECTS } from '#src/federation/own-records.ts';
+import { giveKinds } from '#src/federation/workloads/cluster-objects.ts';
+import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
+import { createSimCrypto } from '../../crypto.ts';
+import type { SimHost } from '../../engine.ts';
+import { createPrng, type Prng } from '../../random.ts';
+import { sharedRecord } from '../../sites/sites.ts';
+import type { Broken, Run, Situation, World } from '../world.ts';
+import { FieldHistory } from './field-history.ts';
+import { CommittedLog, type Entry } from './log.ts';
+import { mistakeOf, type FederationMutation } from './mistakes.ts';
+import { Site, type Ground } from './site.ts';
+import {
+  OBJECT_NAME,
+  POLICIES,
+  POLICY_DEFINITION,
+  SUBJECTS,
+  type Field,
+  type Shown,
+  type Subject,
+} from './subjects.ts';
+
+const NAMES = ['amsterdam', 'berlin', 'cairo'];
+const namespace = 'default';
+/** Long enough for a round, also for one that follows a failure. */
+const WORK_MS = 1_300;
+/** Turns of all clusters in which everything must settle after the last fault. */
+const HEAL_TURNS = 12;
+/** The search does not return to a situation behind this number of steps. */
+const STEPS_MAX = 40;
+
+const MARKS = {
+  outrun: 'federation: a record was outrun',
+  late: 'federation: a write arrived after its sender had given up',
+  died: 'federation: a leader died between two writes',
+  back: 'federation: a field was changed back',
+  during: 'federation: a user wrote while the leader was about to',
+  rivals: 'federation: simultaneous changes of one field',
+  leaving: 'federation: the policy left a copy with unreported changes',
+} as const;
+
+export interface FederationSetup {
+  kind: keyof typeof SUBJECTS;
+  home: string;
+  /** The fields that people change. */
+  fields: string[];
+}
+
+export type FederationStep =
+  | { do: 'change'; site: string; field: string; value: string }
+  /** The leader works until it stands in front of the write after so many. `hears`: it first gets the newest shared state. */
+  | { do: 'work'; site: string; writes: number; hears: boolean }
+  | { do: 'time-out' | 'arrive' | 'cut' | 'exclude'; site: string }
+  | { do: 'fail-over'; site: string; rewound: number }
+  /** All faults end, and the result is judged. */
+  | { do: 'heal' };
+
+export interface FederationCode {
+  createHost: () => SimHost & { close(): void };
+  mutation?: FederationMutation | undefined;
+}
+
+/** The logs of clusters in which the object has just been spread. */
+interface Formed {
+  shared: Entry[];
+  own: Map<string, Entry[]>;
+  authorities: Map<string, Authority>;
+}
+
+export function federationWorld(code: FederationCode): World<FederationSetup, FederationStep> {
+  const formed = new Map<string, Promise<Formed>>();
+  return {
+    name: 'federation',
+    marks: Object.values(MARKS),
+    stepsPerSetup: 800,
+    drawSetup(prng) {
+      const kind = pick(prng, ['Deployment', 'Deployment', 'Deployment', 'ConfigMap', 'Secret'] as const);
+      const all = Object.keys(SUBJECTS[kind].fields);
+      const first = pick(prng, all);
+      // Fields that share a list or a map are the hardest to merge.
+      const second = all.includes(`second ${first}`) ? `second ${first}` : pick(prng, all);
+      return { kind, home: pick(prng, NAMES.slice(0, 2)), fields: [...new Set([first, second])] };
+    },
+    describe: ({ kind, home }) => `a ${kind} of ${home} runs in ${NAMES.join(', ')}; ${NAMES[0]} leads`,
+    async begin(setup, mark) {
+      const key = `${setup.kind} ${setup.home}`;
+      if (!formed.has(key)) formed.set(key, form(setup, code));
+      return new FederationRun(setup, await formed.get(key)!, { ...code, mark });
+    },
+  };
+}
+
+const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
+
+/** Runs `act` outside of any promise, where the host can settle all that follows from an event. */
+const once = (host: SimHost, act: () => void): Promise<void> =>
+  host.loop(() => {
+    act();
+    return false;
+  });
+
+async function form({ kind, home }: FederationSetup, { createHost }: FederationCode): Promise<Formed> {
+  const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
+  const authorities = new Map<string, Authority>();
+  for (const name of NAMES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
+  const { resource, object } = SUBJECTS[kind];
+  const host = createHost();
+  const ground: Ground = {
+    ...{ host, authorities, shared: new CommittedLog(), sites: new Map(), resource: resource.resource },
+    ...{ mistake: {}, mark: () => undefined },
+  };
+  const sites = NAMES.map((name) => new Site(name, ground));
+  const everybody = (): void => {
+    for (const site of [...sites, ...sites, ...sites, ...sites]) {
+      site.view.follow();
+      site.work(WORK_MS);
+    }
+  };
+  await once(host, () => {
+    for (const site of sites) {
+      ground.sites.set(site.name, site);
+      for (const name of [namespace, 'kube-system'])
+        site.answerOf(site.client.create(NAMESPACES, { metadata: { name } }));
+      site.answerOf(giveKinds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
+    }
+    everybody();
+    const site = ground.sites.get(home)!;
+    const resourceSelectors = [{ apiVersion: object.apiVersion, kind, name: OBJECT_NAME }];
+    const policy = { metadata: { name: OBJECT_NAME, namespace }, spec: { resourceSelectors } };
+    site.answerOf(site.client.create(POLICIES, policy as KubeObject));
+    site.answerOf(site.client.create(resource, object));
+    everybody();
+    for (const one of sites) one.stop();
+  }).finally(() => host.close());
+  return {
+    shared: ground.shared.entries,
+    own: new Map(sites.map(({ name, own }) => [name, own.entries])),
+    authorities,
+  };
+}
+
+class FederationRun implements Run<FederationStep> {
+  broken: Broken | undefined;
+  readonly #setup: FederationSetup;
+  readonly #subject: Subject;
+  readonly #host: SimHost & { close(): void };
+  readonly #ground: Ground;
+  readonly #sites: Site[];
+  readonly #histories: Map<string, FieldHistory>;
+  /** The cluster that the policy leaves out. */
+  #excluded: string | undefined;
+  #steps = 0;
+  #isHealed = false;
+
+  constructor(setup: FederationSetup, formed: Formed, code: FederationCode & Pick<Ground, 'mark'>) {
+    this.#setup = setup;
+    this.#subject = SUBJECTS[setup.kind];
+    this.#host = code.createHost();
+    this.#ground = {
+      ...{ host: this.#host, authorities: formed.authorities, shared: new CommittedLog(formed.shared) },
+      ...{ sites: new Map(), resource: this.#subject.resource.resource },
+      ...{ mistake: mistakeOf(code.mutation), mark: code.mark },
+    };
+    this.#sites = NAMES.map((name) => new Site(name, this.#ground, formed.own.get(name)));
+    for (const site of this.#sites) this.#ground.sites.set(site.name, site);
+    this.#histories = new Map(setup.fields.map((name) => [name, new FieldHistory(this.#field(name).values[0]!)]));
+  }
+
+  *walk(prng: Prng): Generator<FederationStep, void, void> {
+    for (let count = 2 + prng.below(10); count > 0; count -= 1) yield this.#draw(prng);
+    yield { do: 'heal' };
+  }
+
+  #draw(prng: Prng): FederationStep {
+    const { name: site, held, strays } = pick(prng, this.#sites);
+    const draw = prng.below(100);
+    if (draw < 35) {
+      const field = pick(prng, this.#setup.fields);
+      const shown = this.#shown(this.#ground.sites.get(site)!);
+      const now = shown && this.#field(field).read(shown);
+      const others = this.#field(field).values.filter((one) => one !== now);
+      return { do: 'change', site, field, value: pick(prng, others) };
+    }
+    if (draw < 45 && strays.length > 0) return { do: 'arrive', site };
+    if (draw < 55 && held?.transactions !== undefined) return { do: 'time-out', site };
+    if (draw < (held === undefined ? 39 : 62)) return { do: 'fail-over', site, rewound: pick(prng, [0, 0, 2, 8]) };
+    if (draw >= 98) return { do: 'cut', site };
+    if (draw >= 95) return { do: 'exclude', site };
+    return { do: 'work', site, writes: pick(prng, [0, 1, 1, 9, 9]), hears: prng.chance(0.85) };
+  }
+
+  async take(step: FederationStep): Promise<boolean> {
+    let isPossible = false;
+    if (this.#isHealed) return false;
+    try {
+      await once(this.#host, () => {
+        isPossible = this.#take(step);
+        this.#observe();
+      });
+    } catch (error) {
+      this.broken ??= { rule: 'no exception', message: (error instanceof Error && error.stack) || messageOf(error) };
+      return true;
+    }
+    if (isPossible) this.#steps += 1;
+    return isPossible;
+  }
+
+  #take(step: FederationStep): boolean {
+    const { sites, shared, mark } = this.#ground;
+    if (step.do === 'heal') return this.#heal();
+    const site = sites.get(step.site)!;
+    switch (step.do) {
+      case 'change':
+        return this.#change(site, step);
+      case 'work':
+        if (step.hears && !site.isCut) site.view.follow();
+        site.work(WORK_MS, step.writes);
+        return true;
+      case 'time-out':
+        if (site.held?.transactions === undefined) return false;
+        site.timeOut();
+        return true;
+      case 'arrive': {
+        const stray = site.strays.shift();
+        if (stray !== undefined && shared.commit(stray).every(({ ok }) => ok)) mark(MARKS.late);
+        return stray !== undefined;
+      }
+      case 'fail-over':
+        if (site.held !== undefined) mark(MARKS.died);
+        site.failOver(step.rewound);
+        return true;
+      case 'cut':
+        site.isCut = !site.isCut;
+        return true;
+      case 'exclude':
+        // A cluster that may not read a Secret any more cannot report its changes. The manual says so.
+        if (this.#setup.kind === 'Secret' || site.name === this.#setup.home) return false;
+        if (changesOf(this.#shown(site) ?? {}).length > 0) mark(MARKS.leaving);
+        this.#exclude(this.#excluded === site.name ? undefined : site.name);
+        return true;
+    }
+  }
+
+  #change(site: Site, { field: name, value }: { field: string; value: string }): boolean {
+    const { mark } = this.#ground;
+    const [field, history, shown] = [this.#field(name), this.#histories.get(name), this.#shown(site)];
+    if (history === undefined || shown === undefined || field.read(shown) === value) return false;
+    const { subresource } = field;
+    const patch = { type: subresource === undefined ? 'strategic' : 'merge', body: field.patch(value) } as const;
+    site.answerOf(
+      site.client.patch(this.#subject.resource, OBJECT_NAME, patch, { namespace, ...(subresource && { subresource }) }),
+    );
+    history.written(site.name, value);
+    if (history.hadBefore(value)) mark(MARKS.back);
+    if (history.winners.length > 1) mark(MARKS.rivals);
+    if (site.held !== undefined) mark(MARKS.during);
+    return true;
+  }
+
+  #exclude(name: string | undefined): void {
+    const home = this.#ground.sites.get(this.#setup.home)!;
+    const body = { spec: { placement: name === undefined ? null : { clusterAffinity: { exclude: [name] } } } };
+    home.answerOf(home.client.patch(POLICIES, OBJECT_NAME, { type: 'merge', body }, { namespace }));
+    this.#excluded = name;
+  }
+
+  #heal(): true {
+    this.#isHealed = true;
+    for (const site of this.#sites) site.isCut = false;
+    for (let turn = 0, last = ''; turn < HEAL_TURNS; turn += 1) {
+      for (const site of this.#sites) {
+        site.view.follow();
+        site.work(WORK_MS);
+      }
+      const now = [this.#ground.shared, ...this.#sites.map(({ own }) => own)].map(({ store }) => store.revision).join();
+      if (now === last) return this.#judge();
+      last = now;
+    }
+    this.broken = {
+      rule: 'comes to rest',
+      message: `the clusters still write after ${HEAL_TURNS} turns without faults`,
+    };
+    return true;
+  }
+
+  #judge(): true {
+    const holders = this.#sites.filter(({ name }) => name !== this.#excluded);
+    for (const [name, { winners }] of this.#histories) {
+      const values = holders.map((site) => this.#valueIn(site, name));
+      const wanted = winners.map(({ value, site }) => `${value} (${site || 'at first'})`).join(' or ');
+      if (new Set(values).size > 1) this.broken ??= { rule: 'all clusters agree', message: this.#values() };
+      else if (!winners.some(({ value }) => value === values[0]))
+        this.broken ??= {
+          rule: 'no change is lost',
+          message: `${name} is ${values[0]} everywhere, and was set to ${wanted}`,
+        };
+    }
+    const stuck = this.#sites.find((site) => changesOf(this.#shown(site) ?? {}).length > 0);
+    if (stuck !== undefined)
+      this.broken ??= { rule: 'all changes are reported', message: `the copy in ${stuck.name} keeps its notes` };
+    return true;
+  }
+
+  #observe(): void {
+    for (const site of this.#sites) {
+      const shown = this.#shown(site);
+      if (shown === undefined) continue;
+      for (const [name, history] of this.#histories) history.shown(site.name, this.#field(name).read(shown));
+    }
+  }
+
+  situation(): Situation | undefined {
+    if (this.#isHealed || this.#steps > STEPS_MAX) return undefined;
+    const record = this.#record();
+    const edits = Math.min(record?.edits?.length ?? 0, 3);
+    const seen = new Map<string, number>();
+    const traits = this.#sites.map((site) => {
+      const shown = this.#shown(site);
+      const values = this.#setup.fields.map((name) => this.#valueIn(site, name)).join();
+      if (!seen.has(values)) seen.set(values, seen.size);
+      const waits = site.held === undefined ? '' : site.held.transactions === undefined ? 'local' : 'shared';
+      const notes = shown === undefined ? 'gone' : Math.min(changesOf(shown).length, 1);
+      return `${seen.get(values)} ${notes} ${waits} ${Math.min(site.strays.length, 1)}`;
+    });
+    const isTaking = this.#ground.sites.get(this.#setup.home)!.held !== undefined;
+    // With rivals nearly any outcome is right.
+    const isClear = [...this.#histories.values()].every(({ winners }) => winners.length === 1);
+    return { name: `${edits} ${isClear} ${traits.join()}`, worth: (isTaking && edits > 0 ? 4 : 1) * (isClear ? 4 : 1) };
+  }
+
+  tell(step: FederationStep): string {
+    const site = step.do === 'heal' ? undefined : this.#ground.sites.get(step.site);
+    const waits = site?.held?.transactions === undefined ? 'its object' : 'the shared record';
+    const texts: Record<FederationStep['do'], () => string> = {
+      change: () => ('field' in step ? `${step.field} is set to ${step.value} in ${step.site}` : ''),
+      work: () => `${site?.name} works${site?.held === undefined ? '' : `, and is about to write ${waits}`}`,
+      'time-out': () => `${site?.name} gets no answer to its write`,
+      arrive: () => `an unanswered write of ${site?.name} arrives`,
+      'fail-over': () => `the leader of ${site?.name} dies`,
+      cut: () => `${site?.name} is ${site?.isCut === true ? 'cut off' : 'heard again'}`,
+      exclude: () => `the policy leaves out ${this.#excluded ?? 'no cluster'}`,
+      heal: () => 'all faults end',
+    };
+    return `${texts[step.do]()} [${this.#values()}; ${this.#record()?.edits?.length ?? 0} edits]`;
+  }
+
+  close(): void {
+    for (const site of this.#sites) site.stop();
+    this.#host.close();
+  }
+
+  #values(): string {
+    const valuesOf = (name: string): string => this.#sites.map((site) => this.#valueIn(site, name)).join(' ');
+    return this.#setup.fields.map((name) => `${name}: ${valuesOf(name)}`).join('; ');
+  }
+
+  #field(name: string): Field {
+    return this.#subject.fields[name]!;
+  }
+
+  #valueIn(site: Site, field: string): string {
+    const shown = this.#shown(site);
+    return shown === undefined ? '-' : this.#field(field).read(shown);
+  }
+
+  #shown({ own }: Site): Shown | undefined {
+    const { group, resource } = this.#subject.resource;
+    return sharedRecord<Shown>(own.store, `/registry/${group || 'core'}/${resource}/${namespace}/${OBJECT_NAME}`);
+  }
+
+  #record(): StoredRecord | undefined {
+    return sharedRecord<StoredRecord>(this.#ground.shared.store, OBJECTS + keyOfObject(this.#subject.object));
+  }
+}

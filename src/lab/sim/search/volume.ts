@@ -1,0 +1,179 @@
+/**
+ * The world `volume`: the real writer and copies of a replicated volume, with the disks, Pods and checks of the random runs
+ * (../volumes/run.ts). A step is a fault, or time that passes until the situation changes. So faults hit a takeover, a copy that is being
+ * filled, or a writer that was replaced and does not know it, which a random time seldom does.
+ */
+import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
+import type { FaultRecord } from '../engine.ts';
+import type { Prng } from '../random.ts';
+import { prepareVolume, VOLUME_FAULTS, type PreparedVolume, type VolumeFault } from '../volumes/run.ts';
+import type { SimNode, SimVolume } from '../volumes/world.ts';
+import type { Broken, Run, Situation, World } from './world.ts';
+
+export interface VolumeSetup {
+  seed: number;
+  faults: VolumeFault[];
+  cuts: boolean;
+}
+
+export type VolumeStep =
+  /** Time passes until the situation has changed this often, at most `ms`. */
+  | { do: 'pass'; changes: number; ms: number }
+  | ({ do: 'fault' } & Pick<FaultRecord<VolumeFault>, 'kind' | 'nodes' | 'lastsMs'>)
+  /** All faults end, all copies have to become whole, and what was flushed has to outlive a power cut. */
+  | { do: 'heal' };
+
+/** The search does not return to a situation behind this time: to replay it would take most of its own. */
+const MS_MAX = 40_000;
+const HEAL_CHANCE = 0.5;
+const FAULT_KINDS = [2, 3, 4, 6];
+/** Some end before anybody notices, and some last longer than the promises of copies. */
+const LASTS_MS = [20, 300, 2_000, 6_000, 15_000, 30_000];
+
+const TRAITS = {
+  'is down': 1,
+  'is behind': 2,
+  'has lost power': 4,
+  'is cut off': 8,
+  'has no cluster': 16,
+  'has a bad disk': 32,
+  'greets the copies': 64,
+  'evens out the copies': 128,
+  serves: 256,
+  'was replaced': 512,
+  'fills a copy': 1024,
+} as const;
+const WRITER_TRAITS = {
+  greeting: TRAITS['greets the copies'],
+  evening: TRAITS['evens out the copies'],
+  serving: TRAITS.serves,
+};
+const RARE = [TRAITS['evens out the copies'], TRAITS['was replaced'], TRAITS['fills a copy']];
+const markOf = (trait: string): string => `volume: a fault hits while a node ${trait}`;
+
+export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, VolumeStep> {
+  return {
+    name: 'volume',
+    marks: Object.keys(TRAITS).map(markOf),
+    stepsPerSetup: 600,
+    drawSetup(prng) {
+      // Only a few kinds, so that they meet each other.
+      const faults = Array.from({ length: pick(prng, FAULT_KINDS) }, () => pick(prng, VOLUME_FAULTS));
+      if (prng.chance(0.5)) faults.push(pick(prng, ['isolated', 'power', 'process'] as const));
+      return { seed: prng.uint32(), faults: [...new Set(faults)], cuts: prng.chance(0.3) };
+    },
+    describe: ({ seed, cuts }) => `disks, links and Pods of seed ${seed}${cuts ? ', with cuts' : ''}`,
+    simpler: (setup) => (setup.cuts ? [{ ...setup, cuts: false }] : []),
+    begin: (setup, mark) => new VolumeRun(setup, prepareVolume({ ...setup, ...(mutation && { mutation }) }), mark),
+  };
+}
+
+const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
+
+class VolumeRun implements Run<VolumeStep> {
+  readonly #setup: VolumeSetup;
+  readonly #volume: PreparedVolume;
+  readonly #mark: (name: string) => void;
+  #isHealed = false;
+
+  constructor(setup: VolumeSetup, volume: PreparedVolume, mark: (name: string) => void) {
+    this.#setup = setup;
+    this.#volume = volume;
+    this.#mark = mark;
+    volume.start([]);
+  }
+
+  get broken(): Broken | undefined {
+    const [first] = this.#volume.sim.violations;
+    return first && { rule: first.kind, message: first.message };
+  }
+
+  *walk(prng: Prng): Generator<VolumeStep, void, void> {
+    const { sim } = this.#volume;
+    const names = [...sim.nodes.keys()];
+    if (!sim.isUsed) yield { do: 'pass', changes: 8, ms: 1_000 };
+    for (let count = 2 + prng.below(8); count > 0; count -= 1) {
+      if (prng.chance(0.6)) {
+        const victim = prng.chance(0.4) ? sim.record.writer : pick(prng, sim.record.copies).node;
+        const nodes = [prng.chance(0.85) ? (victim ?? names[0]!) : pick(prng, names), pick(prng, names)];
+        yield { do: 'fault', kind: pick(prng, this.#setup.faults), nodes, lastsMs: pick(prng, LASTS_MS) };
+      }
+      yield { do: 'pass', changes: 1 + prng.below(prng.chance(0.7) ? 2 : 6), ms: 3 * 4 ** prng.below(7) };
+    }
+    if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
+  }
+
+  async take(step: VolumeStep): Promise<boolean> {
+    const { sim, faults, isPossible, heal } = this.#volume;
+    if (this.#isHealed || (step.do === 'fault' && !isPossible(step.kind, step.nodes[0]!))) return false;
+    this.#isHealed = step.do === 'heal';
+    await sim.play(async () => {
+      if (step.do === 'heal') return await heal();
+      if (step.do === 'pass') return await this.#pass(step);
+      const traits = this.#traits().reduce((all, one) => all | one, 0);
+      for (const [name, bit] of Object.entries(TRAITS)) if (traits & bit) this.#mark(markOf(name));
+      const { kind, nodes, lastsMs } = step;
+      faults.happen({ kind, nodes, lastsMs, atMs: sim.world.nowMs(), amount: 0 });
+    });
+    return true;
+  }
+
+  async #pass({ changes, ms }: { changes: number; ms: number }): Promise<void> {
+    const { sim } = this.#volume;
+    const code = (): number => {
+      let sum = 0;
+      for (const node of sim.nodes.values()) sum = (Math.imul(sum, 8191) + traitsOf(sim, node)) | 0;
+      return sum;
+    };
+    let [last, left] = [code(), changes];
+    await sim.pass(ms, () => {
+      const now = code();
+      if (now !== last) [last, left] = [now, left - 1];
+      return left === 0;
+    });
+  }
+
+  #traits(): number[] {
+    const { sim } = this.#volume;
+    return [...sim.nodes.values()].map((node) => traitsOf(sim, node));
+  }
+
+  situation(): Situation | undefined {
+    if (this.#isHealed || this.#volume.sim.world.nowMs() > MS_MAX) return undefined;
+    const all = this.#traits();
+    const rare = all.reduce((sum, traits) => sum | traits, 0);
+    const worth = RARE.reduce((product, trait) => product * (rare & trait ? 4 : 1), 1);
+    return { name: all.toSorted((a, b) => a - b).join(), worth };
+  }
+
+  tell(step: VolumeStep): string {
+    const { sim } = this.#volume;
+    const at = `${sim.world.nowMs().toFixed(1)} ms:`;
+    if (step.do === 'fault') return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms`;
+    const nodes = [...sim.nodes.values()].flatMap((node) => {
+      const words = Object.entries(TRAITS).flatMap(([name, bit]) => (traitsOf(sim, node) & bit ? [name] : []));
+      return words.length === 0 ? [] : [`${node.name} ${words.join(', ')}`];
+    });
+    const copies = sim.record.copies.map(({ node }) => node).join(', ');
+    const state = [`generation ${sim.record.generation} with copies on ${copies}`, ...nodes].join('; ');
+    return `${at} ${step.do === 'heal' ? 'all faults have ended; ' : ''}${state}`;
+  }
+}
+
+/** Computed after every event. */
+function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster }: SimNode): number {
+  let traits = process === undefined ? TRAITS['is down'] : 0;
+  const isBehind = record.copies.some(({ node, state }) => node === name && state === 'behind');
+  if (isBehind) traits |= TRAITS['is behind'];
+  if (disk.stored !== undefined && disk.stored.head.life !== String(disk.life)) traits |= TRAITS['has lost power'];
+  for (const cut of cuts) if (cut.startsWith(name)) traits |= TRAITS['is cut off'];
+  if (!hasCluster) traits |= TRAITS['has no cluster'];
+  if (disk.isFull || disk.slowMs > 0 || disk.damaged.size > 0) traits |= TRAITS['has a bad disk'];
+  const writer = process?.writer;
+  if (writer === undefined || writer.state === 'ended') return traits;
+  traits |= WRITER_TRAITS[writer.state];
+  if (writer.generation < record.generation) traits |= TRAITS['was replaced'];
+  const behind = writer.state === 'serving' ? record.copies.filter(({ state }) => state === 'behind') : [];
+  if (behind.some(({ node }) => writer.missing[node] !== undefined)) traits |= TRAITS['fills a copy'];
+  return traits;
+}

@@ -1,0 +1,12 @@
+/** The API of a cluster over a given store, without a node around it. The search uses it where whole nodes would be too slow. */
+import type { Client } from '#src/client/client.ts';
+import { createRegistry, type RegistryPorts } from '#src/server/registry/registry.ts';
+
+type Ports = Pick<RegistryPorts, 'clock' | 'log' | 'random' | 'proposer' | 'reader' | 'isFederated'>;
+
+/** Returns the client of an administrator. */
+export const createBareApi = (ports: Ports): Client =>
+  createRegistry({ ...ports, config: { serviceCidr: '10.96.0.0/16' } }).clientFor({
+    user: 'admin',
+    groups: ['system:masters', 'system:authenticated'],
+  });

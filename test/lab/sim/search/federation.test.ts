@@ -1,0 +1,66 @@
+/** The search over the federation and the volume protocol: it finds nothing in this release, and it finds what is planted. */
+import { readFileSync } from 'node:fs';
+import test from 'ava';
+import { usedSeconds } from '#src/cli/sim/search.ts';
+import { WORLDS } from '#src/cli/sim/worlds.ts';
+import { FieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
+import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
+import { replay } from '#src/lab/sim/search/finding.ts';
+import { search } from '#src/lab/sim/search/search.ts';
+import type { Case } from '#src/lab/sim/search/world.ts';
+
+const options = { seed: 1, seconds: Infinity, usedSeconds };
+/** By the mistake that each shows. `last-entry-removed` is a fault that the search found in the real code. */
+const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
+  string,
+  Case
+>;
+const plain = await WORLDS['federation']!.load({});
+
+for (const [name, stepsPerSetup] of [
+  ['federation', 60],
+  ['volume', 150],
+] as const) {
+  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+    const world = { ...(name === 'federation' ? plain : await WORLDS[name]!.load({})), stepsPerSetup };
+    const { finding, searched } = await search([world], { ...options, setups: 2 });
+    t.is(finding?.broken, undefined);
+    t.true(searched[0]!.coverage.marksReached.length >= 3, 'it gets somewhere');
+  });
+}
+
+test.serial('the search finds a planted mistake of the volume protocol, and its steps replay', async (t) => {
+  const world = await WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
+  const { finding } = await search([world], { ...options, setups: 5 });
+  t.is((await replay(world, finding!)).broken?.rule, finding!.broken.rule);
+  t.is((await replay(await WORLDS['volume']!.load({}), finding!)).broken, undefined);
+});
+
+for (const mutation of FEDERATION_MUTATIONS) {
+  test.serial(`a change is lost with the mistake ${mutation}`, async (t) => {
+    const { broken } = await replay(await WORLDS['federation']!.load({ mutation }), cases[mutation]!);
+    t.is(broken?.rule, 'no change is lost');
+  });
+}
+
+for (const [name, saved] of Object.entries(cases)) {
+  test.serial(`this release passes the case ${name}`, async (t) => {
+    const { broken, steps } = await replay(plain, saved);
+    t.deepEqual([broken, steps.length], [undefined, saved.steps.length]);
+  });
+}
+
+test('a write replaces only what its cluster has certainly shown', (t) => {
+  const history = new FieldHistory('0');
+  const winners = (): string[] => history.winners.map(({ value }) => value);
+  history.written('a', '1');
+  history.written('b', '2');
+  t.deepEqual(winners(), ['1', '2']);
+  history.shown('b', '1');
+  history.written('b', '0');
+  t.deepEqual(winners(), ['0']);
+  // This may still be the first value.
+  history.shown('c', '0');
+  history.written('c', '3');
+  t.deepEqual(winners(), ['0', '3']);
+});
