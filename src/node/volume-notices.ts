@@ -82,7 +82,7 @@ export function createVolumeNotices(options: {
         for (const { node, isEmpty } of view.copies) {
           if (isEmpty === true) onClaim('CopyLost', `the files of ${name} on ${node} are gone`);
           const cordoned = options.nodeOf(node);
-          const [lost] = cordoned?.spec?.unschedulable === true ? lostWith(node, view) : [];
+          const [lost] = cordoned?.spec?.unschedulable === true ? lostWith(node, view, 'unnamed') : [];
           if (lost === undefined) continue;
           const message = `${node} is cordoned and has ${lost}; a drain moves no copies: 'kontiki volume move ${name} ${node} NODE' does`;
           onClaim('LastCopy', message);

@@ -310,3 +310,15 @@ test('a container is restarted when another file system has taken the place of i
     t.is(await restarts(), count);
   }
 });
+
+test('a volume that fails again and again leaves its container to the back-off', async (t) => {
+  const l = await lab(t);
+  await l.addVolume('data');
+  await l.addPod('db', 'data');
+  for (let count = 0; count < 40; count += 1) {
+    await l.pass(3_000);
+    l.driver.fileSystems.clear();
+  }
+  const restarts = (await l.pod('db')).status?.containerStatuses?.[0]?.restartCount ?? 0;
+  t.true(restarts >= 2 && restarts <= 5, `${restarts} restarts`);
+});

@@ -224,8 +224,13 @@ real('a block that is damaged on the disk comes from another copy, or is an erro
       writeSync(disk, 'as it was never written', at + 5000);
       closeSync(disk);
       const path = join(await node!.publish(id), 'a');
-      if (copies === 1) t.throws(() => readFileSync(path), { code: 'EIO' });
-      else {
+      if (copies === 1) {
+        t.throws(() => readFileSync(path), { code: 'EIO' });
+        // As ext4 does when such an error hits its journal. The writer goes on, and the volume is given up nevertheless.
+        await promisify(execFile)('mount', ['-o', 'remount,ro', node!.path('staging', id)]);
+        await until('the unmount', () => node!.world.left().length === 0);
+        t.regex(node!.said, /its file system refuses writes/);
+      } else {
         t.is(readFileSync(path, 'utf8'), text);
         await until('a repaired copy', () => readFileSync(data!).indexOf(text) === at);
       }

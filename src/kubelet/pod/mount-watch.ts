@@ -13,6 +13,9 @@ const LOOK_MS = 2000;
 /** A container without its volume can save nothing, so it gets little time to end. */
 const GRACE_SECONDS_MAX = 5;
 
+/** A volume that fails again within this time, as on a disk that stays full, leaves its containers to their back-off. */
+const AGAIN_MS = 60_000;
+
 /** The file system of each volume, by the volume's name in the Pod. */
 type FileSystems = ReadonlyMap<string, string | undefined>;
 
@@ -24,6 +27,8 @@ export class MountWatch {
   readonly #startedOn = new Map<Tracked, FileSystems>();
   /** Adopted while no server answered, so that their volumes are not known yet. */
   readonly #unknown = new Set<Tracked>();
+  /** When a volume of each container has failed last. */
+  readonly #failedMs = new Map<Tracked, number>();
   #timer: Timer | undefined;
 
   constructor(kubelet: KubeletParts, pod: PodSide, sandbox: PodSandbox) {
@@ -70,13 +75,17 @@ export class MountWatch {
     if (failed === undefined) return;
     const isRestarted = state === 'backoff' || context.restartPolicy !== 'Never';
     const message = `${failed}; the container will be ${isRestarted ? 'restarted' : 'stopped'}`;
+    const isAgain = this.#kubelet.clock.monotonicMs() - (this.#failedMs.get(tracked) ?? -Infinity) < AGAIN_MS;
     this.#report(tracked, message);
+    if (isAgain && state === 'backoff') return;
     if (state === 'running') {
       const grace = Number(this.#pod.pod.spec?.terminationGracePeriodSeconds ?? GRACE_SECONDS_MAX);
       tracked.probeGraceSeconds = Math.min(grace, GRACE_SECONDS_MAX);
       tracked.ready = false;
     } else tracked.timer?.cancel();
-    this.#pod.send(tracked, { type: isRestarted ? 'CHANGED' : 'UNHEALTHY', message });
+    // UNHEALTHY follows the restart policy, under which a clean exit would count as success.
+    const isAtOnce = isRestarted && !(isAgain && context.restartPolicy === 'Always');
+    this.#pod.send(tracked, { type: isAtOnce ? 'CHANGED' : 'UNHEALTHY', message });
   }
 
   /** A sentence about the first volume that is not what the container started with. */
@@ -92,6 +101,7 @@ export class MountWatch {
   /** Once for each failure. */
   #report(tracked: Tracked, message: string): void {
     this.#startedOn.delete(tracked);
+    this.#failedMs.set(tracked, this.#kubelet.clock.monotonicMs());
     this.#pod.reports.event('Warning', 'VolumeFailed', message, tracked);
   }
 

@@ -7,9 +7,17 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { audited, isOutdated, reconciled, recordOfFound, withSetAside, type CopyFacts } from './lineage.ts';
+import {
+  audited,
+  isOfEarlierCluster,
+  isOutdated,
+  reconciled,
+  recordOfFound,
+  withSetAside,
+  type CopyFacts,
+} from './lineage.ts';
 import { REPLACE_MS, type VolumeRecords } from './records.ts';
-import { factsOf, isOfEarlierCluster, lateNodes, setAsideOf, type Rooms } from './reports.ts';
+import { factsOf, lateNodes, setAsideOf, type Rooms } from './reports.ts';
 
 /** In place of the cluster, in a record that the copies have shown to be old. */
 const OUTDATED = 'outdated';

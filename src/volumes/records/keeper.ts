@@ -21,8 +21,8 @@ import {
   type Place,
 } from './records.ts';
 import { createAudit, type Audit } from './audit.ts';
-import { audited } from './lineage.ts';
-import { confirmedCopies, factsOf, isOfEarlierCluster, SERVES, type Rooms } from './reports.ts';
+import { audited, isOfEarlierCluster } from './lineage.ts';
+import { confirmedCopies, factsOf, SERVES, type Rooms } from './reports.ts';
 
 export { SERVES };
 

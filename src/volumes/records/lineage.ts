@@ -33,6 +33,10 @@ export interface CopyFacts {
 /** By node. Nodes that do not answer are missing. */
 export type Facts = ReadonlyMap<string, CopyFacts>;
 
+/** The record is from before a recovery or restore, and has not been compared with the copies yet. */
+export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
+  cluster !== undefined && (record.cluster ?? cluster) !== cluster;
+
 const epochsOf = ({ epoch, earlier }: Lineage): Lineage['earlier'] => [...earlier, { epoch, even: Infinity }];
 
 /** The epochs of which the copy has writes; the last one as far as it has them. */

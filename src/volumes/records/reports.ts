@@ -1,7 +1,7 @@
 /** What the nodes have reported about their copies of one volume, and what `kontiki volume` says from that. Pure. */
 import { isForBackup, type SetAsideView, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { audited, isKnown, type CopyFacts, type Facts } from './lineage.ts';
+import { audited, isKnown, isOfEarlierCluster, type CopyFacts, type Facts } from './lineage.ts';
 import { costOfLoss, lastSnapshotsOn, type Room } from './records.ts';
 
 /** By node. Nodes that do not answer are missing. */
@@ -11,10 +11,6 @@ export type Rooms = ReadonlyMap<string, Room>;
 export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
 
 const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
-
-/** The record is from before a recovery or restore, and has not been compared with the copies yet. */
-export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
-  cluster !== undefined && (record.cluster ?? cluster) !== cluster;
 
 /** Without what a node has found under an older revision of the record: its copy may have been filled since. */
 export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
@@ -110,7 +106,7 @@ export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: 
 }
 
 /** What is nowhere else if this node leaves, as phrases like "the last copy of NAME". */
-export function lostWith(node: string, view: VolumeView): string[] {
+export function lostWith(node: string, view: VolumeView, snapshots: 'named' | 'unnamed' = 'named'): string[] {
   const { id, claim, copies, setAside = [], undecided = [], isDeleted } = view;
   const own = copies.find((copy) => copy.node === node);
   const hasOther = copies.some(
@@ -119,7 +115,9 @@ export function lostWith(node: string, view: VolumeView): string[] {
   const name = claim ?? id;
   return [
     ...(own?.state === 'whole' && !hasOther && isDeleted !== true ? [`the last whole copy of ${name}`] : []),
-    ...(own?.lastSnapshots ?? []).map((snapshot) => `the snapshot ${snapshot} of ${name}`),
+    ...(own?.lastSnapshots ?? []).map(
+      (snapshot) => `${snapshots === 'named' ? `the snapshot ${snapshot}` : 'the last copy of a snapshot'} of ${name}`,
+    ),
     ...(setAside.some((one) => one.node === node) ? [`a copy of ${name} that is set aside`] : []),
     ...(undecided.includes(node) ? [`a copy of ${name} that may be the newest`] : []),
   ];
