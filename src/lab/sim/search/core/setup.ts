@@ -72,7 +72,14 @@ const OTHER_CHANCE = 0.12;
 const THEMES: readonly Theme[] = [
   { chances: { changes: 1, missing: 0.6, 'no pre-vote': 0.7 }, voters: [3, 4, 5, 5, 5], terms: [2, 2, 3, 4] },
   {
-    chances: { 'a lost write': 0.9, 'slow disks': 0.85, crashes: 0.9, proposals: 0.9, changes: 0.3, 'no pre-vote': 0.7 },
+    chances: {
+      'a lost write': 0.9,
+      'slow disks': 0.85,
+      crashes: 0.9,
+      proposals: 0.9,
+      changes: 0.3,
+      'no pre-vote': 0.7,
+    },
     voters: [3, 3, 3, 5],
     terms: [3, 3, 4],
   },
