@@ -15,7 +15,7 @@ export function heal(group: Group, wanted: NodeId | undefined): Broken | undefin
   const { views } = group;
   const hub = wanted !== undefined && mayBeHub(group, wanted) ? wanted : undefined;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
-    if (!settle(group, hub) && !repeatsProbes(group))
+    if (!settle(group, hub) && !repeatsProbes(group) && !repeatsBatches(group))
       return { rule: 'Liveness', message: `the members still talk after ${DELIVERIES_MAX} messages` };
     // Another leader would reach only the hub.
     for (const { id, role } of views)
@@ -42,6 +42,13 @@ export function heal(group: Group, wanted: NodeId | undefined): Broken | undefin
 function repeatsProbes({ views, setup }: Group): boolean {
   const isLedByOlder = views.some(({ id, role }) => role === 'leader' && setup.older.includes(id));
   return isLedByOlder && views.some(({ lost }) => lost.length > 0);
+}
+
+/** One member of the last release sends another the same missing entries again and again, until a leader is elected. */
+function repeatsBatches({ mail: { pending }, setup: { older } }: Group): boolean {
+  return pending.some(
+    ({ from, to, type }) => (type === 'missing' || type === 'vote') && older.includes(from) && older.includes(to),
+  );
 }
 
 /** The promise holds for a voter of a fixed group whose members are whole and still have all entries in their logs. */
