@@ -98,7 +98,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       await eventually('b has joined', 20_000, async () =>
         (await lab.kubectl('--kubeconfig', join(a, 'kubeconfig'), 'get', 'nodes')).stdout.includes('\nb '),
       );
-      t.regex((await lab.tool('token', 'list', '--data', a)).stdout, / one node: b\n/);
+      t.regex((await lab.tool('token', 'list', '--data', a)).stdout, / one node: b +server or agent\n/);
       await podsRun(lab, a, 4);
       await podsRun(lab, other, 1);
       await isNamed(t, lab, other, lab.port + 10);
