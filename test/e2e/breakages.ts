@@ -34,6 +34,8 @@ export interface Breakage {
   cause?: RegExp;
   /** The example's Service answers all the same. */
   serves?: true;
+  /** The problem outlasts the test. */
+  stays?: true;
   /** The node must get no new Pods. */
   blocks?: true;
   /** `why svc/hello` and `net why` must name it, too. */
@@ -94,6 +96,19 @@ const POLICY = JSON.stringify({
   metadata: { name: 'other' },
   spec: { podSelector: { matchLabels: { app: 'other' } } },
 });
+const WITH_VOLUME = `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: data }
+spec: { storageClassName: replicated, accessModes: [ReadWriteOnce], resources: { requests: { storage: 32Mi } } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: writer }
+spec:
+  containers: [{ name: c, image: kontiki/demo, volumeMounts: [{ name: data, mountPath: /data }] }]
+  volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
+`;
 const firewall = async ({ sh }: Machine, chain: string): Promise<Repair> => {
   await sh(`${NFT} 'table inet wall { chain c { type filter hook ${chain}; }; }'`);
   return () => sh(`${NFT} delete table inet wall`);
@@ -161,6 +176,13 @@ export const BREAKAGES: Breakage[] = [
     lab: { runtime: 'docker' },
     apply: ({ engine }) => Promise.resolve(engine.freeze()),
     ...{ cause: /container runtime is down/ },
+  },
+  {
+    title: 'the container engine does not see the mounts of the node',
+    // Every node of this test has a mount namespace of its own, so there is nothing to break, and nothing to repair.
+    lab: { runtime: 'docker' },
+    apply: async ({ lab }) => (await lab.apply(WITH_VOLUME), NOTHING),
+    ...{ cause: /engine does not see the volume/, serves: true, stays: true },
   },
   {
     title: 'the kernel refuses all rules of Services',

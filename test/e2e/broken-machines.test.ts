@@ -81,6 +81,7 @@ async function play(t: ExecutionContext, breakage: Breakage): Promise<void> {
     }
     if (breakage.serves) await served(machine);
     if (breakage.blocks) await tainted(machine, true);
+    if (breakage.stays) return;
     await repair();
     await lab.kubectl('create', 'service', 'clusterip', 'second-change', '--tcp=80');
     await until('the problem ends', (text) => text === '');

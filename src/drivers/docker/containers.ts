@@ -8,13 +8,23 @@ import { refuseBelow } from '../engines/cgroup.ts';
 import { call, engineFault, saidBy, statusOf } from './engine.ts';
 import { makeMountPoints } from '../volumes/sub-path.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
-import { filesOf, inspectKnown, type Host } from './host.ts';
-import { createLone, letIn } from './lone-containers.ts';
+import { filesOf, inspect, inspectKnown, type Host } from './host.ts';
+import { createLone, end, letIn } from './lone-containers.ts';
 import { factsOf } from './lone-pods.ts';
 import { makeMessageFile } from '../engines/log-files.ts';
 import { checkRecursion, containerBody, limitsOf, MEMORY_BYTES_MIN, sandboxFacts } from './specs.ts';
 import { hasSeLinux, hasSysResource, securityOptions, mountedFiles, LABEL } from '../engines/mounts.ts';
 import { usageOf } from './states.ts';
+import { hiddenVolume, mountedVolumes, mountinfoOf } from './hidden-mounts.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const MOUNTS_HIDDEN: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'Pods with replicated or CSI volumes do not start on this node.',
+  remedy: "Run the node in the engine's mount namespace, or make its data directory a shared mount of both.",
+  afterMs: 0,
+  expiresMs: 600_000,
+};
 
 export const unique = (): string => randomBytes(4).toString('hex');
 
@@ -62,6 +72,12 @@ export async function createContainer(
       ? await createLone(host, lone, { spec, body })
       : (await call(engine, 'create container', engine.calls.createContainer(body))).id;
     host.subPaths.keepFor(id, key);
+    const volumes = mountedVolumes(
+      opened.map(({ hostPath }) => hostPath),
+      host.directory,
+      mountinfoOf('self'),
+    );
+    if (volumes.length > 0) host.mounted.set(id, volumes);
     // The sandbox was removed meanwhile, and this container was not seen.
     if (lone?.isStopped) {
       await remove(host, id);
@@ -113,10 +129,25 @@ export async function startContainer(
   host.coming.delete(id);
   try {
     await startOnEngine(host, id);
+    await requireVolumes(host, id);
     if (coming) await letIn(host, id, coming, connect);
   } finally {
     coming?.settled();
   }
+}
+
+/** Only a running container shows what it got. The first of a Pod still waits at its gate; others may have run for a moment. */
+async function requireVolumes(host: Host, id: string): Promise<void> {
+  const volumes = host.mounted.get(id);
+  host.mounted.delete(id);
+  if (volumes === undefined) return;
+  const { Pid: pid } = (await inspect(host, id)).State;
+  const hidden = hiddenVolume(volumes, mountinfoOf(pid));
+  if (hidden === undefined) return;
+  await end(host, id, pid);
+  const why = `the container engine does not see the volume that this node has mounted at ${join(host.directory, hidden)}`;
+  host.log.problems.failed(MOUNTS_HIDDEN, why);
+  throw new Fault('RUNTIME_START_FAILED', why, 'never');
 }
 
 async function startOnEngine(host: Host, id: string): Promise<void> {
@@ -161,6 +192,7 @@ export async function remove(host: Host, id: string): Promise<void> {
   known.delete(id);
   coming.get(id)?.settled();
   coming.delete(id);
+  host.mounted.delete(id);
   await subPaths.closeOf(id);
   try {
     await engine.calls.getContainer(id).remove({ force: true, v: true });

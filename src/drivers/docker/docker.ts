@@ -180,6 +180,7 @@ function createHost(
     files,
     lonePods: createLonePods(files, () => findMembers(host), log),
     coming: new Map(),
+    mounted: new Map(),
     gate: keptOnce(() => gateOf(host)),
     known: new Map(),
     inspecting: new Map(),

@@ -41,6 +41,8 @@ export interface Host {
   lonePods: LonePods;
   /** The containers of these Pods that are not started yet. */
   coming: Map<string, Coming>;
+  /** By container, until its start: its volumes that this node has mounted (hidden-mounts.ts). */
+  mounted: Map<string, string[]>;
   /** The gate that they start with; undefined: it cannot be used here. */
   gate: () => Promise<string | undefined>;
   /** Pods' hosts and resolv.conf files. */

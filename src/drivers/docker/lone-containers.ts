@@ -153,7 +153,7 @@ export async function endRestarted(host: Host, id: string): Promise<void> {
 /**
  * An engine that is away or hangs must not leave the container behind: the next one would join a network that is never connected.
  */
-async function end(host: Host, id: string, pid: number): Promise<void> {
+export async function end(host: Host, id: string, pid: number): Promise<void> {
   const container = host.engine.calls.getContainer(id);
   const ended = container.wait() as Promise<unknown>;
   ended.catch(() => undefined); // The call may still fail after the deadline.

@@ -1,0 +1,44 @@
+/**
+ * Finds containers that got the folder below a mounted volume instead of the volume. That happens when the engine does not see the
+ * node's mounts, as under systemd's PrivateMounts, and what the container writes there is on no copy and in no backup.
+ */
+import { readFileSync } from 'node:fs';
+import { relative } from 'node:path';
+
+interface Mount {
+  /** The folder of its file system that is mounted. */
+  root: string;
+  point: string;
+  type: string;
+}
+
+/** proc_pid_mountinfo(5), where blanks are written as octal numbers. */
+const mountsIn = (mountinfo: string): Mount[] =>
+  mountinfo.split('\n').map((line) => {
+    const plain = (field: string): string =>
+      field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8)));
+    const [root = '', point = ''] = line.split(' ').slice(3, 5).map(plain);
+    return { root, point, type: line.split(' - ')[1]?.split(' ')[0] ?? '' };
+  });
+
+export function mountinfoOf(pid: number | 'self'): string {
+  try {
+    return readFileSync(`/proc/${pid}/mountinfo`, 'utf8');
+  } catch {
+    return ''; // The process has ended, or this is not Linux.
+  }
+}
+
+/** Those of the paths in the data directory at which the node has mounted a volume, relative to that directory. Pure. */
+export function mountedVolumes(paths: readonly string[], directory: string, ownMountinfo: string): string[] {
+  const points = new Set(mountsIn(ownMountinfo).flatMap(({ point, type }) => (type === 'tmpfs' ? [] : point)));
+  return paths.flatMap((path) =>
+    path.startsWith(`${directory}/`) && points.has(path) ? relative(directory, path) : [],
+  );
+}
+
+/** The first of these volumes of which the container has the mount point itself. Pure. */
+export function hiddenVolume(volumes: readonly string[], containerMountinfo: string): string | undefined {
+  const roots = mountsIn(containerMountinfo).map(({ root }) => root);
+  return volumes.find((volume) => roots.some((root) => root.endsWith(`/${volume}`)));
+}
