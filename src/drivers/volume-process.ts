@@ -74,6 +74,7 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
       const { bavail, bsize } = statfsSync(directory);
       return bavail * bsize;
     },
+    hasCopy: (id) => existsSync(join(folder, 'copies', id, 'data')),
     async connect(on) {
       let socket = await dial(socketPath);
       // One that takes over from another has all volumes, and does not listen yet. A second one would unmount them.

@@ -21,6 +21,7 @@ import { Fault } from '#src/base/fault.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { memoryReplica } from '../support/memory-replica.ts';
+import { createAudit } from '#src/volumes/records/audit.ts';
 
 const GB = 1024 ** 3;
 const place = (node: string, free: number, zone?: string) => ({ node, freeBytes: free * GB, zone });
@@ -396,6 +397,7 @@ test('the process of a node ends five minutes after the last volume of the clust
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
       freeBytes: () => GB,
+      hasCopy: () => true,
       connect: async ({ message }) => {
         started += 1;
         await Promise.resolve();
@@ -434,4 +436,34 @@ test('the process of a node ends five minutes after the last volume of the clust
   await advance(1000);
   t.deepEqual([started, peers['a']], [2, '192.0.2.1:7444']);
   carrier.stop();
+});
+
+test('a node does not confirm a copy whose file is gone, though its process has not noticed yet', async (t) => {
+  const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
+  const carrier = createCarrier({
+    process: {
+      ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
+      hasCopy: (id) => id === 'there',
+      connect({ message }) {
+        message({ state: { there: { copy }, gone: { copy } } });
+        return Promise.resolve({ send: () => undefined, close: () => undefined });
+      },
+    },
+    cluster: { mark: () => '1', ask: () => Promise.resolve({ records: [], peers: {} }) },
+    ...{ clock: byHand().clock, log: memoryLog(), nodeName: 'a', host: '192.0.2.1', port: 0 },
+    certificates: () => ({ ca: '', cert: '', key: '' }),
+  });
+  carrier.start();
+  await new Promise((resolve) => setImmediate(resolve));
+  t.deepEqual(carrier.room().states, { there: { copy }, gone: {} });
+  carrier.stop();
+});
+
+test('a volume whose copies were all found empty gets no new writer', async (t) => {
+  const copies = [{ node: 'a', state: 'whole', isEmpty: true } as const];
+  const record = { id: 'pvc-1', bytes: GB, wanted: 1, generation: 1, snapshots: [], copies, cluster: 'c' };
+  const records = { localRecord: () => record } as unknown as Parameters<typeof createAudit>[0]['records'];
+  const audit = createAudit({ records, cluster: 'c', rooms: () => t.fail() as never, log: memoryLog() });
+  await t.throwsAsync(audit.beforeWriter('pvc-1', { ...record, writer: 'a', generation: 2 }), { message: /had data/ });
+  await t.notThrowsAsync(audit.beforeWriter('pvc-1', { ...record, isDeleted: true }));
 });

@@ -236,7 +236,12 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const to = { ...record, writer: 'n2', generation: record.generation + 1 };
       world.answer({ change: { id: 'slow', revision, to } });
       await until('the end of its disk', () => slow!.said.includes('replaced'));
-      process.kill(Number(pid), 'SIGCONT');
+      try {
+        process.kill(Number(pid), 'SIGCONT');
+      } catch (error) {
+        // The node may have ended it already, with its disk.
+        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+      }
       t.is(await sh(await publishing, 'echo here > file; sync file; cat file'), 'here');
       t.is(world.records.get('slow')!.writer, 'n2');
       await slow!.withdraw('slow');

@@ -70,4 +70,6 @@ export interface VolumeProcess {
   exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;
   /** Free bytes of the disk with the copies. */
   freeBytes(): number;
+  /** Whether the data file of this node's copy is on the disk right now. */
+  hasCopy(id: string): boolean;
 }

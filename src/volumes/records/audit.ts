@@ -70,6 +70,8 @@ export function createAudit(options: {
     },
 
     async beforeWriter(id, to) {
+      // A process may still have the deleted files open, and would acknowledge writes that are on no disk.
+      if (isFirstWriterOfLost(records.localRecord(id), to)) throw new Fault('VOLUME_UNCOMPARED', whyLost(id), 'later');
       if (cluster === undefined || to.cluster === cluster) return;
       const record = (await records.confirmed()).records.find((one) => one.id === id);
       if (record === undefined || record.cluster === cluster || to.generation === record.generation) return;
@@ -151,7 +153,16 @@ function whyUncompared(record: VolumeRecord, rooms: Rooms): string {
   const waited = late.length > 0 ? late : away;
   if (waited.length > 0)
     return `the cluster was restored, and the volume ${id} waits until ${waited.join(' or ')} has reported on its copy`;
-  return `the volume ${id} had data, and no node that answers has it: put volumes/copies/${id} back into the data directory of one of its nodes, or delete the claim and restore the data from a backup`;
+  return whyLost(id);
+}
+
+const whyLost = (id: string): string =>
+  `the volume ${id} had data, and no node that answers has it: put volumes/copies/${id} back into the data directory of one of its nodes, or delete the claim and restore the data from a backup`;
+
+function isFirstWriterOfLost(record: VolumeRecord | undefined, to: VolumeRecord): boolean {
+  if (record === undefined || record.writer !== undefined || to.writer === undefined) return false;
+  const whole = record.copies.filter(({ state }) => state === 'whole');
+  return whole.length > 0 && whole.every(({ isEmpty }) => isEmpty === true);
 }
 
 /** Copies from an earlier cluster for which there is no record, by volume. */

@@ -231,7 +231,12 @@ export function createCarrier(options: {
       for (const { id, bytes, copies } of records)
         if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
       for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
-      return { freeBytes, states: states ?? {}, reportsCopies: isOwnRelease };
+      // The process looks at its files every few seconds, and another copy may be removed on the strength of this answer.
+      const confirmed = Object.entries(states ?? {}).map(([id, { copy, ...rest }]): [string, CopyState] => [
+        id,
+        copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
+      ]);
+      return { freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
     },
   };
 }
