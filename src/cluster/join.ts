@@ -210,6 +210,12 @@ export async function troubleFrom(joining: Omit<Joining, 'request'>, address: st
   return ((await askWithToken(joining, parseToken(joining.token), how)) as { trouble?: string }).trouble;
 }
 
+/** Asks whether the token would admit a node in this role, and does not use it up. Faults: those of `joinCluster`. */
+export async function checkToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
+  const how = { path: '/cluster/v1/reach', body: { role }, timeoutMs: TIMEOUT_MS };
+  await askWithToken(joining, parseToken(joining.token), how);
+}
+
 /**
  * The handshake of all who come with a token: servers, agents, and clusters that join a federation. The secret is sent only over a
  * connection that the promised authority has verified. Returns the answer. Faults: those of `joinCluster`.

@@ -223,6 +223,7 @@ export interface Tokens {
   withdraw(id: string): Promise<void>;
   /** Whether a node could join with it now. */
   isGood(hash: string, nowMs: number): Promise<boolean>;
+  isForAgentsOnly(hash: string): Promise<boolean>;
   /** Checks a joiner's token, and marks one for a single use: then the answer is true. Faults: CLUSTER_TOKEN. */
   use(hash: string, joiner: Joiner, nowMs: number): Promise<boolean>;
   /** The joiner was not let in after all. */
@@ -261,6 +262,7 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       const { record } = tokenIn(await confirm(), hash);
       return record !== undefined && !hasExpired(record, nowMs) && record.usedBy === undefined;
     },
+    isForAgentsOnly: async (hash) => tokenIn(await confirm(), hash).key.endsWith(FOR_AGENTS),
     async use(hash, { name, incarnation, role }, nowMs) {
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();

@@ -179,7 +179,7 @@ const DIAL_MS = 2000;
 /**
  * POST /cluster/v1/reach: a machine that is about to join learns whether this node reaches it. Of two members the one whose name
  * comes first dials the other, so a port that is closed would be noticed only after the join. It takes a join token, with which the
- * caller could have any address dialed anyway.
+ * caller could have any address dialed anyway. With `role` and no address it only checks the token.
  */
 function createReach(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'prober'>;
@@ -187,12 +187,15 @@ function createReach(options: {
 }): (body: unknown) => Promise<{ trouble?: string }> {
   const { ports, records } = options;
   return async (body) => {
-    const { secret, address } = (body ?? {}) as { secret?: unknown; address?: unknown };
-    const place = checkPeerAddress(address);
+    const { secret, address, role } = (body ?? {}) as { secret?: unknown; address?: unknown; role?: unknown };
+    const place = role !== undefined && address === undefined ? undefined : checkPeerAddress(address);
     const isGood =
       typeof secret === 'string' && (await records.tokens.isGood(hashOf(ports.crypto, secret), ports.clock.wallMs()));
     if (!isGood)
       throw new Fault('CLUSTER_TOKEN', 'the join token is not one of this cluster, or good no more', 'never');
+    if (role === 'server' && (await records.tokens.isForAgentsOnly(hashOf(ports.crypto, secret))))
+      throw new Fault('CLUSTER_TOKEN', 'the join token admits agents only', 'never');
+    if (place === undefined) return {};
     const at = place.lastIndexOf(':');
     const target = { type: 'tcp', host: place.slice(0, at), port: Number(place.slice(at + 1)) } as const;
     return await ports.prober.probe(target, DIAL_MS).then(

@@ -123,6 +123,18 @@ test('a token for agents makes no server, and a used one for one node makes no s
       return status === 200 ? `joined with the key '${keys?.clusterKey}'` : `${status} ${message}`;
     };
   };
+  const { token } = (await stage.call('n1', 'POST', '/cluster/v1/join-tokens', { role: 'agent' })).body as {
+    token: string;
+  };
+  for (const [role, status] of [
+    ['server', 401],
+    ['agent', 200],
+  ] as const)
+    t.like(
+      await stage.call('n1', 'POST', '/cluster/v1/reach', { secret: token.split('.')[2], role }),
+      { status },
+      'it can be asked beforehand',
+    );
   const forAgents = await joinWith({ role: 'agent' });
   t.regex(await forAgents('x', {}), /^401 the join token admits agents only/);
   t.is(await forAgents('x', { role: 'agent' }), "joined with the key ''");

@@ -6,12 +6,16 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { FORMER } from '#src/cluster/identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { Fault } from '#src/base/fault.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
 import { askAll, askAny } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster, type Layout } from '../local/layout.ts';
 import { identityIn, OF_MEMBERSHIP, untilJoined, writeJoining, nodeOfMachine, type Joining } from '../machine/anew.ts';
 import { DATA_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { targetFrom, targetIn } from './join.ts';
+import { checkToken } from '#src/cluster/join.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createHttp } from '#src/drivers/http/http.ts';
 
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
@@ -31,6 +35,7 @@ export async function roleCommand(args: string[]): Promise<number> {
   const [target] = flags.positionals;
   const joining =
     target === undefined ? await ownToken(layout, role) : joiningOf(await targetFrom(target, process.stdin));
+  if (target !== undefined) await requireGoodToken(joining, role);
   if (role === 'agent') await endMembership(layout, identity.nodeName);
   await node.stop();
   await writeJoining(node.settings, role, joining);
@@ -48,6 +53,16 @@ export async function roleCommand(args: string[]): Promise<number> {
   });
   console.log(`  ${identity.nodeName} is ${named(role)} now; its containers went on`);
   return 0;
+}
+
+/** Before anything is changed: a node whose token is refused later is out of its cluster. */
+async function requireGoodToken(joining: Joining, role: Role): Promise<void> {
+  await checkToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
+    (error: unknown) => {
+      // A server of an earlier release does not know the question.
+      if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || error.message.includes('(401)')) throw error;
+    },
+  );
 }
 
 const named = (role: Role): string => (role === 'agent' ? 'an agent' : 'a server');
