@@ -121,12 +121,23 @@ async function walk(
   );
   const lines = (await auditLog()).split('\n').filter((line) => line.includes('"walk-'));
   t.false(lines.join().includes(PRIVATE), 'the bodies of these routes are never recorded');
-  type Event = { auditID: string; stage: string; user: { username: string }; responseStatus: { code: number } };
+  type Event = {
+    auditID: string;
+    stage: string;
+    user: { username: string };
+    responseStatus: { code: number };
+    annotations?: Record<string, string>;
+  };
   const done = lines.map((line) => JSON.parse(line) as Event).filter(({ stage }) => stage === 'ResponseComplete');
   t.deepEqual(
     new Map(done.map(({ auditID, user, responseStatus }) => [auditID, `${user.username} ${responseStatus.code}`])),
     expected,
   );
+  const misread = done.filter(
+    ({ responseStatus: { code }, annotations }) =>
+      (annotations?.['authorization.k8s.io/decision'] === 'allow') !== code < 400 && (code < 400 || code === 401),
+  );
+  t.deepEqual(misread, [], 'what succeeds was allowed, and what is not authenticated was not');
 }
 
 test('no stranger gets anything of a namespace by any route of a server, and each request is in the audit log', async (t) => {

@@ -261,7 +261,9 @@ async function requireNeed(
   if (needs === 'administrator') {
     if (isAdministrator(request)) return;
     const message = `${asked.path} is for administrators (group system:masters), who show a client certificate`;
-    throw isAnonymous ? new ApiError(401, 'Unauthorized', message) : new ApiError(403, 'Forbidden', message);
+    throw isAnonymous
+      ? new ApiError(401, 'Unauthorized', message)
+      : new ApiError(403, 'Forbidden', `${message}; user "${identity.user}" cannot use it`);
   }
   if (isAnonymous && typeof needs !== 'function') throw unauthorized();
   if (needs !== 'signed-in') await requireAny(registry, identity, permissionsOf(route, asked));

@@ -96,6 +96,8 @@ export function createAudit(setup: AuditOptions & { clock: Clock; metrics: Metri
   };
 }
 
+const DECISION = 'authorization.k8s.io/decision';
+
 interface TrailSetup {
   id: string;
   clock: Clock;
@@ -114,7 +116,7 @@ class Trail implements AuditTrail {
   readonly #annotations: Record<string, string> = {};
   #requestObject: unknown;
   #responseObject: unknown;
-  #status: object | undefined;
+  #status: { code?: number; metadata?: object } | undefined;
   #isOver = false;
 
   constructor(setup: TrailSetup) {
@@ -150,12 +152,15 @@ class Trail implements AuditTrail {
   refused(error: ApiError): void {
     const { kind: _kind, apiVersion: _version, ...status } = statusOf(error);
     this.#status = status;
-    this.#annotations['authorization.k8s.io/decision'] =
+    // Nobody was authorized, or refused, who was not authenticated.
+    if (error.status === 401) return;
+    this.#annotations[DECISION] =
       error.reason === 'Forbidden' && error.message.includes(' cannot ') ? 'forbid' : 'allow';
   }
 
   complete(panic: boolean, annotations: Readonly<Record<string, string>> = {}): void {
     if (this.#isOver) return;
+    if ((this.#status?.code ?? 400) < 400) this.#annotations[DECISION] ??= 'allow';
     // An annotation that exists stays, as in Kubernetes, so that nothing can overwrite the decision of the authorizer.
     for (const [key, value] of Object.entries(annotations)) this.#annotations[key] ??= value;
     this.#isOver = true;
