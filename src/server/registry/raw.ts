@@ -186,8 +186,12 @@ export class Lookups {
     this.#decoded = decoded;
   }
 
-  /** Returns at most `most` objects, in the order of their keys. */
-  all(view: StoreView, kind: Kind, { namespace, most }: { namespace?: string; most: number }): readonly NamedObject[] {
+  /** In the order of their keys. Rules must all be applied, so only a caller that reports a longer list may name `most`. */
+  all(
+    view: StoreView,
+    kind: Kind,
+    { namespace, most = 0 }: { namespace?: string | undefined; most?: number } = {},
+  ): readonly NamedObject[] {
     if (view !== this.#view || view.revision !== this.#revision) {
       this.#found.clear();
       this.#view = view;

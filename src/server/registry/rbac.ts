@@ -19,9 +19,6 @@ import {
 } from './authorize.ts';
 import { type DecodedCache, type NamedObject, Lookups } from './raw.ts';
 
-/** Bindings of one scope, and parts of one aggregated role, that are considered. */
-const BINDINGS_MAX = 10_000;
-const ROLES_MAX = 10_000;
 const GROUP = 'rbac.authorization.k8s.io';
 
 export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
@@ -29,13 +26,10 @@ export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
   const lookups = new Lookups(decoded);
   const kindOf = (resource: string): Kind | undefined => findKind({ group: GROUP, version: 'v1', resource });
 
-  function all<T>(view: StoreView, resource: string, namespace: string | undefined, most: number): readonly T[] {
+  function all<T>(view: StoreView, resource: string, namespace: string | undefined): readonly T[] {
     const kind = kindOf(resource);
     if (kind === undefined) return [];
-    const found: readonly unknown[] = lookups.all(view, kind, {
-      ...(namespace === undefined ? {} : { namespace }),
-      most,
-    });
+    const found: readonly unknown[] = lookups.all(view, kind, { namespace });
     return found as readonly T[];
   }
 
@@ -60,7 +54,7 @@ export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
     seen: Set<string>,
   ): PolicyRule[] {
     seen.add(name);
-    const parts = all<NamedObject & ClusterRole>(view, 'clusterroles', undefined, ROLES_MAX).filter(
+    const parts = all<NamedObject & ClusterRole>(view, 'clusterroles', undefined).filter(
       ({ metadata }) =>
         !seen.has(metadata.name ?? '') && matchers.some((matcher) => matcher.matches(metadata.labels ?? {})),
     );
@@ -75,8 +69,8 @@ export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
   /** The bindings that name the identity, cluster-wide ones first. */
   function bindingsOf(identity: Identity, namespace: string | undefined): Bound[] {
     const view = reader.local();
-    const everywhere = all<ClusterRoleBinding>(view, 'clusterrolebindings', undefined, BINDINGS_MAX);
-    const here = namespace === undefined ? [] : all<RoleBinding>(view, 'rolebindings', namespace, BINDINGS_MAX);
+    const everywhere = all<ClusterRoleBinding>(view, 'clusterrolebindings', undefined);
+    const here = namespace === undefined ? [] : all<RoleBinding>(view, 'rolebindings', namespace);
     const found: Bound[] = [];
     for (const bindings of [everywhere, here])
       for (const { subjects, metadata, roleRef } of bindings) {

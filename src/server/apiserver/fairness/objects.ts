@@ -20,6 +20,15 @@ import {
   type Subject,
 } from './configuration.ts';
 import type { Fairness } from './fairness.ts';
+import { observe } from '#src/base/problems.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+const TOO_MANY: ProblemKind = {
+  part: 'api-fairness',
+  effect: 'Those beyond the limit, by name, have no effect.',
+  remedy: 'Delete some.',
+  afterMs: 0,
+};
 
 /** The interval at which changes are applied. */
 export const LOOK_MS = 5_000;
@@ -47,6 +56,12 @@ export function followFlowObjects(from: {
   const look = async (): Promise<void> => {
     const options = { resourceVersion: '0', limit: OBJECTS_MAX };
     const [schemas, levels] = await Promise.all([client.list(SCHEMAS, options), client.list(LEVELS, options)]);
+    const isCut = [schemas, levels].some(({ metadata }) => Boolean(metadata.continue));
+    observe(
+      log.problems,
+      TOO_MANY,
+      isCut ? `there are more than ${OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
+    );
     const marks = [...schemas.items, ...levels.items].map(({ metadata }) => metadata?.resourceVersion ?? '');
     if (marks.join() === seen) return;
     seen = marks.join();

@@ -27,7 +27,7 @@ import { podSecurity } from './pod-security.ts';
 import { rbacEscalation } from './rbac-escalation.ts';
 import { resourceQuota } from './resource-quota.ts';
 import { validatingPolicies } from './validating-policies.ts';
-import { callMutating, callValidating, CONFIGURATIONS_MAX } from './webhooks.ts';
+import { callMutating, callValidating } from './webhooks.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { isDefinitionKind, type Definition } from '#src/api/custom/definition.ts';
 import { markerBytes, decodeValue } from '../bytes.ts';
@@ -169,7 +169,7 @@ const ASKED = [
 
 /** Returns true if the cluster has any webhooks or policies. */
 export function asksOthers({ lookups }: Pick<RegistryCore, 'lookups'>, view: StoreView): boolean {
-  return ASKED.some((kind) => lookups.all(view, kind, { most: CONFIGURATIONS_MAX }).length > 0);
+  return ASKED.some((kind) => lookups.all(view, kind).length > 0);
 }
 
 /**

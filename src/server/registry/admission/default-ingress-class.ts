@@ -13,7 +13,7 @@ export const defaultIngressClass: AdmissionPlugin = {
     const named = spec?.ingressClassName ?? metadata?.annotations?.['kubernetes.io/ingress.class'];
     if (spec === undefined || named !== undefined) return;
     const [newest] = core.lookups
-      .all(view, CLASSES, { most: 0 })
+      .all(view, CLASSES)
       .filter((one) => one.metadata.annotations?.['ingressclass.kubernetes.io/is-default-class'] === 'true')
       .toSorted((a, b) => (b.metadata.creationTimestamp ?? '').localeCompare(a.metadata.creationTimestamp ?? ''));
     if (newest?.metadata.name !== undefined) spec.ingressClassName = newest.metadata.name;

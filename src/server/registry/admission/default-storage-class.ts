@@ -99,8 +99,6 @@ const SYSTEM_CLASSES: Record<string, number> = {
   'system-cluster-critical': 2_000_000_000,
   'system-node-critical': 2_000_001_000,
 };
-/** Classes that are searched for the default; no cluster has more. */
-const PRIORITY_CLASSES_MAX = 1000;
 
 /** Priority: turns priorityClassName into a number and a preemption policy; at most one class is the default. */
 export const priority: AdmissionPlugin = {
@@ -116,7 +114,7 @@ export const priority: AdmissionPlugin = {
 };
 
 function classesOf({ core, view }: Attributes): readonly PriorityClass[] {
-  return core.lookups.all(view, CLASSES, { most: PRIORITY_CLASSES_MAX }) as readonly PriorityClass[];
+  return core.lookups.all(view, CLASSES) as readonly PriorityClass[];
 }
 
 function setPriority(attributes: Attributes): void {

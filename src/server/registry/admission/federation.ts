@@ -32,8 +32,6 @@ const POLICIES = ['propagationpolicies', 'clusterpropagationpolicies'];
 /** Policies of one namespace. */
 const NAMESPACED = ['propagationpolicies', 'overridepolicies'];
 const MARKS = [HERE_ANNOTATION, STATUS_HERE_ANNOTATION];
-/** A policy beyond these moves its objects only after they have begun. */
-const POLICIES_MAX = 10_000;
 
 export const federation: AdmissionPlugin = {
   name: 'Federation',
@@ -132,7 +130,7 @@ function waitsForPlacement(attributes: Attributes, object: NamedObject): boolean
 function policyFor({ core, view, namespace }: Attributes, object: NamedObject): Claimant | undefined {
   const policies = POLICIES.flatMap((resource) => {
     const kind = core.kinds.find({ group: GROUP, version: 'v1alpha1', resource });
-    return kind === undefined ? [] : (core.lookups.all(view, kind, { most: POLICIES_MAX }) as unknown as Claimant[]);
+    return kind === undefined ? [] : (core.lookups.all(view, kind) as unknown as Claimant[]);
   });
   const placed = namespace === undefined ? object : { ...object, metadata: { ...object.metadata, namespace } };
   return decidingPolicy(placed, policies);

@@ -10,8 +10,6 @@ import { podResources, quantitiesOf, resourcesOf, type Quantities } from './pod-
 
 const RANGES = fixedKind('', 'v1', 'limitranges');
 const ANNOTATION = 'kubernetes.io/limit-ranger';
-/** LimitRanges of one namespace that are applied. */
-const RANGES_MAX = 1000;
 /** Violations that one refusal lists. */
 const REASONS_MAX = 32;
 
@@ -49,7 +47,7 @@ function concernsClaim({ kind, operation, subresource, object }: Attributes): bo
 function rangesOf(attributes: Attributes): readonly LimitRange[] {
   if (!concernsPod(attributes) && !concernsClaim(attributes)) return [];
   const { core, view, namespace = '' } = attributes;
-  return core.lookups.all(view, RANGES, { namespace, most: RANGES_MAX }) as readonly LimitRange[];
+  return core.lookups.all(view, RANGES, { namespace }) as readonly LimitRange[];
 }
 
 function applyDefaults(pod: NamedObject & Pod, range: LimitRange): void {

@@ -16,9 +16,6 @@ import type { Bindings, Budget } from './expressions.ts';
 import { isExempt, matchedKind, type Matching } from './match.ts';
 import type { ResultType } from '../core.ts';
 
-/** Policies and bindings that are applied. */
-const POLICIES_MAX = 1000;
-
 export const NO_PARAMS = 'no params found for policy binding with `Deny` parameterNotFoundAction';
 
 interface AnyPolicy extends NamedObject {
@@ -65,7 +62,7 @@ export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
 }
 
 function stored<T>({ core, view }: Attributes, resource: string): readonly T[] {
-  return core.lookups.all(view, judgeKind(resource), { most: POLICIES_MAX }) as readonly T[];
+  return core.lookups.all(view, judgeKind(resource)) as readonly T[];
 }
 
 function matchingOf(resources: MatchResources | undefined, name: string): Matching {

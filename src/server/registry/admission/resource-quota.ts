@@ -17,8 +17,6 @@ import { isPodKind, fixedKind, type AdmissionEffect, type AdmissionPlugin, type 
 import { resourcesOf, concerns, isOverdue, textOf, unitsOf, usageOf } from './pod-resources.ts';
 
 const QUOTAS = fixedKind('', 'v1', 'resourcequotas');
-/** Quotas of one namespace that are enforced. */
-const QUOTAS_MAX = 1000;
 /** Events and reviews do not count, as in Kubernetes. */
 const UNCOUNTED = ['events', 'localsubjectaccessreviews', 'bindings'];
 const COMPUTE = /^(?:(requests|limits)\.)?(cpu|memory)$/;
@@ -60,7 +58,7 @@ export function releaseQuota(at: State, kind: Kind, object: NamedObject, nowMs: 
 
 function quotasOf({ core, view }: State, kind: Kind, namespace: string): readonly ResourceQuota[] {
   if (UNCOUNTED.includes(kind.resource)) return [];
-  return core.lookups.all(view, QUOTAS, { namespace, most: QUOTAS_MAX }) as readonly ResourceQuota[];
+  return core.lookups.all(view, QUOTAS, { namespace }) as readonly ResourceQuota[];
 }
 
 function counterOf(quota: ResourceQuota, resource: string): string {

@@ -32,8 +32,6 @@ const IGNORED: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** Configurations of each sort that are applied. */
-export const CONFIGURATIONS_MAX = 1000;
 /** Validating webhooks that one write calls at the same time. */
 const PARALLEL_CALLS_MAX = 16;
 
@@ -48,7 +46,7 @@ interface Concerned<T extends Webhook> {
 function concernedOf<T extends Webhook>(attributes: Attributes, resource: string): Concerned<T>[] {
   if (isExempt(attributes)) return [];
   const { core, view } = attributes;
-  const configurations = core.lookups.all(view, judgeKind(resource), { most: CONFIGURATIONS_MAX }) as readonly (
+  const configurations = core.lookups.all(view, judgeKind(resource)) as readonly (
     | MutatingWebhookConfiguration
     | ValidatingWebhookConfiguration
   )[];

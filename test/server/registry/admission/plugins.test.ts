@@ -53,6 +53,14 @@ for (const [limit, container, why] of [
   });
 }
 
+test('a LimitRange is applied however many come before it', async (t) => {
+  const f = await apiFixture();
+  const empty = (i: number): Loose => object('v1', 'LimitRange', `a${i}`, { spec: { limits: [] } });
+  await f.run(Promise.all(Array.from({ length: 1000 }, (_, i) => f.admin.create(LIMIT_RANGES, empty(i)))));
+  await f.run(f.admin.create(LIMIT_RANGES, range({ type: 'Container', min: { cpu: '100m' } })));
+  t.like(await refusal(f, f.admin.create(PODS, pod('p', {}, needs({ cpu: '50m' })))), { code: 403 });
+});
+
 test('bounds of a Pod are about all its containers together; several reasons come in brackets', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(LIMIT_RANGES, range({ type: 'Pod', max: { cpu: '1', memory: '1Gi' } })));
