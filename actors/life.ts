@@ -1,7 +1,7 @@
 /**
  * The states that objects of a kind can be in. The plan of a controller names the state in which it finds an object
  * (plan.ts). For a kind whose objects have a life, an xstate machine defines the transitions; its events are the possible
- * changes of an object, and docs/lifecycles.md draws them. A duty without a life has a table of states and no machine.
+ * changes of an object, and docs/reference/lifecycles.md draws them. A duty without a life has a table of states and no machine.
  * Imports: xstate.
  * Read next: job/jobs.ts, for an example; actors/controllers/actor-host.ts, which reports impossible transitions.
  */

@@ -136,7 +136,7 @@ export interface Controllers {
   listActors(): ActorView[];
   /** The view of one object, settled or not; undefined when there is none, or no controller looks after its kind. */
   viewActor(of: { kind: string; namespace: string; name: string }): ActorView | undefined;
-  /** The life of each kind, for docs/lifecycles.md. */
+  /** The life of each kind, for docs/reference/lifecycles.md. */
   lives(): { kind: string; life: Life }[];
   /** Changes settings in place, e.g. the root CA once it is known. Values apply from the next decision on. */
   configure(config: Partial<ControllerConfig>): void;

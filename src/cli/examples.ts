@@ -1,5 +1,5 @@
 /**
- * An example of each command, and what its flags do not say. `--help` shows the calls; docs/commands.md is made of both
+ * An example of each command, and what its flags do not say. `--help` shows the calls; docs/reference/commands.md is made of both
  * (`npx node test/scripts/commands.ts`), so `about` is Markdown with links from there.
  */
 interface Example {
@@ -11,7 +11,7 @@ interface Example {
 export const EXAMPLES: Record<string, Example> = {
   up: {
     about:
-      'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](operations.md#several-machines).',
+      'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](../operations.md#several-machines).',
     text: `
 $ kontiki up --detach
   ✔ preflight   node 26.14.0 · docker 20.10.24+dfsg1 · disk sync p99 0.4 ms
@@ -22,7 +22,7 @@ $ kontiki up --detach
   },
   down: {
     about:
-      'Run it before you delete a data directory. A node that has not ended after 20 s is killed; with `logLevel: debug` in its [settings](settings.md) its log says how long each step took.',
+      'Run it before you delete a data directory. A node that has not ended after 20 s is killed; with `logLevel: debug` in its [settings](../settings.md) its log says how long each step took.',
     text: `
 $ kontiki down
   stopped n1 n2 n3`,
@@ -41,7 +41,7 @@ n3 stopped; its containers go on`,
   },
   status: {
     about:
-      'Look here first when something is wrong, and before you stop a node ([what it says](operations.md#status)).',
+      'Look here first when something is wrong, and before you stop a node ([what it says](../operations.md#status)).',
     text: `
 $ kontiki status
 leader n2, term 6
@@ -54,7 +54,7 @@ n3     follower   yes     30473   https://127.0.0.1:6446   530      530       0
 2026-12-21T06:00:38Z  n2 caught up; 3 voters`,
   },
   doctor: {
-    about: 'Without a cluster it examines this machine ([all checks](operations.md#machines)).',
+    about: 'Without a cluster it examines this machine ([all checks](../operations.md#machines)).',
     text: `
 $ kontiki doctor --quiet
 b
@@ -66,7 +66,7 @@ b
   },
   check: {
     about:
-      'Run it after an installation, an upgrade or a change of the network ([what it tests](operations.md#prove-the-cluster)).',
+      'Run it after an installation, an upgrade or a change of the network ([what it tests](../operations.md#prove-the-cluster)).',
     text: `
 $ kontiki check
 NODE   pods   pod-to-pod   cluster-ip   node-port   dns   policy   ingress   logs   exec   claim/local-path   claim/replicated
@@ -79,7 +79,7 @@ n2     ✔      ✔            ✔            ✔           ✔     ✔        �
 20 passed, 1 failed, 1 not measured   26.9 s`,
   },
   report: {
-    about: 'It also works while the cluster is down ([what it holds](operations.md#report-a-bug)).',
+    about: 'It also works while the cluster is down ([what it holds](../operations.md#report-a-bug)).',
     text: `
 $ kontiki report
 kontiki-report-20261221T090000Z.tar.gz: 17 files, 21 KiB
@@ -87,7 +87,7 @@ Keys and tokens are removed. It names your machines, addresses and objects: read
   },
   member: {
     about:
-      'The cluster [chooses its voters](operations.md#members) by itself, so this is mostly for a machine that does not come back. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',
+      'The cluster [chooses its voters](../operations.md#members) by itself, so this is mostly for a machine that does not come back. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',
     text: `
 $ kontiki member list
 NAME   ROLE     STATE   ZONE   ADDRESS          LAG   LAST CONTACT
@@ -102,7 +102,7 @@ $ kontiki member remove n3 --force
 n3 is no member any more; its node may join anew as n3, and keep its volumes ('kontiki join --anew')`,
   },
   role: {
-    about: 'See [the role of a machine](operations.md#change-the-role-of-a-machine).',
+    about: 'See [the role of a machine](../operations.md#change-the-role-of-a-machine).',
     text: `
 $ kontiki role agent
   …
@@ -118,7 +118,7 @@ $ kontiki transfer-leader
 n1 leads now`,
   },
   'cluster-version': {
-    about: 'It rises by itself. Lower it before you [go back](repair.md#go-back) to an older program.',
+    about: 'It rises by itself. Lower it before you [go back](../repair.md#go-back) to an older program.',
     text: `
 $ kontiki cluster-version
 NAME   COMMAND VERSION   PROGRAM KNOWS
@@ -150,7 +150,7 @@ $ kontiki token withdraw 41e8c2d0
 41e8c2d0 lets nobody join any more; members stay`,
   },
   federation: {
-    about: 'See [federation](federation.md).',
+    about: 'See [federation](../federation.md).',
     text: `
 $ kontiki federation init world --as amsterdam --region eu
 amsterdam is the first cluster of the federation world
@@ -179,13 +179,13 @@ witness is a witness of the federation world; Ctrl+C ends it`,
   },
   'join-token': {
     about:
-      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](operations.md#certificates-and-kubeconfigs). The command also allows it again after `token withdraw`.",
+      "Any number of nodes may use it. It is made from the cluster's own key, so it stays the same until [that is replaced](../operations.md#certificates-and-kubeconfigs). The command also allows it again after `token withdraw`.",
     text: `
 $ kontiki join-token
 kontiki1.f43b2bc5d4c4….ef333ce0f2fc…`,
   },
   kubeconfig: {
-    about: 'For when [the machine that kubectl asks is off](operations.md#kubectl-while-a-machine-is-off).',
+    about: 'For when [the machine that kubectl asks is off](../operations.md#kubectl-while-a-machine-is-off).',
     text: `
 $ kontiki kubeconfig
 apiVersion: v1
@@ -194,7 +194,7 @@ kind: Config
   },
   secrets: {
     about:
-      'See [encrypted Secrets](operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with older forms from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
+      'See [encrypted Secrets](../operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with older forms from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
     text: `
 $ kontiki secrets status
 all objects are as wanted
@@ -220,7 +220,7 @@ $ kontiki secrets key cluster.key
 cluster.key opens every backup of this cluster; keep it apart from them`,
   },
   access: {
-    about: 'NAME is the user in the API and in its audit log. See [users and permissions](access.md).',
+    about: 'NAME is the user in the API and in its audit log. See [users and permissions](../access.md).',
     text: `
 $ kontiki access create jane --namespace team --role edit > jane.kubeconfig
 'kontiki access withdraw 97f0c1de' ends it
@@ -233,7 +233,7 @@ $ kontiki access withdraw jane
   },
   certs: {
     about:
-      "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](operations.md#certificates-and-kubeconfigs)).",
+      "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](../operations.md#certificates-and-kubeconfigs)).",
     text: `
 $ kontiki certs status
 ROOT             FOR                         NAME                     ENDS         RENEWS       STATE
@@ -252,7 +252,7 @@ clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'ko
   },
   snapshot: {
     about:
-      'See [back up](operations.md#back-up). `save` writes the key that opens the secrets in the file to `FILE.key`.',
+      'See [back up](../operations.md#back-up). `save` writes the key that opens the secrets in the file to `FILE.key`.',
     text: `
 $ kontiki snapshot save backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
@@ -272,7 +272,7 @@ start it with: kontiki up --data NEWDIR
   },
   backup: {
     about:
-      'Of the [schedule](operations.md#scheduled-backups). `now` waits until the backup is whole, with its volumes.',
+      'Of the [schedule](../operations.md#scheduled-backups). `now` waits until the backup is whole, with its volumes.',
     text: `
 $ kontiki backup list
 /mnt/backups
@@ -284,7 +284,7 @@ backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T1015
   },
   restore: {
     about:
-      'See [restore a namespace](operations.md#restore-a-namespace). Without a terminal it changes nothing unless there is `--yes`. The exit code is 0 when all is there and all Pods are ready.',
+      'See [restore a namespace](../operations.md#restore-a-namespace). Without a terminal it changes nothing unless there is `--yes`. The exit code is 0 when all is there and all Pods are ready.',
     text: `
 $ kontiki restore shop
 shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); in place of what is there
@@ -307,7 +307,7 @@ shop is restored, and its Pods are ready, after 14.2 s
   },
   recover: {
     about:
-      'For [a lost quorum](repair.md#a-lost-quorum). Without `--yes` it only shows what is left. With `--json` the exit code is 0 only if there is a new cluster, which is in `recovered`.',
+      'For [a lost quorum](../repair.md#a-lost-quorum). Without `--yes` it only shows what is left. With `--json` the exit code is 0 only if there is a new cluster, which is in `recovered`.',
     text: `
 $ kontiki recover .kontiki/n1
 DIRECTORY     NODE   LAST TERM   LAST INDEX   KNOWN COMMITTED   REVISION
@@ -317,7 +317,7 @@ to make n1 a new cluster of one, add --yes
 nothing was changed`,
   },
   wal: {
-    about: 'For [a damaged log](repair.md#a-damaged-disk), or to see which writes reached a disk.',
+    about: 'For [a damaged log](../repair.md#a-damaged-disk), or to see which writes reached a disk.',
     text: `
 $ kontiki wal verify .kontiki/n3
 SEGMENT                    BYTES      UP TO INDEX
@@ -354,7 +354,7 @@ What helps: a node with 500000m of cpu free, or a smaller request`,
   },
   changes: {
     about:
-      'What people have changed comes first; `--all` also shows what followed from it, such as Pods and states. A cluster that knows a shorter time answers for that, and says since when. The page [Time](dashboard.md#time) of the dashboard shows the same, and puts objects back.',
+      'What people have changed comes first; `--all` also shows what followed from it, such as Pods and states. A cluster that knows a shorter time answers for that, and says since when. The page [Time](../dashboard.md#time) of the dashboard shows the same, and puts objects back.',
     text: `
 $ kontiki changes --since 3h
 14:02:11  Deployment shop/web
@@ -367,7 +367,7 @@ $ kontiki changes --since 3h
   },
   'can-i': {
     about:
-      'The exit code is 0 for yes, 1 for no. Resources are typed as for kubectl: `pods/log`, `deployments.apps`, or a path such as `/metrics`. `--as` needs the right to [impersonate](access.md#tokens-of-serviceaccounts).',
+      'The exit code is 0 for yes, 1 for no. Resources are typed as for kubectl: `pods/log`, `deployments.apps`, or a path such as `/metrics`. `--as` needs the right to [impersonate](../access.md#tokens-of-serviceaccounts).',
     text: `
 $ kontiki can-i delete pods --as jane --why
 no
@@ -379,7 +379,7 @@ no
   kubectl create rolebinding jane-delete-pods --role=jane-delete-pods --user=jane --namespace=default`,
   },
   ui: {
-    about: 'See [dashboard](dashboard.md).',
+    about: 'See [dashboard](../dashboard.md).',
     text: `
 $ kontiki ui
 https://127.0.0.1:6443/ui/#login=eyJhbGciOi…
@@ -387,7 +387,7 @@ works once, within two minutes`,
   },
   net: {
     about:
-      'With a URL it names the [Ingress or route](ingress.md) that takes the request, those that were passed over, redirects, logins, limits and the certificate. With a name of `clusterset.local` it goes on [into other clusters](federation.md#services-over-clusters). The exit code is 0 if somebody answers.',
+      'With a URL it names the [Ingress or route](../ingress.md) that takes the request, those that were passed over, redirects, logins, limits and the certificate. With a name of `clusterset.local` it goes on [into other clusters](../federation.md#services-over-clusters). The exit code is 0 if somebody answers.',
     text: `
 $ kontiki net why web-1 db:5432
   Service default/db: 10.65.4.7:5432, 1 of 1 endpoints ready
@@ -403,7 +403,7 @@ $ kontiki net why https://shop.example/goods
 passes: Ingress default/shop, rule for shop.example and /goods`,
   },
   image: {
-    about: 'See [images without a registry](runtimes.md#images-without-a-registry).',
+    about: 'See [images without a registry](../runtimes.md#images-without-a-registry).',
     text: `
 $ kontiki image ls
 IMAGE            ID             SIZE       NODES
@@ -423,14 +423,14 @@ n2 leads term 6 after 1.31 s
 'kontiki start n1' brings n1 back`,
   },
   server: {
-    about: 'For a supervisor such as [systemd](operations.md#with-systemd).',
+    about: 'For a supervisor such as [systemd](../operations.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
 06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.1.0
 …`,
   },
   agent: {
-    about: '`server` does the same where the settings say `role: agent` ([agents](operations.md#agents)).',
+    about: '`server` does the same where the settings say `role: agent` ([agents](../operations.md#agents)).',
     text: `
 $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server https://192.0.2.1:6443 --join-token-file token
 12:00:57.135 INFO  node: started node=w cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.2.0 role=agent
@@ -452,7 +452,7 @@ $ kontiki federation-relay
 kontiki federation-relay: a node starts this by itself, when its cluster belongs to a federation`,
   },
   logs: {
-    about: 'Restarts and Events stand between the lines ([more](metrics.md#logs-and-traces)).',
+    about: 'Restarts and Events stand between the lines ([more](../metrics.md#logs-and-traces)).',
     text: `
 $ kontiki logs --search timeout -l app=web --since 2h
 2026-12-21T08:19:33.170Z  web-848bb978c6-xkkwg/main  order 39: upstream timeout
@@ -466,13 +466,13 @@ kontiki telemetry: a node starts this by itself`,
   },
   config: {
     about:
-      'It reports all mistakes, each with its line. Run it before you restart a node with new [settings](settings.md).',
+      'It reports all mistakes, each with its line. Run it before you restart a node with new [settings](../settings.md).',
     text: `
 $ kontiki config check .kontiki/n1.yaml
 .kontiki/n1.yaml is in order`,
   },
   sim: {
-    about: 'See [the simulator](simulator.md).',
+    about: 'See [the simulator](../developers/simulator.md).',
     text: `
 $ kontiki sim --tier consensus --seeds 3
 ✔ seed 1 flaky, 5 voters: 303 writes acknowledged, 3 unknown, 3 leader changes, 9 configurations, 26 faults, …
@@ -482,7 +482,7 @@ $ kontiki sim --tier consensus --seeds 3
 …`,
   },
   lab: {
-    about: 'See [the laboratory](laboratory.md).',
+    about: 'See [the laboratory](../developers/laboratory.md).',
     text: `
 $ kontiki lab init
 experiment.yaml and experiment-rules.ts are written; now: kontiki lab compare experiment.yaml --html report.html
@@ -513,7 +513,7 @@ no experiment runs in .kontiki-lab`,
   },
   upgrade: {
     about:
-      'FILE is the one file or the Debian package, whichever is installed. The exit code is 0 only when the cluster survives the loss of one more voter again; that of `--plan` is 1 if something is to be mended first ([upgrade](repair.md#upgrade)).',
+      'FILE is the one file or the Debian package, whichever is installed. The exit code is 0 only when the cluster survives the loss of one more voter again; that of `--plan` is 1 if something is to be mended first ([upgrade](../repair.md#upgrade)).',
     text: `
 $ kontiki upgrade --plan kontiki-linux-x64
 to 0.3.0+1f0c2aa, in this order:

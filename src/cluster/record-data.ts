@@ -144,7 +144,7 @@ export function podRangesOf(view: StoreView): Map<number, { node: string; revisi
 
 // Names of members in the consensus group and on peer links. A node's first membership has the node's name. After a removal a
 // node may join again under the same name with an empty directory. It is then another member (`n2`, then `n2.2`, `n2.3`), because
-// promises of the old disk must never count for it (docs/raft-traps.md A3.12). A node's name has no dot.
+// promises of the old disk must never count for it (docs/developers/raft-traps.md A3.12). A node's name has no dot.
 
 type Members = Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>;
 

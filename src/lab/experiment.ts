@@ -132,7 +132,7 @@ export interface Variant {
   core?: CoreChoice | undefined;
   /** For whole nodes: the path of a module with a scheduling policy (actors/scheduler/policy.ts); undefined: the built-in rules. */
   policy?: string | undefined;
-  /** Planted mistakes (docs/raft-traps.md). */
+  /** Planted mistakes (docs/developers/raft-traps.md). */
   mutations: string[];
   /** The variant's value for each field of `vary`. */
   factors: Record<string, string>;
@@ -158,7 +158,7 @@ export interface Expectation {
 export const STATISTICS = ['mean', 'median', 'p90', 'p99', 'max', 'min'] as const;
 export type Statistic = (typeof STATISTICS)[number];
 
-/** Safety runs: every variant meets random faults of the simulator before anything is measured (docs/simulator.md). */
+/** Safety runs: every variant meets random faults of the simulator before anything is measured (docs/developers/simulator.md). */
 export interface Hunt {
   tier: (typeof HUNT_TIERS)[number];
   profile: (typeof PROFILES)[number];

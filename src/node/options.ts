@@ -89,7 +89,7 @@ export interface NodeOptions {
   processFacts?: (() => ProcessFacts) | undefined;
   /** Settings that differ from the replica's defaults; the simulator takes snapshots early. */
   replica?: Partial<ReplicaSettings>;
-  /** Changes to today's rules of consensus, for experiments (docs/laboratory.md). */
+  /** Changes to today's rules of consensus, for experiments (docs/developers/laboratory.md). */
   rules?: Partial<RaftRules> | undefined;
 }
 

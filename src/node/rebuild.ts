@@ -1,7 +1,7 @@
 /**
  * A data directory made from a state: what `kontiki snapshot restore` and `kontiki recover` end with. It begins a new
  * cluster with one voter: another cluster id, so that nodes of the old one are refused and cannot come back with their
- * majority (docs/raft-traps.md A3.27), and a revision far ahead, so that no client takes new state for old.
+ * majority (docs/developers/raft-traps.md A3.27), and a revision far ahead, so that no client takes new state for old.
  * The trust roots stay: kubeconfigs and what Pods hold go on to work.
  */
 import { beginRebuild, endRebuild, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';

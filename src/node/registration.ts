@@ -1,6 +1,6 @@
 /**
  * A started process registers with its cluster: it tells how often its directory was started and where it is
- * reached, and learns if it may not be here: removed, or an older copy of a disk (docs/raft-traps.md A3.12).
+ * reached, and learns if it may not be here: removed, or an older copy of a disk (docs/developers/raft-traps.md A3.12).
  */
 import type { Records } from '#src/cluster/records.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -164,7 +164,7 @@ export interface MemberGuard {
 
 /**
  * Processes that must not take part: of a removed member, or started from a copy of a data directory that may lack what the
- * member has promised (docs/raft-traps.md A3.12). Others are refused here, and this node ends when it is refused so.
+ * member has promised (docs/developers/raft-traps.md A3.12). Others are refused here, and this node ends when it is refused so.
  */
 export function createMemberGuard(options: {
   disk: Disk;

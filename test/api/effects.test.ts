@@ -34,6 +34,6 @@ for (const { title, root, types } of TABLES) {
   });
 }
 
-test('docs/LIMITS.md says of fields what the tables say (node test/scripts/fields.ts)', (t) => {
+test('docs/reference/fields.md says of fields what the tables say (node test/scripts/fields.ts)', (t) => {
   t.is(partOf('fields.ts'), fieldsPart());
 });

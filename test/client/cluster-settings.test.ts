@@ -86,7 +86,7 @@ test('the examples of the pages are right', async (t) => {
   const f = await lab();
   const pages = new URL('../../docs/', import.meta.url);
   const shown: string[] = [];
-  for (const page of readdirSync(pages).filter((name) => name.endsWith('.md')))
+  for (const page of readdirSync(pages, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')))
     for (const [, yaml = ''] of readFileSync(new URL(page, pages), 'utf8').matchAll(/^```yaml\n(.*?)^```$/gms)) {
       const { spec = {} } = (parseAllDocuments(yaml)[0]?.toJS() ?? {}) as { spec?: object };
       const sections = Object.keys(spec ?? {}).filter((name) => Object.hasOwn(SECTIONS, name));

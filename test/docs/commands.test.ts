@@ -1,4 +1,4 @@
-/** docs/commands.md is what `--help` and the examples beside it say, and every way to call a command has an example. */
+/** docs/reference/commands.md is what `--help` and the examples beside it say, and every way to call a command has an example. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { commandForms } from '#src/cli/cli.ts';
@@ -12,7 +12,7 @@ function wordsOf(names: string): string[] {
 }
 
 test('the page is the generated one (node test/scripts/commands.ts writes it anew)', async (t) => {
-  t.is(readFileSync(new URL('../../docs/commands.md', import.meta.url), 'utf8'), await commandsPage());
+  t.is(readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8'), await commandsPage());
 });
 
 test('every way to call a command has an example with its output, and every example a command', async (t) => {

@@ -13,7 +13,7 @@ import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
-const docs = readdirSync(join(root, 'docs'))
+const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.md'))
   .map((name) => `docs/${name}`);
 const pages = ['README.md', ...docs];
@@ -33,8 +33,8 @@ const anchorOf = (heading: string): string =>
     .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
     .replaceAll(' ', '-');
 
-test('docs/lifecycles.md shows the machines as they are (node test/scripts/charts.ts writes it anew)', async (t) => {
-  t.is(read('docs/lifecycles.md'), await lifecyclesPage());
+test('docs/reference/lifecycles.md shows the machines as they are (node test/scripts/charts.ts writes it anew)', async (t) => {
+  t.is(read('docs/reference/lifecycles.md'), await lifecyclesPage());
 });
 
 test('every link leads to a page, and to a heading of it', (t) => {
@@ -71,7 +71,9 @@ test('every page and source file that a comment names is there', (t) => {
   const files = new Set(sources.flatMap((path) => path.split('/').map((_, at, parts) => parts.slice(at).join('/'))));
   for (const source of sources.filter((name) => /\.(ts|js)$/.test(name))) {
     for (const [comment] of read(source).matchAll(/\/\*\*[^]*?\*\/|\/\/ .*/g)) {
-      for (const [name] of comment.matchAll(/\bdocs\/[\w-]+\.md\b|(?<![\w.*-])\w[\w./-]*\.ts\b/g))
+      for (const [name] of comment.matchAll(
+        /\bdocs\/(?:reference\/|developers\/)?[\w-]+\.md\b|(?<![\w.*-])\w[\w./-]*\.ts\b/g,
+      ))
         if (!files.has(name)) t.fail(`${source} names ${name}, which is not there`);
     }
   }
@@ -79,7 +81,9 @@ test('every page and source file that a comment names is there', (t) => {
 });
 
 test('the README lists every page', (t) => {
-  const listed = [...read('README.md').matchAll(/^\| \[[^\]]+\]\((docs\/[\w-]+\.md)\)/gm)].map(([, page = '']) => page);
+  const listed = [...read('README.md').matchAll(/^\| \[[^\]]+\]\((docs\/[\w/-]+\.md)\)/gm)].map(
+    ([, page = '']) => page,
+  );
   t.deepEqual(listed.toSorted(), docs.toSorted());
 });
 
@@ -127,6 +131,6 @@ test('the unit on the page is that of the Debian package, but for its command', 
 });
 
 test('every mistake that can be planted is explained', (t) => {
-  const page = read('docs/raft-traps.md');
+  const page = read('docs/developers/raft-traps.md');
   for (const mutation of REPLICA_MUTATIONS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
 });

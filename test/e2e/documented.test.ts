@@ -1,5 +1,5 @@
 /**
- * The lines of README.md, docs/operations.md, docs/first-week.md and docs/simulator.md, as a newcomer types them one after the other in a fresh
+ * The lines of README.md, docs/operations.md, docs/first-week.md and docs/developers/simulator.md, as a newcomer types them one after the other in a fresh
  * clone. What is not run here is in NOT_RUN, with the reason.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -118,7 +118,7 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
 
       await severalMachines(t, place);
       // In each run test/lab/sim/command.test.ts has the simulator's flags, and test/docs/pages.test.ts those of all pages.
-      const simulated = linesOf('docs/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // those have test/lab
+      const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // those have test/lab
       if (isLong) for (const line of simulated) await type(t, place, line);
       t.pass();
     } finally {

@@ -1,6 +1,6 @@
 /**
- * Writes the section "Conformance" of docs/LIMITS.md anew from test/compat/conformance/table.ts:
- * `npx node test/scripts/conformance.ts && npx oxfmt docs/LIMITS.md`.
+ * Writes the section "Conformance" of docs/reference/conformance.md anew from test/compat/conformance/table.ts:
+ * `npx node test/scripts/conformance.ts && npx oxfmt docs/reference/conformance.md`.
  */
 import { render } from '#test/compat/conformance/table.ts';
 import { writePart } from '#test/support/page-part.ts';

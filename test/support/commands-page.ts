@@ -1,4 +1,4 @@
-/** The text of docs/commands.md: what `--help` tells of each command, with its example. */
+/** The text of docs/reference/commands.md: what `--help` tells of each command, with its example. */
 import { wrapped } from '#src/api/effects/page.ts';
 import { toldCommands } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';

@@ -1,4 +1,4 @@
-/** The text of docs/lifecycles.md: a chart of every kind whose objects have a life, and the states of the others. */
+/** The text of docs/reference/lifecycles.md: a chart of every kind whose objects have a life, and the states of the others. */
 import { indexMachine } from '#actors/job/plan.ts';
 import { chartOf, listOf } from '#actors/life.ts';
 import { containerMachine } from '#actors/container/container.ts';

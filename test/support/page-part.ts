@@ -1,17 +1,18 @@
-/** The parts of docs/LIMITS.md that scripts write, each between two comments that name its script. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** The parts of pages that scripts write, each between two comments that name its script. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
-const PAGE = new URL('../../docs/LIMITS.md', import.meta.url);
+const DOCS = new URL('../../docs/', import.meta.url);
 
-function around(script: string): { page: string; from: number; to: number } {
-  const page = readFileSync(PAGE, 'utf8');
-  const [begin, end] = [
-    `<!-- written by test/scripts/${script} -->\n\n`,
-    `\n<!-- until here by test/scripts/${script} -->`,
-  ];
-  const [from, to] = [page.indexOf(begin) + begin.length, page.indexOf(end)];
-  if (from < begin.length || to < from) throw new Error(`docs/LIMITS.md has no part that begins with ${begin}`);
-  return { page, from, to };
+function around(script: string): { file: URL; page: string; from: number; to: number } {
+  const begin = `<!-- written by test/scripts/${script} -->\n\n`;
+  const end = `\n<!-- until here by test/scripts/${script} -->`;
+  for (const name of readdirSync(DOCS, { recursive: true, encoding: 'utf8' }).filter((one) => one.endsWith('.md'))) {
+    const file = new URL(name, DOCS);
+    const page = readFileSync(file, 'utf8');
+    const [from, to] = [page.indexOf(begin) + begin.length, page.indexOf(end)];
+    if (from >= begin.length && to >= from) return { file, page, from, to };
+  }
+  throw new Error(`no page in docs/ has a part that begins with ${begin}`);
 }
 
 export function partOf(script: string): string {
@@ -20,6 +21,6 @@ export function partOf(script: string): string {
 }
 
 export function writePart(script: string, text: string): void {
-  const { page, from, to } = around(script);
-  writeFileSync(PAGE, page.slice(0, from) + text + page.slice(to));
+  const { file, page, from, to } = around(script);
+  writeFileSync(file, page.slice(0, from) + text + page.slice(to));
 }

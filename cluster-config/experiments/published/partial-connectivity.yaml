@@ -8,7 +8,7 @@
 #   chained: the leader stands between two members that do not reach each other            none
 #
 # In the second case Raft as in the paper elects nobody until the links are mended: the only member that reaches the others has a short
-# log. Voters of Kontiki complete it (docs/raft-traps.md).
+# log. Voters of Kontiki complete it (docs/developers/raft-traps.md).
 name: partial-connectivity
 question: Is there a new leader while the links stay broken?
 members: 5

@@ -1,4 +1,4 @@
-/** Writes the tables of effects as a section of docs/LIMITS.md. Pure. */
+/** Writes the tables of effects as a section of docs/reference/fields.md. Pure. */
 import { TABLES, type Effect, type EffectTable, type FieldEffect } from './effects.ts';
 
 const HEAD = `## Fields
@@ -10,7 +10,7 @@ What the fields of Pods, Services and volumes do. The kubelet refuses a Pod by t
 - **no meaning here**: the field has no purpose here, and leaving it out changes nothing.
 - **ignored**: the field is accepted, but has no effect. Security settings are never ignored.
 
-If containers are [processes of the host](runtimes.md#the-process-runtime), some fields have another effect; it is in the last
+If containers are [processes of the host](../runtimes.md#the-process-runtime), some fields have another effect; it is in the last
 column. Types that are not listed work as a whole.
 `;
 

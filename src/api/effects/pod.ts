@@ -121,7 +121,7 @@ const shared: Record<string, FieldEffect> = {
   runAsNonRoot: works(),
   seccompProfile: byRuntime(
     works(
-      'the default is the profile of the engine, or the setting [`containers.seccompDefault`](settings.md); put profiles of your own into `/var/lib/kubelet/seccomp`',
+      'the default is the profile of the engine, or the setting [`containers.seccompDefault`](../settings.md); put profiles of your own into `/var/lib/kubelet/seccomp`',
     ),
     NO_PROFILES,
   ),
@@ -191,7 +191,7 @@ export const volumeEffects: Effects = {
     ),
     ...all(
       'dataSource dataSourceRef',
-      works('for [`replicated` volumes, and CSI drivers that can do that](volumes.md#snapshots-and-copies)'),
+      works('for [`replicated` volumes, and CSI drivers that can do that](../volumes.md#snapshots-and-copies)'),
     ),
     volumeAttributesClassName: refused('attributes of volumes are not changed here'),
   },
@@ -206,7 +206,7 @@ export const volumeEffects: Effects = {
   ImageVolumeSource: all('reference pullPolicy', works()),
   HostPathVolumeSource: {
     path: works(
-      'below `/var/log` and `/var/lib/kubelet` a Pod gets [folders of its own node](volumes.md#what-pods-find-on-their-host)',
+      'below `/var/log` and `/var/lib/kubelet` a Pod gets [folders of its own node](../volumes.md#what-pods-find-on-their-host)',
     ),
     type: works(),
   },

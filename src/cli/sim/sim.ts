@@ -66,7 +66,12 @@ export const FLAGS = {
     default: '200',
     meaning: 'writes to acknowledge before the faults end; --tier nodes only',
   },
-  mutation: { type: 'string', value: 'NAME', default: 'none', meaning: 'plant this mistake (docs/raft-traps.md)' },
+  mutation: {
+    type: 'string',
+    value: 'NAME',
+    default: 'none',
+    meaning: 'plant this mistake (docs/developers/raft-traps.md)',
+  },
   core: {
     type: 'string',
     value: 'CORE',

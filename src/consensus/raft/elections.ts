@@ -119,7 +119,7 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
 /**
  * Where all members reach only one, and its log is short, Raft elects nobody: that one gets no votes, and the others reach no majority. So a
  * voter that hears no leader sends the candidate what it lacks. The log of a voter that is more up to date has everything that was committed,
- * as a leader's has, and only it may take the place of entries of the candidate (docs/raft-traps.md A3.30). Returns true if it sent some.
+ * as a leader's has, and only it may take the place of entries of the candidate (docs/developers/raft-traps.md A3.30). Returns true if it sent some.
  */
 function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): boolean {
   const { log } = core;

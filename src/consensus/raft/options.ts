@@ -21,7 +21,7 @@ export function bootstrapState(configuration: Configuration): { hardState: HardS
   };
 }
 
-// Checks the rules of an experiment (docs/laboratory.md): what each may answer. A wrong answer is reported with the name of the rule.
+// Checks the rules of an experiment (docs/developers/laboratory.md): what each may answer. A wrong answer is reported with the name of the rule.
 
 interface Wanted {
   isRight: (given: unknown) => boolean;

@@ -1,6 +1,6 @@
 /**
  * The decisions of a member that are matters of taste, not of proof: when it stands for election, which candidates it favours, how the
- * leader answers reads, and when entries leave. Each rule can be replaced for an experiment (docs/laboratory.md). Safety does not hang on
+ * leader answers reads, and when entries leave. Each rule can be replaced for an experiment (docs/developers/laboratory.md). Safety does not hang on
  * them and is checked elsewhere (safeguards.ts), except for `reads`, where one answer is unsafe on purpose. A rule that is not given is
  * today's, below.
  * Read next: options.ts (what each may answer).
@@ -84,7 +84,7 @@ export const TODAYS_RULES: RaftRules = {
   asksFirst: () => true,
   // A member that returns from a partition must not depose a working leader (thesis §4.2.3).
   favours: ({ hearsLeader }) => !hearsLeader,
-  // The message `missing` is in no paper, so only experiments use it (docs/raft-traps.md).
+  // The message `missing` is in no paper, so only experiments use it (docs/developers/raft-traps.md).
   completes: () => false,
   rests: () => true,
   reads: () => 'confirm',

@@ -61,7 +61,7 @@ export class RaftView {
   }
 
   /**
-   * The disk of this member has lost some of the entries up to `repairTo` that it had acknowledged (docs/raft-traps.md A3.18). Until the
+   * The disk of this member has lost some of the entries up to `repairTo` that it had acknowledged (docs/developers/raft-traps.md A3.18). Until the
    * leader has refilled it, it does not stand for election, and votes only for a log that has everything it may have lost. So no majority
    * with this vote elects a leader without an entry that was committed with this member's help. Entries that it writes meanwhile are
    * durable and count like any other's. Its stored term and vote have to be whole (they are kept twice): only they keep it from voting

@@ -126,7 +126,7 @@ async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfi
   return { ...begin, snapshot: undefined };
 }
 
-/** A start goes on over damage that other members can make good (docs/raft-traps.md A3.18). */
+/** A start goes on over damage that other members can make good (docs/developers/raft-traps.md A3.18). */
 async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal: Wal; recovered: Recovered }> {
   const opened = await openWal({ ...options, repair: { distrustSnapshots: false } });
   try {
@@ -159,7 +159,7 @@ function raftMutations(mutations: ReadonlySet<ReplicaMutation>): ReadonlySet<Raf
   return new Set(RAFT_MUTATIONS.filter((one) => mutations.has(one)));
 }
 
-// Mistakes that tests and the simulator plant in a replica (docs/raft-traps.md), beside those in its core, its log and its store. Each takes
+// Mistakes that tests and the simulator plant in a replica (docs/developers/raft-traps.md), beside those in its core, its log and its store. Each takes
 // the place of a method of one part.
 
 interface Parts {

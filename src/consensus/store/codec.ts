@@ -178,7 +178,7 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
 }
 
 /**
- * Faults: COMMAND_VERSION when this program does not know the version: the replica must stop, and not skip the entry (docs/raft-traps.md
+ * Faults: COMMAND_VERSION when this program does not know the version: the replica must stop, and not skip the entry (docs/developers/raft-traps.md
  * A3.21). An unknown type is an assertion failure.
  */
 export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): Command {

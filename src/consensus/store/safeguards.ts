@@ -11,7 +11,7 @@ import { WatchHub, type Watch } from './watch.ts';
 import { UNKNOWN } from './sessions.ts';
 
 const SAFEGUARDS = {
-  /** A replica that cannot read an entry stops: skipping it would make its state differ from the others (docs/raft-traps.md A3.21). */
+  /** A replica that cannot read an entry stops: skipping it would make its state differ from the others (docs/developers/raft-traps.md A3.21). */
   readCommand: (data: Uint8Array, commands: CommandRange): Command => decodeCommand(data, commands),
   /** A sequence that has an outcome is not executed again. */
   isAnswered: (known: Outcome | undefined): known is Outcome => known !== undefined,
@@ -29,7 +29,7 @@ const SAFEGUARDS = {
 
 export type Safeguards = typeof SAFEGUARDS;
 
-// Mistakes that tests and the simulator plant in the store (docs/raft-traps.md). Each takes the place of a safeguard.
+// Mistakes that tests and the simulator plant in the store (docs/developers/raft-traps.md). Each takes the place of a safeguard.
 
 /** One event in this many is not delivered. */
 const LOST_EVENT_EVERY = 61;

@@ -319,7 +319,7 @@ function isSparse({ live, memory }: Slab): boolean {
   return live < memory.length * SPARSE;
 }
 
-// Leases: keys are deleted when nobody keeps their lease alive (docs/raft-traps.md A3.22). The store knows no time: it keeps the index of
+// Leases: keys are deleted when nobody keeps their lease alive (docs/developers/raft-traps.md A3.22). The store knows no time: it keeps the index of
 // the entry that renewed a lease last. The leader watches its own clock and proposes the revoke, on condition of its term and of that
 // index. So the order of the log decides everything here.
 

@@ -230,7 +230,7 @@ export interface Link {
   name: string;
   state: string;
   waitsFor?: string;
-  /** The state of its machine (docs/lifecycles.md); absent: nothing is at work on it, or its node does not answer. */
+  /** The state of its machine (docs/reference/lifecycles.md); absent: nothing is at work on it, or its node does not answer. */
   actor?: { state: string; waitsFor: string };
   /** The last changes of its state, oldest first. */
   transitions: readonly Step[];

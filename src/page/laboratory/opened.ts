@@ -1,4 +1,4 @@
-/** Reads the files of the laboratory: results of experiments, and traces of runs (docs/laboratory.md). Pure. */
+/** Reads the files of the laboratory: results of experiments, and traces of runs (docs/developers/laboratory.md). Pure. */
 import { merged } from '#src/lab/campaign.ts';
 import { measuresOf, outcomesOf, valuesOf, verdictOn, type Results } from '#src/lab/results.ts';
 import { differenceRows, expectedText, isAsExpected, rowsOf, verdictLines } from '#src/lab/text.ts';

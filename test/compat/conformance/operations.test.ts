@@ -65,7 +65,7 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
   });
 }
 
-test('docs/LIMITS.md says what these tests check', (t) => {
+test('docs/reference/conformance.md says what these tests check', (t) => {
   const cells = (text: string): string[] =>
     text
       .split('\n')
@@ -79,6 +79,6 @@ test('docs/LIMITS.md says what these tests check', (t) => {
   t.deepEqual(
     cells(partOf('conformance.ts')),
     cells(render()),
-    'run: node test/scripts/conformance.ts && npx oxfmt docs/LIMITS.md',
+    'run: node test/scripts/conformance.ts && npx oxfmt docs/reference/conformance.md',
   );
 });

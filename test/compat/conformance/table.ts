@@ -1,7 +1,7 @@
 /**
  * The conformance tests of Kubernetes that ask the API alone (test/conformance/testdata/conformance.yaml, by their names),
  * with what ours of the same name check of the upstream assertions and what they leave out. A section of
- * docs/LIMITS.md is written from it.
+ * docs/reference/conformance.md is written from it.
  */
 import { MORE_ROWS } from './rows-more.ts';
 import { POD_ROWS } from './rows-pods.ts';

@@ -191,7 +191,7 @@ export class Member {
     const index = raft.appliedIndex;
     const { configuration, index: configurationIndex } = raft.log.configurationAt(index);
     const meta = { index, term: raft.log.termAt(index) ?? 0, configuration, configurationIndex };
-    // The order of docs/raft-traps.md A3.13: first the snapshot is durable, then the log is cut.
+    // The order of docs/developers/raft-traps.md A3.13: first the snapshot is durable, then the log is cut.
     while (this.writes.length > 0) this.sync();
     this.#toDisk({ kind: 'save', snapshot: { meta, state: this.state.slice(0, index + 1) } });
     raft.compact(Math.max(0, index - trailing));

@@ -1,4 +1,4 @@
-/** The traps of docs/raft-traps.md that concern the core, by their numbers, and what was found while testing. */
+/** The traps of docs/developers/raft-traps.md that concern the core, by their numbers, and what was found while testing. */
 import test from 'ava';
 
 import { RAFT_MUTATIONS, type RaftConfig } from '#src/consensus/raft/raft.ts';

@@ -1,5 +1,5 @@
 /**
- * What nobody noticed when single lines of the core were changed by a program (docs/simulator.md). Each test fails with the
+ * What nobody noticed when single lines of the core were changed by a program (docs/developers/simulator.md). Each test fails with the
  * change that it was written for; each names what would have gone wrong.
  */
 import test from 'ava';

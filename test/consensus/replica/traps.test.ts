@@ -1,4 +1,4 @@
-/** Traps of docs/raft-traps.md that lie between the core and the node. */
+/** Traps of docs/developers/raft-traps.md that lie between the core and the node. */
 import test from 'ava';
 import { LeaderBatch } from '#src/consensus/replica/writes/items.ts';
 import { checkedRaft } from '#src/consensus/replica/received.ts';

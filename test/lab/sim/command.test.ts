@@ -109,7 +109,7 @@ test.serial('another process plays the same, and ends when nobody reads its outp
 });
 
 /** By the line that is typed: what the pages show below it. */
-const shown = ['commands', 'simulator'].flatMap((page) => [
+const shown = ['reference/commands', 'developers/simulator'].flatMap((page) => [
   ...readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url), 'utf8').matchAll(
     /^\$ kontiki sim (.*)\n((?:(?!\$ |```).*\n)+)/gm,
   ),

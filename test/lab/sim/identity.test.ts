@@ -1,4 +1,4 @@
-/** Whose disk it is: old copies, lost disks and clones under a name that is in use (docs/raft-traps.md A3.12). */
+/** Whose disk it is: old copies, lost disks and clones under a name that is in use (docs/developers/raft-traps.md A3.12). */
 import test, { type ExecutionContext } from 'ava';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';

@@ -1,5 +1,5 @@
 /**
- * Quorum loss and forced recovery (docs/raft-traps.md A3.27): a majority is lost for ever, `kontiki recover` makes
+ * Quorum loss and forced recovery (docs/developers/raft-traps.md A3.27): a majority is lost for ever, `kontiki recover` makes
  * a new cluster of what is left, the lost majority comes back with its old disks.
  */
 import test, { type ExecutionContext } from 'ava';

@@ -121,7 +121,7 @@ export class Consensus {
     return leader === undefined ? undefined : { id: leader, term: currentTerm };
   }
 
-  /** Why this log takes nothing, when that lasts longer than a slow disk may (docs/raft-traps.md A3.19). */
+  /** Why this log takes nothing, when that lasts longer than a slow disk may (docs/developers/raft-traps.md A3.19). */
   get stalled(): string | undefined {
     return this.#diskHangs ? this.#logWrites.trouble() : undefined;
   }
@@ -300,7 +300,7 @@ export class Consensus {
     this.#raft.passTime(this.#toldMs);
   }
 
-  /** Looks at the clock again after a lease was judged: this process may have stood still in between (docs/raft-traps.md A3.6). */
+  /** Looks at the clock again after a lease was judged: this process may have stood still in between (docs/developers/raft-traps.md A3.6). */
   #pausedSinceTold(): boolean {
     const { settings, clock } = this.#parts;
     return settings.reads === 'lease' && clock.monotonicMs() - this.#toldMs > LEASE_PAUSE_MS_MAX;
@@ -356,7 +356,7 @@ class ReadRounds {
 
   /**
    * Begin a round; `ask` sends its id to the leader. The id is fresh for every attempt, so that a late answer to another attempt
-   * is never taken for the answer to this one (docs/raft-traps.md A3.5).
+   * is never taken for the answer to this one (docs/developers/raft-traps.md A3.5).
    */
   begin(ask: (id: number) => void): Promise<number> {
     const id = ++this.#lastId;

@@ -1,5 +1,5 @@
 /**
- * Hands leadership over to another voter: on request, and as the first step of a clean end (docs/raft-traps.md A3.24).
+ * Hands leadership over to another voter: on request, and as the first step of a clean end (docs/developers/raft-traps.md A3.24).
  *
  * Until the new leader has answered a write, five messages and two disk writes follow each other: the votes and the first entry, each on two
  * disks at once. Nothing else holds it up: its other work in that time comes in pieces of a few milliseconds. To put off telemetry's look at the

@@ -56,7 +56,7 @@ export interface ReplicaStatus {
 }
 
 /**
- * A learner this close behind has caught up (docs/raft-traps.md A3.11). The number of entries alone says little: one may hold a megabyte.
+ * A learner this close behind has caught up (docs/developers/raft-traps.md A3.11). The number of entries alone says little: one may hold a megabyte.
  */
 const CAUGHT_UP_ENTRIES = 64;
 const CAUGHT_UP_BYTES = 8 * 1024 * 1024;

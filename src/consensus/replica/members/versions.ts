@@ -1,5 +1,5 @@
 /**
- * The cluster's command version (docs/raft-traps.md A3.21): which commands the log may hold. The leader asks every member what its
+ * The cluster's command version (docs/developers/raft-traps.md A3.21): which commands the log may hold. The leader asks every member what its
  * program can apply, and raises the version, by a replicated command, when all of them can apply the next one. Proposals never go above
  * it. An operator may lower it to go back to an older program. Every node that saw this holds back the next raise until its process
  * ends, so that the nodes can be restarted with the older program one by one.

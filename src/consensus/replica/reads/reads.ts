@@ -1,7 +1,7 @@
 /**
  * Reading, as a caller on this node sees it. The reads of a turn are joined into one round: the leader is asked for its commit index
  * (Raft §8; Ongaro thesis §6.4), and the reads are answered when this node has applied entries up to it. A read never joins a round
- * that began before it (docs/raft-traps.md A3.5). To answer a hundred readers in bursts, so that their clients begin while the others still
+ * that began before it (docs/developers/raft-traps.md A3.5). To answer a hundred readers in bursts, so that their clients begin while the others still
  * wait, makes none of them faster.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';

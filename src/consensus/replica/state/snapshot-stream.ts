@@ -271,7 +271,7 @@ export class SnapshotGiver {
 const SNAPSHOT_METHOD = 'replica.snapshot';
 
 /**
- * Installs a snapshot that the leader gives. The order (docs/raft-traps.md A3.13): all bytes are received and checked → they are durable in
+ * Installs a snapshot that the leader gives. The order (docs/developers/raft-traps.md A3.13): all bytes are received and checked → they are durable in
  * the directory of the log → the store has them → the consensus core knows.
  */
 export class SnapshotReceiver {

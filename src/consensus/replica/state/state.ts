@@ -302,7 +302,7 @@ class SessionSweep {
 type Watched = { renewedAt: number; expiresAt: number; ttlMs: number };
 
 /**
- * Ends leases of the store that are not kept alive (docs/raft-traps.md A3.22). Only the leader watches them, on its monotonic clock, from
+ * Ends leases of the store that are not kept alive (docs/developers/raft-traps.md A3.22). Only the leader watches them, on its monotonic clock, from
  * when it saw the last renewal applied; a new leader gives every lease its full time again. An expired lease is revoked by a proposal with
  * two conditions: the term of this leader, so that the revoke of an old leader changes nothing, and the renewal that it saw, so that a
  * keep-alive which was faster wins.

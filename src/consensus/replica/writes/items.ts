@@ -273,7 +273,7 @@ export class LeaderBatch {
    * @throws REPLICA_NOT_LEADER, REPLICA_OVERLOADED: nothing was proposed.
    */
   accept(from: NodeId, message: ProposalMessage): Promise<void> {
-    // When applying lags, proposals are held back here, so that heartbeats are not (docs/raft-traps.md A3.26).
+    // When applying lags, proposals are held back here, so that heartbeats are not (docs/developers/raft-traps.md A3.26).
     if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) {
       const why = `${this.#unappliedBytes} bytes of entries are proposed and not applied on the leader; try again later`;
       return Promise.reject(new Fault('REPLICA_OVERLOADED', why, 'later'));

@@ -1,5 +1,5 @@
 /**
- * Invariants of a group, checked after every event (docs/simulator.md). A node is checked only when it has changed, so that other
+ * Invariants of a group, checked after every event (docs/developers/simulator.md). A node is checked only when it has changed, so that other
  * events cost nothing.
  */
 import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';

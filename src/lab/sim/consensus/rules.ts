@@ -33,7 +33,7 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, and its log ends at ${log.lastIndex}`);
   else if (configurationIndex >= log.firstIndex && log.entryAt(configurationIndex)?.type !== 'configuration')
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, which is none`);
-  // With entries of a voter in the place of its own, a candidate begins a new term (docs/raft-traps.md). The message that brings them may
+  // With entries of a voter in the place of its own, a candidate begins a new term (docs/developers/raft-traps.md). The message that brings them may
   // tell of a new one, too, in which the member stands at once.
   const asks = role === 'preCandidate' && before?.role !== 'preCandidate' && log.lastTerm === before?.lastTerm;
   if (asks && currentTerm > before.term && currentTerm > toldTerm)

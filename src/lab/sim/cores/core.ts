@@ -1,5 +1,5 @@
 /**
- * A protocol of one's own in the place of Raft (docs/laboratory.md). A core decides in which order commands happen. The simulator has
+ * A protocol of one's own in the place of Raft (docs/developers/laboratory.md). A core decides in which order commands happen. The simulator has
  * everything else: disk, links, clock, clients, store and checks. A core knows neither what a command means nor how a message travels.
  * Read next: host.ts (what carries a core), kontiki.ts (Kontiki's own Raft behind this interface).
  */

@@ -25,7 +25,7 @@ const AGAIN_MS = 250;
 const LOOK_MS = 25;
 /** A disk that was full is tried again after this. */
 const FULL_MS = 100;
-/** A process whose disk hangs ends, so that it does not lead without deciding anything (docs/raft-traps.md A3.19). */
+/** A process whose disk hangs ends, so that it does not lead without deciding anything (docs/developers/raft-traps.md A3.19). */
 const HUNG_MS = 2000;
 const VERSION = 2;
 
