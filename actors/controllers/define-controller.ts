@@ -2,7 +2,7 @@
  * A controller in one piece: which objects it looks after, what wakes them, what they need, and how that is done. The rest is
  * common: the queue, the fence of the term, waiting for its own writes, back-off, the status, Events, `kontiki actors`.
  * Writes of many objects that are wanted at the same time become one proposal.
- * Read next: actors/plan.ts (the plan), actors/life.ts (the states), docs/ARCHITECTURE.md.
+ * Read next: actors/plan.ts (the plan), actors/life.ts (the states), docs/CONTRIBUTING.md.
  */
 import type { Note, Now, Plan, Intent } from '#actors/plan.ts';
 import { lifeOf, type StateTable } from '#actors/life.ts';

@@ -1,6 +1,6 @@
 /**
- * docs/ARCHITECTURE.md is the map of the sources: it has every folder, and its paths and names are right. The sources themselves can be
- * read from the bottom up.
+ * The pages for developers are the map of the sources: they have every folder, and their paths and names are right. The sources
+ * themselves can be read from the bottom up.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,7 +8,9 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
-const page = readFileSync(join(root, 'docs/ARCHITECTURE.md'), 'utf8');
+const page = ['docs/ARCHITECTURE.md', 'docs/CONTRIBUTING.md', 'docs/developers/internals.md']
+  .map((name) => readFileSync(join(root, name), 'utf8'))
+  .join('\n');
 
 const FOLDER_ROW = /^\| `([\w/-]+)` +\| [^|]+ \| (?:`([\w./-]+)`)?/gm;
 /** A path in a code span: `src/consensus/raft/rules.ts`, `src/dashboard/why/`, `.ci/package.mjs`. */

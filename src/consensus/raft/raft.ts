@@ -6,7 +6,7 @@
  * Never: what the data of an entry means, how messages travel, when a disk has synced (the core is told).
  * Read next: types.ts and options.ts (what crosses the border), then core.ts (the state) and what is done with it:
  * elections.ts, leading.ts (with replication.ts, progress.ts, configuration.ts). safeguards.ts has the decisions on which safety
- * hangs, invariants.ts checks what must hold, and docs/ARCHITECTURE.md tells the life of a failover.
+ * hangs, invariants.ts checks what must hold, and docs/developers/internals.md tells the life of a failover.
  */
 import { assert } from '#src/base/fault.ts';
 import {
