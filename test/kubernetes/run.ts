@@ -1,0 +1,116 @@
+/**
+ * `npm run test:kubernetes`: starts a real control plane and Kontiki, and runs the programs that compare them.
+ * A part is a program that reads REAL_KUBECONFIG and OURS_KUBECONFIG, takes --sample and --only, and exits with 1 on a difference.
+ * Read next: README.md, control-plane.ts.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { canMakeNetns, MAIN } from '#test/support/lab.ts';
+import { removeTree } from '#test/support/reap.ts';
+import type { FileResult } from '../../.ci/results.ts';
+import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
+
+/** In the order in which they run. The stories come last, since they cordon the nodes. */
+const PARTS: Record<string, string> = {
+  stories: 'stories/play.ts',
+};
+const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [-- FLAGS OF THE PART]`;
+/** The defaults of Kubernetes, which a local cluster shortens. */
+const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
+
+const args = process.argv.slice(2);
+const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+const { values: options, positionals: chosen } = parseArgs({
+  args: own,
+  allowPositionals: true,
+  options: {
+    sample: { type: 'boolean' },
+    only: { type: 'string' },
+    port: { type: 'string', default: '16443' },
+    results: { type: 'string' },
+  },
+});
+
+// A signal ends the running program, and the clusters are then stopped as after any other end.
+const interrupted = new AbortController();
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupted.abort());
+
+async function run(program: string, words: string[], { quiet = false, isCleanup = false } = {}): Promise<number> {
+  if (interrupted.signal.aborted && !isCleanup) return 1;
+  const child = spawn(program, words, { stdio: ['ignore', quiet ? 'ignore' : 'inherit', 'inherit'] });
+  if (!isCleanup) interrupted.signal.addEventListener('abort', () => child.kill());
+  const [code] = (await once(child, 'exit')) as [number | null];
+  return code ?? 1;
+}
+
+async function startKontiki(directory: string, port: number): Promise<RunningCluster> {
+  const [data, settings] = [join(directory, 'ours'), join(directory, 'ours.yaml')];
+  writeFileSync(settings, JSON.stringify({ nodes: 1, runtime: 'process', telemetry: false, port, times: TIMES }));
+  const kontiki = (...words: string[]) =>
+    run(process.execPath, [MAIN, ...words, '--data', data], { quiet: true, isCleanup: true });
+  const stop = async () => void (await kontiki('down'));
+  if ((await kontiki('up', '--detach', '--config', settings)) === 0)
+    return { kubeconfig: join(data, 'kubeconfig'), stop };
+  await stop();
+  throw new Error('Kontiki did not start');
+}
+
+async function runParts(): Promise<number> {
+  const flags = [
+    ...(options.sample ? ['--sample'] : []),
+    ...(options.only === undefined ? [] : ['--only', options.only]),
+    ...args.slice(own.length + 1),
+  ];
+  const results: FileResult[] = [];
+  for (const [name, program] of Object.entries(PARTS)) {
+    if (chosen.length > 0 && !chosen.includes(name)) continue;
+    console.log(`--- ${name}`);
+    const startedMs = performance.now();
+    const code = await run(process.execPath, [join(import.meta.dirname, program), ...flags]);
+    results.push({
+      file: `test/kubernetes/${program}`,
+      ...{ passed: Number(code === 0), failed: Number(code !== 0), skipped: 0 },
+      seconds: (performance.now() - startedMs) / 1000,
+      ...(code !== 0 && { failure: `exited with code ${code}; its differences are printed above` }),
+    });
+  }
+  if (options.results !== undefined) writeFileSync(options.results, JSON.stringify(results));
+  return Number(results.some(({ failed }) => failed > 0));
+}
+
+async function main(): Promise<number> {
+  if (chosen.some((name) => !(name in PARTS))) {
+    console.error(USAGE);
+    return 2;
+  }
+  if (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG']) return await runParts();
+  const programs = findPrograms();
+  if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
+    // As root, Kontiki makes links and firewall rules. They go with the namespace.
+    const script = 'ip link set lo up && KONTIKI_OWN_NETWORK=1 exec "$@"';
+    return await run('unshare', ['--net', 'sh', '-c', script, 'sh', process.execPath, import.meta.filename, ...args]);
+  }
+  const directory = mkdtempSync(join(tmpdir(), 'kontiki-beside-'));
+  const port = Number(options.port);
+  const started = await Promise.allSettled([
+    startControlPlane(programs, join(directory, 'real'), port),
+    startKontiki(directory, port + 20),
+  ]);
+  try {
+    const [real, ours] = started.map((one) => {
+      if (one.status === 'rejected') throw one.reason;
+      return one.value.kubeconfig;
+    });
+    Object.assign(process.env, { REAL_KUBECONFIG: real, OURS_KUBECONFIG: ours });
+    return await runParts();
+  } finally {
+    for (const one of started) if (one.status === 'fulfilled') await one.value.stop();
+    removeTree(directory);
+  }
+}
+
+process.exitCode = await main();

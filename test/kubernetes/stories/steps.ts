@@ -1,0 +1,283 @@
+/**
+ * The steps of a story. Each is taken on Kontiki and on Kubernetes at once, or on Kontiki alone beside a recording of Kubernetes.
+ * In any text, '~' is the story's namespace and '~x' the name of its cluster-scoped object x, such as a node. 'uid of Kind/name' is
+ * that object's uid.
+ */
+import { API_VERSIONS, Cluster, pathOf, type Place, type Reply, type Seen, type Time } from './cluster.ts';
+import { differences, isAccepted, type Difference } from './differences.ts';
+import { HOLD, type Fields, type Manifest, type Target, type Test } from './make.ts';
+import type { NodeBehavior, NodeShape } from './nodes.ts';
+import { Side, type Measure, type View, type ViewOptions } from './side.ts';
+
+const POLL_MS = 250;
+/** A cluster has settled when nothing has changed for this long. */
+const QUIET_MS = 2_500;
+/** A new difference counts when nothing has changed for this long: one side may only be slower. */
+const PATIENCE_MS = 14_000;
+const SETTLE_MS_MAX = 90_000;
+
+export type NodeFields = Pick<NodeShape, 'labels' | 'capacity'> & { zone?: string } & Fields;
+
+export interface Story extends ViewOptions {
+  /** A public report of the behavior. */
+  from?: string;
+  /** By letter; by default one node, 'a'. */
+  nodes?: Record<string, NodeFields>;
+  play(s: Steps): Promise<void>;
+}
+export type Stories = Record<string, Story>;
+
+/** What Kubernetes showed at each look of a story, and last its Events. */
+export type Recording = Record<string, View>;
+
+export interface Stage {
+  ours: Cluster;
+  real: Cluster | Recording;
+  namespace: string;
+  /** Accepted differences count too. */
+  all?: boolean;
+}
+
+export class Steps {
+  /** Each where it first showed. */
+  readonly found: (Difference & { look: string })[] = [];
+  /** Requests that both refused, and waits that timed out: often mistakes of the story. */
+  readonly remarks: string[] = [];
+  readonly recording: Recording = {};
+  readonly #name: string;
+  readonly #stage: Stage;
+  readonly #time: Time;
+  readonly #ours: Side;
+  readonly #real: Side | undefined;
+  readonly #sides: Side[];
+  #requests = 0;
+
+  constructor(name: string, story: Story, stage: Stage) {
+    const { ours, real, namespace } = stage;
+    this.#name = name;
+    this.#stage = stage;
+    this.#time = ours.time;
+    this.#ours = new Side(ours, namespace, story);
+    this.#real = real instanceof Cluster ? new Side(real, namespace, story) : undefined;
+    this.#sides = [this.#real ?? [], this.#ours].flat();
+  }
+
+  now(): Date {
+    return new Date(this.#time.nowMs());
+  }
+
+  async create(...objects: Manifest[]): Promise<void> {
+    for (const object of objects) {
+      await this.#ask(`create ${object.kind}/${object.metadata.name}`, async (side) => {
+        const whole = { apiVersion: API_VERSIONS[object.kind], ...this.#fill(object, side) };
+        const namespace = whole.metadata.namespace ?? this.#stage.namespace;
+        const path = pathOf(whole.kind, { namespace, version: whole.apiVersion });
+        const answer = await side.cluster.send('POST', path, whole);
+        if (answer.code === 201) side.uids.set(`${whole.kind}/${whole.metadata.name}`, answer.body.metadata.uid);
+        return [answer];
+      });
+    }
+  }
+
+  /** A merge patch. */
+  patch(target: Target, change: Fields, subresource?: string): Promise<void> {
+    return this.#askEach('patch', target, (side, kind, place) =>
+      side.cluster.patch(pathOf(kind, place, subresource), this.#fill(change, side)),
+    );
+  }
+
+  /** Gives the first container of a workload another image. */
+  setImage(target: Target, image: string): Promise<void> {
+    const change = { spec: { template: { spec: { containers: [{ name: 'main', image }] } } } };
+    return this.#askEach('set image', target, (side, kind, place) =>
+      side.cluster.patch(pathOf(kind, place), change, 'strategic-merge'),
+    );
+  }
+
+  scale(target: Target, replicas: number): Promise<void> {
+    return this.patch(target, { spec: { replicas } }, 'scale');
+  }
+
+  delete(target: Target, options: Fields = { propagationPolicy: 'Background' }): Promise<void> {
+    return this.#askEach('delete', target, (side, kind, place) =>
+      side.cluster.send('DELETE', pathOf(kind, place), options),
+    );
+  }
+
+  evict(target: Target): Promise<void> {
+    return this.#askEach('evict', target, (side, kind, { namespace, name }) => {
+      const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { namespace, name } };
+      return side.cluster.send('POST', pathOf(kind, { namespace, name }, 'eviction'), eviction);
+    });
+  }
+
+  /** Puts Pods into a state of nodes.ts. */
+  setPods(target: Target, state: string): void {
+    for (const side of this.#sides) {
+      for (const pod of this.#find(side, target)) side.nodes.states.set(pod.metadata.uid, state);
+      side.nodes.tendAll();
+    }
+  }
+
+  tellNodes(behavior: Partial<NodeBehavior>): void {
+    for (const { nodes } of this.#sides) {
+      Object.assign(nodes.behavior, behavior);
+      nodes.tendAll();
+    }
+  }
+
+  async addNode(letter: string, { zone, labels, capacity, ...spec }: NodeFields = {}): Promise<void> {
+    // A region of its own keeps the story's silent nodes from slowing the evictions of other stories.
+    const own = { story: '~', 'topology.kubernetes.io/region': '~', 'topology.kubernetes.io/zone': zone, ...labels };
+    const node = this.#fill({ labels: own, capacity, spec });
+    await Promise.all(this.#sides.map(({ nodes }) => nodes.add(this.#fill(`~${letter}`), node)));
+    await this.until(`Node/~${letter}`, (one) => !one.spec?.taints?.some(({ key }) => key.endsWith('/not-ready')));
+  }
+
+  silenceNode(letter: string): void {
+    for (const { nodes } of this.#sides) nodes.silence(this.#fill(`~${letter}`));
+  }
+
+  async reportNode(letter: string, conditions?: Record<string, string>): Promise<void> {
+    await Promise.all(this.#sides.map(({ nodes }) => nodes.report(this.#fill(`~${letter}`), conditions)));
+  }
+
+  wait(seconds: number): Promise<void> {
+    return this.#time.sleep(seconds * 1000);
+  }
+
+  /** Waits until on both sides an object of the target passes the test; without a test, until there is none. */
+  async until(target: Target, test?: Test, seconds = 30): Promise<void> {
+    const isLate = (side: Side) => (test ? !this.#find(side, target).some(test) : this.#find(side, target).length > 0);
+    if (await this.#poll(() => !this.#sides.some(isLate), seconds * 1000)) return;
+    const late = this.#sides.filter(isLate).map(({ cluster }) => cluster.name);
+    this.remarks.push(`${late.join(' and ')}: timed out waiting for ${nameOf(target)} ${String(test ?? 'to go')}`);
+  }
+
+  /** Waits until both sides are quiet and alike, or have been quiet for so long that neither is merely slower. */
+  async settle(): Promise<void> {
+    await this.#settle(() => (this.#real ? differences(this.#real.view(), this.#ours.view()) : []));
+  }
+
+  /** Settles and compares the objects, and the given measures of what happened since the last look. */
+  async look(title: string, ...measures: Measure[]): Promise<void> {
+    const look = `${Object.keys(this.recording).length + 1} ${title}`;
+    const real = () => this.#real?.view(measures) ?? this.#recorded(look);
+    const found = await this.#settle(() => differences(real(), this.#ours.view(measures)));
+    this.found.push(...found.map((difference) => ({ look, ...difference })));
+    this.recording[look] = real();
+    for (const side of this.#sides) side.forget();
+  }
+
+  /** Compares the reasons of all Events. */
+  async lookAtEvents(): Promise<void> {
+    const real = () => this.#real?.events() ?? this.#recorded('Events');
+    const isOneSided = (one: Difference) => one.real === undefined || one.ours === undefined;
+    const news = () => this.#news(differences(real(), this.#ours.events(), 'Event').filter(isOneSided));
+    await this.#poll(() => news().length === 0, PATIENCE_MS);
+    this.found.push(...news().map((difference) => ({ look: 'Events', ...difference })));
+    this.recording['Events'] = real();
+  }
+
+  /** Removes what the story has made. The emptied namespace stays: deleting one costs more than most stories do. */
+  async clear(): Promise<void> {
+    const isMade = ({ kind, metadata }: Seen) =>
+      !/^(Namespace|ServiceAccount|Pod)$/.test(kind) && metadata.name !== 'kube-root-ca.crt';
+    const clear = async (side: Side) => {
+      side.stop();
+      const remove = async ({ kind, metadata }: Seen) => {
+        const path = pathOf(kind, metadata);
+        await side.cluster.send('DELETE', path, { propagationPolicy: 'Background', gracePeriodSeconds: 0 });
+        if (metadata.finalizers?.includes(HOLD)) await side.cluster.patch(path, { metadata: { finalizers: null } });
+      };
+      for (const object of side.objects().filter(isMade)) await remove(object);
+      for (const pod of this.#find(side, 'Pod')) await remove(pod);
+    };
+    await Promise.all(this.#sides.map(clear));
+  }
+
+  #recorded(look: string): View {
+    const view = (this.#stage.real as Recording)[look];
+    if (view === undefined) throw new Error(`the recording has no look "${look}"; play the story with --record`);
+    return view;
+  }
+
+  async #settle(compare: () => Difference[]): Promise<Difference[]> {
+    const sinceMs = this.#time.nowMs();
+    const changedAtMs = () => Math.max(sinceMs, ...this.#sides.map((side) => side.changedAtMs));
+    const quietMs = () => this.#time.nowMs() - changedAtMs();
+    let comparedAtMs: number | undefined;
+    const isSettled = () => {
+      if (quietMs() > PATIENCE_MS) return true;
+      if (quietMs() <= QUIET_MS || comparedAtMs === changedAtMs()) return false;
+      comparedAtMs = changedAtMs();
+      return this.#news(compare()).length === 0;
+    };
+    if (!(await this.#poll(isSettled, SETTLE_MS_MAX))) this.remarks.push('never settled');
+    return this.#news(compare());
+  }
+
+  async #poll(isDone: () => boolean, limitMs: number): Promise<boolean> {
+    for (const endMs = this.#time.nowMs() + limitMs; !isDone(); await this.#time.sleep(POLL_MS))
+      if (this.#time.nowMs() > endMs) return false;
+    return true;
+  }
+
+  #news(all: Difference[]): Difference[] {
+    const textOf = ({ path, real, ours }: Difference) => JSON.stringify([path.replace(/#\d+/, ''), real, ours]);
+    const known = new Set(this.found.map(textOf));
+    const counts = (one: Difference) => this.#stage.all || !isAccepted(this.#name, one);
+    return all.filter((one) => counts(one) && !known.has(textOf(one)) && known.add(textOf(one)));
+  }
+
+  #fill<T>(value: T, side?: Side): T {
+    const { namespace } = this.#stage;
+    const text = JSON.stringify(value)
+      .replace(/~(?=[a-z])/g, `${namespace}-`)
+      .replaceAll('~', namespace)
+      .replace(/uid of ([^"]+)/g, (_, key: string) => side?.uids.get(key) ?? 'unknown');
+    return JSON.parse(text) as T;
+  }
+
+  #parse(target: Target): { kind: string; name?: string | undefined; where?: Test; count?: number | undefined } {
+    if (typeof target !== 'string') return target;
+    const [kind = '', name] = this.#fill(target).split('/');
+    return { kind, name };
+  }
+
+  #find(side: Side, target: Target): Seen[] {
+    const {
+      kind,
+      name,
+      where = (one) => name === undefined || one.metadata.name === name,
+      count,
+    } = this.#parse(target);
+    return side
+      .objects()
+      .filter((object) => object.kind === kind && where(object))
+      .slice(0, count);
+  }
+
+  #askEach(verb: string, target: Target, request: (side: Side, kind: string, place: Place) => Promise<Reply>) {
+    return this.#ask(`${verb} ${nameOf(target)}`, async (side) => {
+      const { kind, name } = this.#parse(target);
+      const places = name
+        ? [{ namespace: this.#stage.namespace, name }]
+        : this.#find(side, target).map((one) => one.metadata);
+      const answers: Reply[] = [];
+      for (const place of places) answers.push(await request(side, kind, place));
+      return answers;
+    });
+  }
+
+  async #ask(what: string, requests: (side: Side) => Promise<Reply[]>): Promise<void> {
+    const key = `${++this.#requests} ${what}`;
+    const textOf = ({ code, body }: Reply) => (code >= 200 && code < 300 ? 'ok' : `${code} ${body.message}`);
+    const texts = await Promise.all(
+      this.#sides.map(async (side) => (side.answers[key] = (await requests(side)).map(textOf).join(', '))),
+    );
+    if (texts.every((text) => !/^ok(, ok)*$/.test(text))) this.remarks.push(`${key}: ${texts[0] || 'no such object'}`);
+  }
+}
+
+const nameOf = (target: Target): string => (typeof target === 'string' ? target : target.kind);
