@@ -19,7 +19,7 @@ import {
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { commitOf } from '../src/host/machine.ts';
+import { commitOf } from '../src/host/commit.ts';
 import { JOINED, RELEASED, WHOLE } from '../src/cli/joined.ts';
 import { NODE_FLAGS } from '../src/cli/local/processes.ts';
 import { AHEAD_FLAGS } from './compile-ahead.ts';

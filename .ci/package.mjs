@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, join } from 'node:path';
-import { commitOf } from '../src/host/machine.ts';
+import { commitOf } from '../src/host/commit.ts';
 import { linesOf } from '../src/host/dashboard-files.ts';
 
 const TARGET = 'dist';

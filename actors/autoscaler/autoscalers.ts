@@ -12,7 +12,6 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { parseLabelSelector, formatLabelSelector } from '#src/api/selectors.ts';
 import { type ResourceRef, AUTOSCALERS } from '#src/api/resources.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -21,6 +20,7 @@ import { NAMESPACE } from '#actors/controllers/informers.ts';
 import type { Reading } from './metrics.ts';
 import type { PodReading } from './replicas.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 /** The interval of kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
 export const LOOK_EVERY_MS = 15_000;

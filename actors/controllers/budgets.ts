@@ -16,7 +16,6 @@ import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Client } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import type { ControllerContext } from './context.ts';
 import { keyedLoop, type ControlLoop } from './control-loop.ts';
 import { NAMESPACE } from './informers.ts';
@@ -27,6 +26,7 @@ import {
   REPLICATION_CONTROLLERS,
   STATEFUL_SETS,
 } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const OWNERS: Record<string, typeof DEPLOYMENTS> = {
   ReplicaSet: REPLICA_SETS,

@@ -11,7 +11,6 @@ import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
-import { keyOf } from '#src/client/informer.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ActorHost, ActorView, TransitionHandler } from './actor-host.ts';
 import { DEFAULT_CONFIG, type ControllerConfig, type ControllerContext } from './context.ts';
@@ -44,6 +43,7 @@ import { statefulSets } from '#actors/statefulset/stateful-sets.ts';
 import { createOnce } from './sure-creates.ts';
 import { publishRootCa, keepServiceAccounts, fillTokenSecrets } from './token-secrets.ts';
 import { volumeClaims } from '#actors/volume-claim/volume-claims.ts';
+import { keyOf } from '#src/client/object-copy.ts';
 
 export { DEFAULT_CONFIG, LOCAL_CONFIG, type ControllerConfig } from './context.ts';
 export type { ActorView, Transition } from './actor-host.ts';

@@ -10,7 +10,6 @@ import type { AnyStateMachine } from 'xstate';
 import { asHere, isAsHere } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/informer.ts';
 import {
   createActorHost,
   type ActorHost,
@@ -27,6 +26,7 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { labelSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Change } from './transitions.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 export interface ControllerDefinition<
   T extends KubeObject,

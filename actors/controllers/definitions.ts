@@ -24,9 +24,9 @@ import {
 import type { ClusterRole, PolicyRule } from '#src/api/objects/access.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { byService } from '#src/client/indices.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { SERVICE } from './informers.ts';
 import type { Plan } from '#actors/plan.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 import { defineController, type Wake } from './define-controller.ts';
 
 export const CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';

@@ -6,7 +6,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, OwnerReference } from '#src/api/object.ts';
-import { objectKey, type Informer } from '#src/client/informer.ts';
+import type { Informer } from '#src/client/informer.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { keyedLoop, type ControlLoop } from './control-loop.ts';
@@ -15,6 +15,7 @@ import { resourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type Kind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const ORPHAN = 'orphan';
 /** A new leader waits so long for the copies of custom resources, as Kubernetes does, and looks again after this. */

@@ -22,9 +22,10 @@ import {
   byService,
   byVolumeSource,
 } from '#src/client/indices.ts';
-import type { IndexFunction, Informer } from '#src/client/informer.ts';
+import type { Informer } from '#src/client/informer.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
+import type { IndexFunction } from '#src/client/object-copy.ts';
 
 /** The namespace of the nodes' Leases. Leases elsewhere are not heartbeats. */
 export const LEASE_NAMESPACE = 'kube-node-lease';

@@ -13,8 +13,8 @@ import { NODE } from './informers.ts';
 import { removePods, findStored } from './pod-writes.ts';
 import { NODES, PODS, split, EVENTS } from '#src/api/resources.ts';
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
-import { objectKey } from '#src/client/informer.ts';
 import type { Event } from '#src/api/objects/event.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 /** Deleted per sweep of each sort. */
 const PODS_PER_SWEEP = 500;

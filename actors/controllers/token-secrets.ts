@@ -4,12 +4,12 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Secret, ServiceAccount, ConfigMap } from '#src/api/objects/namespace.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
 import type { ControllerContext } from './context.ts';
 import { keyedLoop, type ControlLoop } from './control-loop.ts';
 import { ACCOUNT } from './informers.ts';
 import { SECRETS, SERVICE_ACCOUNTS, CONFIG_MAPS } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 /** The longest there is, 136 years: such tokens do not expire in Kubernetes. */

@@ -5,7 +5,7 @@
 import { KINDS } from '#src/api/kinds.ts';
 import { formatTime, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { ChangeType } from '#src/client/informer.ts';
+import type { ChangeType } from '#src/client/object-copy.ts';
 
 /** The transitions that are kept of each object, also while it is settled. */
 export const TRANSITIONS_PER_ACTOR = 5;

@@ -2,7 +2,6 @@
 import { podOf, targetOf, type Place } from '#actors/daemonset/pod.ts';
 import { controllerReference, deepEqual, controllerOf } from '#src/api/object.ts';
 import type { DaemonSet, ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { defineController, owned, type Wake } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
@@ -18,6 +17,7 @@ import { BURST_PODS, positive } from '../replicaset/replica-sets.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
 import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } from './places.ts';
 import { resolvePercent } from '#src/api/disruptions.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
 

@@ -28,9 +28,9 @@ import { JOBS, PODS } from '#src/api/resources.ts';
 import type { EnvVar } from '#src/api/objects/container.ts';
 import { podFromTemplate } from '#src/api/pod-state.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { objectKey } from '#src/client/informer.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 export const jobs = defineController<Job, JobFacts, JobPlan, JobIntent>({
   kind: 'Job',

@@ -9,12 +9,12 @@ import type {
   Service,
 } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { defineController, named } from '#actors/controllers/define-controller.ts';
 import { SERVICE } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, SERVICES } from '#src/api/resources.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 import type { Plan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 import { MANAGED_BY, newSlice } from '../service/plan.ts';

@@ -16,11 +16,11 @@ import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { GENERATED_BASE_LENGTH_MAX, generatedName } from '#src/api/names.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 /** The life of a ResourceClaim: its devices go to one Pod after the other, until it is deleted. */
 export const deviceClaimMachine = setup({ types: { meta: {} as AboutState } }).createMachine({

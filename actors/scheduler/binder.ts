@@ -4,7 +4,6 @@ import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
@@ -13,6 +12,7 @@ import { formatTime } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTED } from './preemption.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const NOT_BOUND: ExpiringProblemKind = {
   part: 'scheduler',

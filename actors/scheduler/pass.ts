@@ -16,11 +16,11 @@ import { gangScheduling, type SchedulingQueue, type Waiter } from './queue.ts';
 import { podInfo, type PodInfo } from './pod-info.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { CLAIM_ELSEWHERE } from './plugins/volume-binding.ts';
 import { volumeNeeds } from './storage.ts';
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const NOT_BOUND: ExpiringProblemKind = {
   part: 'scheduler',

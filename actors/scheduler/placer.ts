@@ -3,7 +3,7 @@
  * where its answer cannot be carried out. The shadow policy is asked the same.
  */
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Policies } from '#src/base/ports/plugins.ts';
+import type { Policies } from '#src/base/ports/policies.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import { decide, decideInSteps, type Deciding, type Decision, type PodGroup } from './decide.ts';
 import type { Profile } from './framework.ts';

@@ -13,7 +13,6 @@ import type {
   StorageClass,
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
-import type { PolicyEngine, Policies, PolicyRun } from '#src/base/ports/plugins.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { decide, type Decision } from './decide.ts';
 import { Search } from './node-answers.ts';
@@ -24,6 +23,7 @@ import { compilePolicy } from './policy.ts';
 import { Snapshot, type SnapshotFollower } from './snapshot.ts';
 import type { StorageLists, StorageCopies } from './storage.ts';
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { Policies, PolicyEngine, PolicyRun } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 const POLICY_FAILS: ProblemKind = {

@@ -8,10 +8,9 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
-import type { Policies } from '#src/base/ports/plugins.ts';
+import type { Policies } from '#src/base/ports/policies.ts';
 import { createCache, type Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import { createBinder } from './binder.ts';
@@ -29,6 +28,7 @@ import { SchedulingQueue } from './queue.ts';
 import type { Snapshot } from './snapshot.ts';
 import type { Storage } from './storage.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const PASS_FAILED: ExpiringProblemKind = {
   part: 'scheduler',

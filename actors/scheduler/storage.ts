@@ -30,9 +30,9 @@ import {
 } from '#src/api/resources.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const NODE = 'node';
 

@@ -2,12 +2,12 @@
 import { parseAddressRange, freeAddress, isInPool, type AddressRange } from '#src/api/cidr.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Service, ServiceStatus } from '#src/api/objects/service.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { createExpectations } from '#actors/controllers/sure-creates.ts';
 import { SERVICES } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 /** The single key of the loop. All Services are planned together, since an address is free only if none of them has it. */
 const ALL = 'all';

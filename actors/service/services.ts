@@ -8,11 +8,11 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import { defineController, named, type Wake } from '#actors/controllers/define-controller.ts';
 import { SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 import type { Plan } from '../plan.ts';
 
 type WriteSlicesIntent = { readonly kind: 'writeSlices' } & SlicesPlan;

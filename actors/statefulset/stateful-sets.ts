@@ -14,10 +14,10 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { type ResourceRef, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/informer.ts';
 import { defineController, owned, type Act, type Wake } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER, NAMESPACE } from '#actors/controllers/informers.ts';
 import { revisionPerformers, revisionsFor } from '#actors/controllers/revisions.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 export const statefulSets = defineController<StatefulSet, StatefulSetFacts, StatefulSetPlan, StatefulSetIntent>({
   kind: 'StatefulSet',

@@ -16,12 +16,12 @@ import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
-import { objectKey } from '#src/client/informer.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { NAMESPACE } from '#actors/controllers/informers.ts';
 import { LOT_WRITES_MAX } from '#actors/controllers/define-controller.ts';
 import { split, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
 

@@ -24,7 +24,6 @@ import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity
 import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
-import { keyOf, objectKey } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { callDriver, followDrivers, isExhausted, makerOf, secretOf, toldThere } from '#actors/controllers/csi/calls.ts';
 import { createVolume, topologyOf } from '#actors/controllers/csi/create-volume.ts';
@@ -34,6 +33,7 @@ import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#
 import type { Node } from '#src/api/objects/node.ts';
 import type { Note, Plan } from '../plan.ts';
 import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
+import { keyOf, objectKey } from '#src/client/object-copy.ts';
 
 /**
  * Plans a PersistentVolumeClaim: finds a volume or has a new one made, and binds the two to each other. Pure.

@@ -1,5 +1,5 @@
 /** Address ranges of IPv4 and IPv6. */
-import { ipv4Number, ipv6Number, formatIpv6 } from '#src/base/length-frames.ts';
+import { formatIpv6, ipv4Number, ipv6Number } from '#src/base/ip-numbers.ts';
 import { isIpv4, isIpv6 } from './names.ts';
 
 interface Cidr {

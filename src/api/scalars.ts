@@ -1,5 +1,5 @@
 /** Leaf values in canonical form: times in UTC, quantities shortened, base64 without line breaks. */
-import { isInt64 } from '#src/base/strict-json.ts';
+import { isInt64 } from '#src/base/exact-integers.ts';
 import { formatQuantity, isQuantity, parseQuantity, QUANTITY_PATTERN } from './quantity.ts';
 
 /** The reason why a leaf value is refused; the caller adds its path. */

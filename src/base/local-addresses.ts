@@ -2,7 +2,7 @@
  * The one rule for addresses that a user can name (docs/access.md lists the fields). Behind a local address are programs of the
  * machine or of its provider, which trust whoever can reach them. Pure; `src/drivers/trust.ts` applies it to names.
  */
-import { ipv4Number, ipv6Number } from './length-frames.ts';
+import { ipv4Number, ipv6Number } from './ip-numbers.ts';
 
 const METADATA = 'the metadata address of a provider';
 const RANGES: readonly (readonly [first: string, prefix: number, what: string])[] = [

@@ -2,8 +2,8 @@
  * Work that is done again and again: look, act, and after a pause once more. All loops of a node are of this kind, so that each
  * ends when it is stopped, never has two rounds at a time, goes on after a failure, and reports a streak of failures as a problem.
  */
-import type { Clock, Timer, Log } from './ports/clock.ts';
 import { messageOf } from './fault.ts';
+import type { Clock, Log, Timer } from './ports/clock.ts';
 import type { Companion, CompanionNeeds, Companions } from './ports/companions.ts';
 import type { Connection } from './ports/http.ts';
 import type { ProblemKind } from './ports/problems.ts';
@@ -278,21 +278,5 @@ export function keepCompanion(options: {
     get state() {
       return state;
     },
-  };
-}
-
-/** Work with the same key is done in sequence, in the order of asking. */
-export type InSequence = <T>(key: string, work: () => Promise<T>) => Promise<T>;
-
-export function createSequences(): InSequence {
-  const last = new Map<string, Promise<unknown>>();
-  return async (key, work) => {
-    const own = (last.get(key) ?? Promise.resolve()).then(work, work);
-    last.set(key, own);
-    try {
-      return await own;
-    } finally {
-      if (last.get(key) === own) last.delete(key);
-    }
   };
 }

@@ -2,6 +2,7 @@
  * Checks data from another process: each field has a check, and the first field that fails is named. The caller makes the fault.
  * Unknown fields are ignored, because a newer release may send more.
  */
+
 export type Check = (value: unknown) => boolean;
 export type Shape = Readonly<Record<string, Check>>;
 
@@ -81,11 +82,12 @@ export function wrongField(field: string, given: unknown, want: string, hidden?:
   return new Error(`'${field}' is ${hidden === undefined ? `${shown}; it must be` : 'not'} ${want}`);
 }
 
-// Shows values from users' code in messages.
-
 const CHARACTERS_MAX = 80;
 
-/** A short text for any value, also for those that JSON lacks or changes. */
+/**
+ * Shows values from users' code in messages.
+ * A short text for any value, also for those that JSON lacks or changes.
+ */
 export function shown(value: unknown): string {
   if (typeof value === 'function') return 'a function';
   if (typeof value !== 'string' && (typeof value !== 'object' || value === null)) return String(value);

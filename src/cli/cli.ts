@@ -7,7 +7,8 @@
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
-import { commandHelp, usageLine, UsageError, type Form } from './usage.ts';
+import { commandHelp, type Form, usageLine } from './help.ts';
+import { UsageError } from './usage.ts';
 import { asTyped } from './self.ts';
 
 /** The exit code that a shell reports for a program that SIGPIPE has ended. */

@@ -3,9 +3,8 @@
  * here and printed by usage.ts.
  */
 import { parseArgs } from 'node:util';
-import { ALL_ADDRESSES, isHost } from '#src/node/addresses.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { ALL_ADDRESSES, isHost } from '#src/node/addresses.ts';
 
 /** The command line is wrong; the usage line is printed with it. */
 export class UsageError extends Error {}
@@ -177,103 +176,4 @@ export function textFlag(flags: Flags, name: string, fallback: string): string {
 /** Quotes a path for a shell, because readers copy the commands that a message shows. */
 export function shellWord(path: string): string {
   return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
-}
-
-// The text of `--help`, made from the tables with which the commands read their flags.
-
-/** One way to call a command. */
-export interface Form {
-  /** The words after the command's name: `save FILE`. */
-  names: string;
-  flags: FlagTable;
-  /** Printed below the flags. */
-  notes?: readonly string[];
-}
-
-const wordOf = ([name, { type, short, value = 'VALUE' }]: [string, Flag]): string =>
-  `${short === undefined ? '' : `-${short}, `}--${name}${type === 'boolean' ? '' : ` ${value}`}`;
-
-export function flagLines(flags: FlagTable): string[] {
-  const rows = Object.entries(flags);
-  const width = Math.max(0, ...rows.map((row) => wordOf(row).length));
-  return rows.map((row) => {
-    const [, { meaning, default: standard }] = row;
-    return `  ${wordOf(row).padEnd(width)}  ${meaning}${standard === undefined ? '' : ` (default ${standard})`}`;
-  });
-}
-
-export function usageLine(command: string, { names, flags }: Form): string {
-  return ['usage: kontiki', command, names, ...(Object.keys(flags).length > 0 ? ['[flags]'] : [])]
-    .filter((word) => word !== '')
-    .join(' ');
-}
-
-export function commandHelp(command: string, summary: string, forms: readonly Form[]): string {
-  const parts = forms.map((form) =>
-    [usageLine(command, form), ...flagLines(form.flags), ...(form.notes ?? []).map((note) => `\n${note}`)].join('\n'),
-  );
-  return [`kontiki ${command}: ${summary}`, ...parts].join('\n\n');
-}
-
-/** Rows of text in columns, as kubectl prints them. */
-export function tableOf(rows: string[][]): string {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
-  return rows
-    .map((row) =>
-      row
-        .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-        .join('   ')
-        .trimEnd(),
-    )
-    .join('\n');
-}
-
-// Flags that name files for what a command writes: each file is tried before the work.
-
-/** A file that a flag names, or the standard output. */
-export interface Output {
-  flag: string;
-  /** The flag's value is `-`: the command prints nothing else. */
-  isStdout: boolean;
-  write(text: string): Promise<void>;
-}
-
-/** The outputs for those of the flags that are given, after a test that each can be written. Faults: UsageError. */
-export async function outputFlags(flags: Flags, names: readonly string[]): Promise<Output[]> {
-  const found: Output[] = [];
-  const places = new Map<string, string>();
-  for (const flag of names) {
-    const path = textFlag(flags, flag, '');
-    if (path === '') continue;
-    if (path === '-') {
-      found.push({ flag, isStdout: true, write: async (text) => void process.stdout.write(text) });
-      continue;
-    }
-    const file = await outputTo(path).catch((error: unknown) => {
-      throw new UsageError(`--${flag} ${messageOf(error)}`);
-    });
-    const other = file.isPlain ? places.get(file.path) : undefined;
-    if (other !== undefined) throw new UsageError(`--${other} and --${flag} name one file, ${path}; name two`);
-    places.set(file.path, flag);
-    found.push({ flag, isStdout: false, write: (text) => file.write(text) });
-  }
-  return found;
-}
-
-/** Writes every output that can be written, also after one has failed. False: at least one failed, and its error was printed. */
-export async function writeAll(
-  outputs: readonly Output[],
-  texts: Readonly<Record<string, () => string>>,
-): Promise<boolean> {
-  let isDone = true;
-  for (const output of outputs) {
-    const { flag } = output;
-    try {
-      await output.write(texts[flag]?.() ?? '');
-    } catch (error) {
-      isDone = false;
-      console.error(`--${flag}: ${messageOf(error)}`);
-    }
-  }
-  return isDone;
 }

@@ -25,15 +25,8 @@ import {
 } from '#src/api/resources.ts';
 import type { Client } from './client.ts';
 import { byNode } from './indices.ts';
-import {
-  createInformer,
-  reportThrows,
-  keyOf,
-  ObjectCopy,
-  type ChangeHandler,
-  type IndexFunction,
-  type Informer,
-} from './informer.ts';
+import { createInformer, type Informer, reportThrows } from './informer.ts';
+import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy } from './object-copy.ts';
 
 type NotHeld = 'only metadata is held: ask the cache for whole()';
 

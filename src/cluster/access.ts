@@ -3,12 +3,13 @@
  * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
  * Read next: node/ground.ts (refuses them).
  */
-import type { Proposer, Reader, Operation, StoreView } from '#src/base/store/command.ts';
+import { pemsIn } from '#src/base/pem.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { FIRST_NAMES } from './pki.ts';
 import { DEADLINE_MS, getRecord, putRecord } from './record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
 

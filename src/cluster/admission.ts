@@ -2,8 +2,9 @@
  * Reserves a name and a Pod range for a node that joins, and checks each later start of the node against its record. Conditions of
  * the transactions keep apart two joins at the same time.
  */
-import type { Proposer, StoreView } from '#src/base/store/command.ts';
+import type { Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { followsOn, type Start } from './identity.ts';
 import {
   ATTEMPTS_MAX,

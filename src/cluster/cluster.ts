@@ -6,11 +6,11 @@
  * Read next: pki.ts (which root signs what), join.ts (the token), records.ts, voters.ts.
  */
 import { pause } from '#src/base/loop.ts';
+import { pemsIn } from '#src/base/pem.ts';
 import type { Clock, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
 import { putAccess, type AccessRecord, type AccessScope } from './access.ts';
 import { requireSameTime, requireCompany } from './findings.ts';
 import type { Identity, Keys } from './identity.ts';

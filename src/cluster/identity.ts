@@ -7,8 +7,9 @@
  *   kubeconfig      for kubectl, on every node
  *   join-token      on the first node: the token for other nodes
  */
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Leaf, PublicTrust } from './pki.ts';
 
 export interface Identity {

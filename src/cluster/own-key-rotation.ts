@@ -11,16 +11,15 @@
  */
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import {
-  OWN_KEY,
-  type Proposer,
-  type Reader,
   type Condition,
   type Key,
   type Operation,
+  OWN_KEY,
+  type Proposer,
   type Transaction,
-  type StoreView,
 } from '#src/base/store/command.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { hex, unhex } from './join.ts';

@@ -4,10 +4,11 @@
  * after that, a server has several: what a node reads may have been sealed before.
  * Read next: own-key-rotation.ts (how it is replaced), node/own-certificates.ts (how a server comes to the next one).
  */
+import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto, PublicKeyFacts } from '#src/base/ports/crypto.ts';
 import { isFault } from '#src/base/fault.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { OWN_KEY, type StoreView } from '#src/base/store/command.ts';
+import { OWN_KEY } from '#src/base/store/command.ts';
 import { unhex, hashOf } from './join.ts';
 import {
   openTrust,
@@ -21,7 +22,7 @@ import {
 } from './pki.ts';
 import { getRecord } from './record-data.ts';
 import type { Keys, OwnKeys } from './identity.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Records } from './records.ts';
 import { authorityName, type CertificateReport } from './rotation.ts';
 

@@ -3,8 +3,8 @@
  * others. Each server node has all of them, and so renews its own certificates (node/certificates.ts).
  * Read next: rotation.ts (how a root is replaced).
  */
+import { joinPems, pemsIn } from '#src/base/pem.ts';
 import type { Authority, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
-import { joinPems, pemsIn } from '#src/base/signing-request.ts';
 
 const AUTHORITY_DAYS = 3650;
 /** The life of a node's certificates, unless the setting certificates.lifeMinutes says otherwise. */

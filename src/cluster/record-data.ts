@@ -14,7 +14,8 @@
  *   /kontiki/spent-tokens/…     logins and sessions of people that ended before their time (registry/tokens/person.ts)
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
-import type { Condition, Operation, Transaction, StoreView, Proposer } from '#src/base/store/command.ts';
+import type { Condition, Operation, Proposer, Transaction } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 

@@ -3,8 +3,9 @@
  * time.
  * Read next: record-data.ts (keys and content), admission.ts (names and Pod ranges of new nodes).
  */
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { Proposer, Reader, Operation, StoreView } from '#src/base/store/command.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createAccess, type Access } from './access.ts';
 import { admit, checkStart, type Joiner } from './admission.ts';

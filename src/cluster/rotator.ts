@@ -4,11 +4,11 @@
  * Read next: rotation.ts (the steps).
  */
 import { createLoop } from '#src/base/loop.ts';
+import { pemsIn } from '#src/base/pem.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
 import { isInUse } from './access.ts';
 import type { Keys } from './identity.ts';
 import { hex, unhex } from './join.ts';

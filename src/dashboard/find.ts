@@ -2,11 +2,11 @@
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { SelfSubjectRulesReview } from '#src/api/objects/access.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { askedListingOf, listingOf } from './listing.ts';
 import { type Found } from './answers.ts';
 

@@ -7,8 +7,8 @@
  */
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
-import type { Piece } from '#src/base/ports/companions.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
 const [RESULT, FAULT] = [-1, -2];

@@ -23,7 +23,7 @@ import type {
   Transport,
 } from '#src/base/ports/transport.ts';
 import { assert, Fault, messageOf } from '#src/base/fault.ts';
-import { gather } from './system/pipes.ts';
+import { gather } from './system/buffers.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
 const LINKS_MAX = 2048;

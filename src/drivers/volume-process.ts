@@ -15,11 +15,11 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { VolumeProcess } from '#src/base/ports/companions.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { SMALL_FLAGS } from './companions.ts';
 import { ask } from './pieces.ts';
-import { shortPath } from './plugins/folder.ts';
+import { shortPath } from './plugins/socket-path.ts';
 
 const START_MS = 20_000;
 const KILLED_MS = 10_000;

@@ -1,4 +1,5 @@
 /** Who belongs to a federation: invitations, admission and removal. The leader of the federation decides; others pass requests on to it. */
+import type { StoreView } from '#src/base/store/view.ts';
 import { apartText } from '#src/cluster/findings.ts';
 import { createSecret, hashOf } from '#src/cluster/join.ts';
 import { lastRemoved, lifeOf, memberOf, getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
@@ -6,25 +7,24 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Operation, Transaction, StoreView } from '#src/base/store/command.ts';
+import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { addressOf, type Member } from './member.ts';
+import type { Others } from './own-records.ts';
+import type { AdmitAnswer, AdmitRequest } from './requests.ts';
+import { CLUSTERS_MAX, DEADLINE_MS } from './settings.ts';
 import {
+  type ClusterName,
   endOf,
+  type InviteRecord,
   INVITES,
-  MEMBERS,
+  type MemberRecord,
   memberRecords,
+  MEMBERS,
   recordsIn,
   REMOVED,
-  SHARES,
-  CLUSTERS_MAX,
-  DEADLINE_MS,
-  type Others,
-  type ClusterName,
-  type InviteRecord,
-  type MemberRecord,
   type RemovedRecord,
-} from './own-records.ts';
-import type { AdmitAnswer, AdmitRequest } from './requests.ts';
+  SHARES,
+} from './shared-records.ts';
 
 const INVITES_MAX = 100;
 /** Certificates of one cluster are dated by its clock and checked by the others'. */

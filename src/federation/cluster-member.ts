@@ -3,13 +3,15 @@
  * again while this node leads.
  */
 import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
-import type { Proposer, Reader } from '#src/base/store/command.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Proposer } from '#src/base/store/command.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
 import { openMember, type Member, type MemberOptions } from './member.ts';
-import { DISK_PREFIX, othersOf, type FederationTimes, type Bond } from './own-records.ts';
+import { type Bond, DISK_PREFIX, othersOf } from './own-records.ts';
+import type { FederationTimes } from './settings.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Reader } from '#src/base/store/view.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {
   part: 'federation',

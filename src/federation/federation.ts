@@ -6,9 +6,11 @@
  * Imports: std, ports, store, replica, wire, and the records of cluster. Never: Kubernetes objects, HTTP.
  * Read next: own-records.ts (keys of the shared state), member.ts (a cluster's member), cluster-disk.ts (its disk).
  */
-import type { Proposer, Reader } from '#src/base/store/command.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
-import type { ClusterName, ClusterView } from './own-records.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import type { Reader } from '#src/base/store/view.ts';
+import type { ClusterView } from './own-records.ts';
+import type { ClusterName } from './shared-records.ts';
 
 /**
  * The federation, as the leader of a cluster reads and writes it. It exists only there, and ends when another node leads the cluster.

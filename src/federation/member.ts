@@ -2,35 +2,18 @@
  * The member of one cluster (or witness) in the group of a federation: a replica over the disk and the links that it is given.
  * Read next: cluster-member.ts (its life on the leader of a cluster), steward.ts (what the leader of the federation does).
  */
+import { Fault } from '#src/base/fault.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Reader } from '#src/base/store/view.ts';
 import { createReplica, type Replica, type ReplicaOptions } from '#src/consensus/replica/replica.ts';
-import type { Reader, Condition, Operation, Transaction, StoreView } from '#src/base/store/command.ts';
-import { Fault } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Federation } from './federation.ts';
-import {
-  memberRecords,
-  MEMBERS,
-  OBJECTS,
-  PLACEMENTS,
-  REMOVED,
-  SHARES,
-  ASK_TIMEOUT_MS,
-  replicaSettings,
-  WAL_SEGMENT_BYTES,
-  type Others,
-  type ClusterName,
-  type MemberRecord,
-  type FederationTimes,
-  type ClusterView,
-  type Bond,
-} from './own-records.ts';
-import { vouchedPeers, boundTo } from './identities.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
-import type { ProposalMessage } from '#src/consensus/replica/received.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
-import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
+import type { Bond, ClusterView, Others } from './own-records.ts';
+import { ownedPeers } from './ownership.ts';
+import { ASK_TIMEOUT_MS, type FederationTimes, replicaSettings, WAL_SEGMENT_BYTES } from './settings.ts';
+import { type ClusterName, type MemberRecord, memberRecords } from './shared-records.ts';
+import { vouchedPeers } from './vouching.ts';
 
 /** The directory of the log on the member's disk. */
 export const LOG_DIRECTORY = 'log';
@@ -223,137 +206,4 @@ function clustersOf({ replica, peers }: Hearing, records: ReadonlyMap<ClusterNam
       release,
     };
   });
-}
-
-/**
- * Who may write what of the shared state. A cluster tells of itself, of its own share and of objects whose home it is; for the objects of others
- * it may only ask for changes. What the leader of the federation decides, nobody else writes. The leader refuses the rest, so that a cluster
- * with a fault, or in the wrong hands, changes nothing that runs elsewhere. The leader itself can write any record, so each cluster also
- * checks the signatures of objects (workloads/envelope.ts).
- */
-
-/** The name of a cluster follows. */
-const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
-const BY_LEADER = [PLACEMENTS, REMOVED];
-/** The same refusal comes again with each attempt of the other cluster. */
-const SAY_AGAIN_MS = 60_000;
-
-interface ObjectOwner {
-  home?: ClusterName;
-  revision?: number;
-}
-
-/**
- * What other clusters may change in the record of an object: the changes that they ask for, and which of them it has. In the record of a
- * Secret those are encrypted together with its content, so there the leader cannot tell them apart.
- */
-const ASKED = new Set(['edits', 'heard', 'sealed', 'revision']);
-
-/** Why a cluster may not do this; undefined: it may. `view`: the shared state as it is. */
-export function trespass(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
-  const { conditions, operations } = transaction;
-  if (conditions.some((condition) => isOutrun(condition, view))) return undefined;
-  for (const operation of operations) {
-    const why = trespassOf(from, operation, view);
-    if (why !== undefined) return why;
-  }
-  return undefined;
-}
-
-/**
- * The record has been written since the cluster read it. The store does nothing then, and the cluster works its change out anew. A refusal
- * would concern everything that came with it.
- */
-const isOutrun = (condition: Condition, view: StoreView): boolean =>
-  condition.type === 'modRevision' &&
-  condition.revision <= view.revision &&
-  view.get(condition.key)?.modRevision !== condition.revision;
-
-function trespassOf(from: ClusterName, operation: Operation, view: StoreView): string | undefined {
-  if (operation.type !== 'put' && operation.type !== 'delete' && operation.type !== 'deleteRange') return undefined;
-  const key = operation.type === 'deleteRange' ? operation.from : operation.key;
-  // A range of one key deletes it whether it is there or not.
-  if (operation.type === 'deleteRange' && operation.to !== `${key}!`)
-    return `the records from ${key} to ${operation.to} are not all its own`;
-  if (BY_LEADER.some((prefix) => key.startsWith(prefix))) return `${key} is written by the cluster that leads`;
-  const own = OWN.find((prefix) => key.startsWith(prefix));
-  if (own !== undefined) {
-    const owner = key.slice(own.length).split('/', 1)[0];
-    return owner === from ? undefined : `${key} is written by cluster ${owner}`;
-  }
-  if (!key.startsWith(OBJECTS)) return undefined;
-  const known = getRecord<ObjectOwner>(view, key);
-  if (operation.type !== 'put') return known === undefined || known.home === from ? undefined : ofOther(key, known);
-  const next = recordOf(operation);
-  if (known === undefined || known.home === from)
-    return next?.home === undefined || next.home === from
-      ? undefined
-      : `${key} would get the home ${next.home}, which writes it itself`;
-  return next !== undefined && heldIn(next) === heldIn(known) ? undefined : ofOther(key, known);
-}
-
-const ofOther = (key: string, { home }: ObjectOwner): string => `${key} is an object of cluster ${home}`;
-
-function recordOf({ head, tail }: Extract<Operation, { type: 'put' }>): ObjectOwner | undefined {
-  const decoder = new TextDecoder();
-  try {
-    return JSON.parse(`${decoder.decode(head)}0${decoder.decode(tail)}`) as ObjectOwner;
-  } catch {
-    return undefined;
-  }
-}
-
-/** All that only the home writes. */
-const heldIn = (record: ObjectOwner): string =>
-  JSON.stringify(
-    Object.entries(record)
-      .filter(([name]) => !ASKED.has(name))
-      .toSorted(([a], [b]) => (a < b ? -1 : 1)),
-  );
-
-interface OwnershipOptions {
-  clusterOf: (member: string) => ClusterName;
-  view: () => StoreView;
-  log: Log;
-  nowMs: () => number;
-}
-
-/** Links whose requests to write are looked at before the replica gets them. */
-export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
-  const said = new Map<string, number>();
-  function check(member: string, payload: unknown): void {
-    const from = clusterOf(member);
-    const state = view();
-    const why = transactionsIn(payload)
-      .map((one) => trespass(from, one, state))
-      .find((one) => one !== undefined);
-    if (why === undefined) return;
-    if (nowMs() - (said.get(from) ?? -Infinity) > SAY_AGAIN_MS) {
-      said.set(from, nowMs());
-      log.warn('a cluster wants to write what is not its own; it is refused', { cluster: from, why });
-    }
-    throw new Fault('FEDERATION_NOT_YOURS', `cluster ${from} may not write this: ${why}`, 'never');
-  }
-  const onRequest: Peers['onRequest'] = (method, handle) =>
-    peers.onRequest(
-      method,
-      method !== PROPOSE_METHOD
-        ? handle
-        : async (from, payload) => {
-            check(from, payload);
-            return await handle(from, payload);
-          },
-    );
-  return { ...boundTo(peers), onRequest };
-}
-
-/** None in nonsense, which the replica refuses itself. */
-function transactionsIn(payload: unknown): Transaction[] {
-  const { items = [], version = 1 } = (payload ?? {}) as Partial<ProposalMessage>;
-  try {
-    const command = decodeCommand(joinItems(items, version));
-    return command.type === 'batch' ? command.items.flatMap((item) => item.transactions) : [];
-  } catch {
-    return [];
-  }
 }

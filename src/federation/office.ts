@@ -3,56 +3,50 @@
  * carries out what operators and joining clusters ask.
  * Read next: cluster-member.ts (the member's life), admission.ts (who belongs to the federation), links/connect.ts.
  */
+import type { Reader } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Link, LinkIdentity, LinkKind } from '#src/base/ports/transport.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { Proposer, Reader, Operation } from '#src/base/store/command.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { admit, invite, remove } from './admission.ts';
 import { ClusterMember, type MemberLinks } from './cluster-member.ts';
 import { removalOf } from './disk/cluster-disk.ts';
 import type { FederationWork } from './federation.ts';
+import { askToJoin, formatInvitation, mayAskAgain, parseInvitation } from './joining.ts';
 import {
-  askToJoin,
-  formatInvitation,
-  mayAskAgain,
-  parseInvitation,
+  createLinkAuthority,
+  issueLinkCredentials,
+  type LinkCredentials,
+  openLinkAuthority,
+} from './links/credentials.ts';
+import { parseLinkName } from './links/names.ts';
+import {
+  type AdmitRequest,
   checkAddresses,
   checkName,
   checkPlace,
   FEDERATION_PROTOCOL,
   parseAdmitRequest,
-  type AdmitRequest,
 } from './requests.ts';
-import {
-  connectClusters,
-  createLinkAuthority,
-  issueLinkCredentials,
-  openLinkAuthority,
-  parseLinkName,
-  type ClusterLinks,
-  type LinkCredentials,
-} from './links/connect.ts';
+import { type ClusterLinks, connectClusters } from './links/connect.ts';
 import type { Member } from './member.ts';
 import {
+  type Bond,
   DISK_PREFIX,
   endedBond,
-  HEARD_MS,
-  mayFail,
+  type Others,
   OTHERS_KEY,
   othersOf,
   SELF_KEY,
   selfOf,
-  DEADLINE_MS,
-  type Others,
   type SelfRecord,
-  type Capacity,
-  type FederationTimes,
-  type FederationStatus,
-  type Bond,
 } from './own-records.ts';
+import { DEADLINE_MS, type FederationTimes } from './settings.ts';
+import type { Capacity } from './shared-records.ts';
+import { type FederationStatus, HEARD_MS, mayFail } from './status.ts';
 import { startSteward, type OwnFacts } from './steward.ts';
 
 const INVITE_MS_DEFAULT = 3_600_000;

@@ -2,24 +2,16 @@
  * The standing work of a member: it tells the others about its cluster, and its cluster about the others. Where the federation is led, it
  * also gives a vote to members that have caught up. A witness does not keep the lead, since no planner runs there.
  */
+import type { StoreView } from '#src/base/store/view.ts';
 import { putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { othersIn } from './admission.ts';
 import type { Member } from './member.ts';
-import {
-  MEMBERS,
-  memberRecords,
-  REMOVED,
-  DEADLINE_MS,
-  type Others,
-  type Capacity,
-  type MemberRecord,
-  type Room,
-  type Bond,
-} from './own-records.ts';
+import type { Bond, Others } from './own-records.ts';
+import { DEADLINE_MS } from './settings.ts';
+import { type Capacity, type MemberRecord, memberRecords, MEMBERS, REMOVED, type Room } from './shared-records.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const DUTY_WAITS: ExpiringProblemKind = {

@@ -2,15 +2,20 @@
  * A witness: a member without a cluster, on an ordinary disk. With two clusters its vote decides when they do not see each other. It dials
  * the clusters, so nothing has to reach it.
  */
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { hex } from '#src/cluster/join.ts';
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault } from '#src/base/fault.ts';
-import { askToJoin, parseInvitation, FEDERATION_PROTOCOL } from './requests.ts';
-import { connectClusters, createLinkAuthority, issueLinkCredentials, type SealedAuthority } from './links/connect.ts';
+import { askToJoin, parseInvitation } from './joining.ts';
+import { createLinkAuthority, issueLinkCredentials, type SealedAuthority } from './links/credentials.ts';
+import { FEDERATION_PROTOCOL } from './requests.ts';
+import { connectClusters } from './links/connect.ts';
 import { openMember, type Member } from './member.ts';
-import { FEDERATION_TIMES, type Others, type Place, type FederationTimes, type Bond } from './own-records.ts';
+import type { Bond, Others } from './own-records.ts';
+import { FEDERATION_TIMES, type FederationTimes } from './settings.ts';
+import type { Place } from './shared-records.ts';
 import { startSteward } from './steward.ts';
 
 const FILE = 'witness.json';

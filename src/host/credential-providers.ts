@@ -6,11 +6,11 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { isForImage } from '#src/kubelet/pull.ts';
+import type { PullingAccount, RegistryLogins } from '#src/kubelet/config.ts';
+import { isForImage } from '#src/kubelet/pull-secrets.ts';
 import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
-import type { PullingAccount, RegistryLogins } from '#src/kubelet/parts.ts';
 import { readYamlFile } from './user-files.ts';
 
 /** The time that Kubernetes' kubelet gives such a program, too. */

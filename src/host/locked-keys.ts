@@ -8,9 +8,10 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ASIDE, writeWhole } from '#src/base/ports/whole-file.ts';
 import type { DataDirectory } from '#src/drivers/disk/disk.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { ASIDE, writeWhole, type Disk, type DiskFile } from '#src/base/ports/disk.ts';
+import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 
 /** `birth.json` is there until a new cluster has its first objects. */

@@ -1,17 +1,8 @@
 /** Loads modules with rules or policies that an experiment names, and checks rules before a Raft core uses them. */
 import { registerHooks, type ResolveHookSync } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { TODAYS_RULES, type RaftRules } from '#src/consensus/raft/rules.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { withFaultyDisk, Leases } from '#src/drivers/experiment/leases.ts';
-import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
-import type { NodeOptions } from '#src/node/options.ts';
-import type { Disk } from '#src/base/ports/disk.ts';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { Transport } from '#src/base/ports/transport.ts';
-import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
 /** Reads the module anew each time. Faults: LAB_RULES. */
 export async function rulesFrom(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
@@ -68,61 +59,4 @@ function marking(mark: string): ResolveHookSync {
     if (!isOwn || found.url.startsWith(program) || found.format?.startsWith('commonjs') === true) return found;
     return { ...found, url: found.url + mark };
   };
-}
-
-// Adds to a node of an experiment on real processes the rules and settings that are tried, and ports that can fail. Only `kontiki
-// lab` starts such nodes. It sets a variable in their environment, and the same text must be in a file beside their data, because
-// processes that do not belong to the experiment may inherit the variable. No other node can be given faults.
-
-export const EXPERIMENT = 'KONTIKI_EXPERIMENT';
-/**
- * A file in the directory of the cluster that says which experiment owns it and what its nodes try. It is hidden, because a
- * cluster begins only in a directory without visible files.
- */
-export const OWNER = '.experiment';
-
-/** The content of the variable, as JSON. */
-export interface Tried {
-  settings: Partial<ReplicaSettings>;
-  /** The path of a module with rules. */
-  rules?: string | undefined;
-}
-
-export interface ExperimentParts {
-  disk: (disk: Disk) => Disk;
-  transport: (transport: Transport) => Transport;
-  options: Pick<NodeOptions, 'replica' | 'rules'>;
-}
-
-/** Undefined for every node but those of an experiment. Faults: CONFIG_INVALID, LAB_RULES. */
-export async function experimentFor(data: string, log: Log): Promise<ExperimentParts | undefined> {
-  const given = process.env[EXPERIMENT];
-  if (given === undefined) return undefined;
-  if (!isTriedIn(join(data, '..'), given)) {
-    const message = `${EXPERIMENT} is set, and ${data} is of no experiment that set it; remove it from the environment`;
-    throw new Fault('CONFIG_INVALID', message, 'never');
-  }
-  let tried: Tried;
-  try {
-    tried = JSON.parse(given) as Tried;
-  } catch (error) {
-    const message = `${EXPERIMENT} is no JSON (${messageOf(error)}); only 'kontiki lab' sets it, so remove it`;
-    throw new Fault('CONFIG_INVALID', message, 'never', error);
-  }
-  log.warn('this node belongs to an experiment, and takes faults from it');
-  const leases = new Leases(data);
-  return {
-    disk: (disk) => withFaultyDisk(disk, leases),
-    transport: (transport) => withFaultyLinks(transport, leases),
-    options: { replica: tried.settings, rules: await rulesFrom(tried.rules) },
-  };
-}
-
-/** Returns true if the directory belongs to the experiment that set the variable to `given`. */
-export function isTriedIn(directory: string, given: string): boolean {
-  try {
-    return readFileSync(join(directory, OWNER), 'utf8').split('\n').includes(given);
-  } catch {
-    return false; // The directory belongs to no experiment.
-  }
 }

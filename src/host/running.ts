@@ -2,14 +2,14 @@
  * The life of a node's process: SIGTERM and SIGINT stop it cleanly (containers go on); a fault that makes going on unsafe ends the
  * process with exit code 1 and one clear line.
  */
-import { createClock } from '#src/drivers/clock.ts';
-import { END_PODS_MS, endingOf } from '#src/node/options.ts';
-import type { Log } from '#src/base/ports/clock.ts';
-import { isFault, messageOf, type Fault } from '#src/base/fault.ts';
-import { giveWay } from './low-priority.ts';
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
+import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { END_PODS_MS, endingOf } from '#src/node/ending.ts';
+import { giveWay } from './low-priority.ts';
 
 /** From the signal to the end, whatever hangs: well before `kontiki down` (STOP_GRACE_MS), or a supervisor, kills this process. */
 const STOP_DEADLINE_MS = 15_000;
@@ -127,13 +127,14 @@ const adviceFor = (error: unknown): string =>
     ? "; this machine does not have that address now: 'ip address' shows those it has"
     : '';
 
-/** Finds out whether the whole machine is shutting down or only this program. */
-
 const ANSWER_MS = 2000;
 /** This directory exists while systemd runs the machine: sd_booted(3). */
 const SYSTEMD = '/run/systemd/system';
 
-/** Without systemd the answer is false, and containers go on, as after every stop of a node. */
+/**
+ * Finds out whether the whole machine is shutting down or only this program.
+ * Without systemd the answer is false, and containers go on, as after every stop of a node.
+ */
 async function isGoingDown(): Promise<boolean> {
   // Starting a program is expensive here, because it copies the page tables of this large process.
   if (!existsSync(SYSTEMD)) return false;

@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Companions } from '#src/base/ports/companions.ts';
-import type { ToTelemetry } from '#src/telemetry/telemetry.ts';
+import type { ToTelemetry } from '#src/telemetry/messages.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';

@@ -7,7 +7,8 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { refusalOfPod, type Refusal } from './admission-rules.ts';
-import { allocatableOf, type KubeletConfig, type KubeletParts, type Applicant, type Admit } from './parts.ts';
+import { allocatableOf, type KubeletConfig } from './config.ts';
+import type { Admit, Applicant, KubeletParts } from './parts.ts';
 import type { PodSide } from './pod/pod-side.ts';
 import { isCritical } from './preemption.ts';
 

@@ -8,12 +8,12 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
+import { createSequences } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
-import { createSequences } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_RELEASED: ExpiringProblemKind = {

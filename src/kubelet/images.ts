@@ -3,13 +3,13 @@
  * answers. An image is an archive as `docker save` writes it; it has the same id on every node.
  */
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
+import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { CredentialHolder, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import { isOneOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
-import type { Peers, PeerState, ByteStream } from '#src/base/ports/transport.ts';
 
 const LIST_MS = 10_000;
 const HOLDER = {

@@ -7,53 +7,53 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
-import type { ContainerLogs, Runtime } from '#src/base/ports/runtime.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
-import type { Volumes, VolumeName } from '#src/base/ports/volumes.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ContainerLogs, Runtime } from '#src/base/ports/runtime.ts';
+import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { Metrics } from '#src/base/metrics.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
-import {
-  createAddresses,
-  Leftovers,
-  createLogLinks,
-  lookAtRuntime,
-  type KubeletConfig,
-  type KubeletParts,
-} from './parts.ts';
+import { createAddresses } from './addresses.ts';
 import { createAdmission } from './admission.ts';
-import { createApiObjects, createStatusWriter, type StatusWriter } from './status-writer.ts';
+import { createApiObjects } from './api-objects.ts';
+import type { KubeletConfig } from './config.ts';
+import { countedVolumes } from './counted-volumes.ts';
 import { createCsi, type Csi } from './csi/csi.ts';
 import { createDevicePlugins, type DevicePlugins } from './device-plugins/device-plugins.ts';
 import { createDeviceDrivers, type DeviceDrivers } from './devices.ts';
 import { createEvictor, type Evictor } from './eviction/evictor.ts';
-import { endPods, type KubeletFigures } from './figures.ts';
+import type { KubeletFigures } from './figures.ts';
 import { createImageExchange, type ImageExchange } from './images.ts';
-import {
-  countedRuntime,
-  createKubeletMetrics,
-  watchStarts,
-  pluginIn,
-  type KubeletMetrics,
-  type PodStarts,
-} from './metrics/kubelet-metrics.ts';
-import { createNodeImageList, type NodeImageList } from './node-shape.ts';
+import { Leftovers } from './leftovers.ts';
+import { createLogLinks } from './log-links.ts';
+import { countedRuntime } from './metrics/counted-runtime.ts';
+import { createKubeletMetrics, type KubeletMetrics } from './metrics/kubelet-metrics.ts';
+import { type PodStarts, watchStarts } from './metrics/pod-starts.ts';
+import { pluginIn } from './metrics/volume-plugin.ts';
+import { createNodeImageList, type NodeImageList } from './node-images.ts';
 import { createNodeKeeper, type NodeKeeper } from './node-object.ts';
-import type { WorkerView } from './pod/resize.ts';
+import type { KubeletParts } from './parts.ts';
 import { PodSync } from './pod-sync.ts';
+import type { WorkerView } from './pod/resize.ts';
+import { lookAtRuntime } from './runtime-view.ts';
 import { serveKubelet } from './serving.ts';
-import { createStartLimit, Workers } from './workers.ts';
+import { sharedCall } from './shared-call.ts';
+import { endPods } from './shutdown.ts';
+import { createStartLimit } from './start-limit.ts';
 import { createStaticPods, isStatic, type StaticPods } from './static-pods.ts';
+import { createStatusWriter, type StatusWriter } from './status-writer.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
-import { createOwnFolders, createShownVolumes } from './volumes/own-folders.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { createOwnFolders } from './volumes/own-folders.ts';
+import { createShownVolumes } from './volumes/shown-volumes.ts';
+import { Workers } from './workers.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {
   part: 'kubelet',
@@ -64,7 +64,7 @@ const NOT_STARTED: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-export type { KubeletConfig } from './parts.ts';
+export type { KubeletConfig } from './config.ts';
 
 export interface Kubelet {
   readonly images: ImageExchange;
@@ -357,54 +357,4 @@ class NodeKubelet implements Kubelet {
     this.stop();
     await this.#leftovers.removeAll();
   }
-}
-
-/** Callers that want the same answer at once share one call: each gets an answer whose call began after the caller had asked. */
-export function sharedCall<T>(ask: () => Promise<T>): () => Promise<T> {
-  let running: Promise<unknown> | undefined;
-  let next: Promise<T> | undefined;
-
-  function begin(): Promise<T> {
-    next = undefined;
-    const asked = ask();
-    const over = asked.then(
-      () => undefined,
-      () => undefined, // The callers get the error.
-    );
-    running = over;
-    void over.then(() => {
-      if (running === over) running = undefined;
-    });
-    return asked;
-  }
-
-  return () => {
-    if (!running) return begin();
-    next ??= running.then(begin);
-    return next;
-  };
-}
-
-const HOST_PATH = 'kubernetes.io/host-path';
-
-/** The volumes of Pods as the kubelet makes them, with each call counted by the plugin that Kubernetes has for it. */
-export function countedVolumes(
-  volumes: Volumes,
-  options: {
-    metrics: KubeletMetrics;
-    /** The plugin of a Pod's volume (kubelet-metrics.ts). */
-    pluginOf: (podUid: string, volume: string) => string;
-  },
-): Volumes {
-  const counted =
-    <V extends VolumeName, R>(make: (volume: V) => Promise<R>) =>
-    (volume: V): Promise<R> =>
-      options.metrics.volume(options.pluginOf(volume.podUid, volume.name), 'volume_mount', () => make(volume));
-  return {
-    ...volumes,
-    write: counted((volume) => volumes.write(volume)),
-    makeEmptyDir: counted((volume) => volumes.makeEmptyDir(volume)),
-    mountImage: counted((volume) => volumes.mountImage(volume)),
-    openHostPath: (volume) => options.metrics.volume(HOST_PATH, 'volume_mount', () => volumes.openHostPath(volume)),
-  };
 }

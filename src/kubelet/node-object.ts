@@ -4,29 +4,21 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { NODES, LEASES } from '#src/api/resources.ts';
+import { NODES } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
+import { observe } from '#src/base/problems.ts';
 import type { Client } from '#src/client/client.ts';
 import { rereading } from '#src/client/rereading.ts';
-import { messageOf } from '#src/base/fault.ts';
+import type { KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import type { Evictor } from './eviction/evictor.ts';
-import type { KubeletConfig } from './parts.ts';
-import {
-  isNodeReady,
-  isSameBesideStatus,
-  isStatusChanged,
-  nodeOf,
-  shapeOf,
-  type NodeImageList,
-  type NodeFacts,
-} from './node-shape.ts';
-import { formatMicroTime } from '#src/api/object.ts';
-import type { Lease } from '#src/api/objects/namespace.ts';
-import { observe } from '#src/base/problems.ts';
-import type { ProblemKind } from '#src/base/ports/problems.ts';
+import type { NodeImageList } from './node-images.ts';
+import { createLeaseRenewal } from './node-lease.ts';
+import { isNodeReady, isSameBesideStatus, isStatusChanged, type NodeFacts, nodeOf, shapeOf } from './node-shape.ts';
 
 const PRESSURE: ProblemKind = {
   part: 'pressure',
@@ -203,39 +195,5 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
     volumesInUse: options.volumesInUse(),
     port: options.port(),
     plugged: options.pluginResources(),
-  };
-}
-
-/** The Lease of this node: its renewal is the heartbeat by which the leader knows that the node lives. */
-
-const LEASE_NAMESPACE = 'kube-node-lease';
-
-/** Returns the function that renews the Lease. It makes the Lease if there is none. */
-function createLeaseRenewal(
-  client: Client,
-  clock: Clock,
-  { nodeName, leaseDurationSeconds }: Pick<KubeletConfig, 'nodeName' | 'leaseDurationSeconds'>,
-): () => Promise<void> {
-  const within = { namespace: LEASE_NAMESPACE };
-  let lease: Lease | undefined;
-  return async () => {
-    const spec = { holderIdentity: nodeName, leaseDurationSeconds, renewTime: formatMicroTime(clock.wallMs()) };
-    lease ??= await client.get<Lease>(LEASES, nodeName, within).catch((error: unknown) => {
-      if (isApiError(error, 'NotFound')) return undefined;
-      throw error;
-    });
-    if (!lease) {
-      const metadata = { name: nodeName, ...within };
-      const made = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata, spec };
-      lease = await client.create<Lease>(LEASES, made, within);
-      return;
-    }
-    try {
-      lease = await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, ...spec } });
-    } catch (error) {
-      // Another program may have changed it: it is read again.
-      lease = undefined;
-      throw error;
-    }
   };
 }

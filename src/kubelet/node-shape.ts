@@ -1,23 +1,12 @@
 /** The Node object as its kubelet wants it: from the settings and what was found out about the machine. Pure. */
-import type { Node, NodeStatus, NodeCondition, ContainerImage } from '#src/api/objects/node.ts';
 import { secondRange } from '#src/api/cidr.ts';
+import { bounded, PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
+import type { Node, NodeStatus } from '#src/api/objects/node.ts';
 import { HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
+import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
-import { diskBytesMin } from './eviction/evictor.ts';
-import { allocatableOf, type KubeletConfig } from './parts.ts';
-import { formatTime } from '#src/api/object.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
-import type { Runtime } from '#src/base/ports/runtime.ts';
-import { fullName } from './images.ts';
-import {
-  bounded,
-  NETWORK_UNAVAILABLE,
-  OWN_NETWORK_REASONS,
-  PROBLEM_CONDITION,
-  problemCondition,
-  PROBLEMS_ANNOTATION,
-} from '#src/api/node-problems.ts';
-import type { Problem } from '#src/base/ports/problems.ts';
+import { diskBytesMin } from './eviction/pressure.ts';
+import { keptConditions, keptResources, type NodeHealth, ownConditions } from './node-conditions.ts';
 
 export interface NodeFacts {
   health: NodeHealth;
@@ -32,9 +21,8 @@ export interface NodeFacts {
   plugged: PluginResources | undefined;
 }
 
-/** Fields of the Node that other programs wrote stay. `before` is undefined if there is no Node yet. */
 /** Marks the nodes that serve the API, for people and their selectors. */
-
+/** Fields of the Node that other programs wrote stay. `before` is undefined if there is no Node yet. */
 export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | undefined): Node {
   const { podCidr, secondPods, system } = config;
   const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, secondRange(secondPods, podCidr)];
@@ -182,122 +170,4 @@ export function isSameBesideStatus(a: Node, b: Node): boolean {
     a.spec?.podCIDR === b.spec?.podCIDR &&
     a.spec?.podCIDRs?.join() === b.spec?.podCIDRs?.join()
   );
-}
-
-/**
- * The parts of a Node's status that others write and its kubelet keeps: resources that no plug-in reports, and conditions. Pure.
- */
-
-const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready', 'KontikiLimited', PROBLEM_CONDITION];
-
-const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
-  type === NETWORK_UNAVAILABLE && Object.values<string>(OWN_NETWORK_REASONS).includes(reason);
-
-/** `example.com/dongle`; names without a domain, and those of Kubernetes itself, are the kubelet's. */
-const isExtended = (name: string): boolean => name.includes('/') && !/^([^/]+\.)?kubernetes\.io\//.test(name);
-
-/** Extended resources that were added to the capacity by a patch. Pods get all of them. */
-export function keptResources({ capacity = {} }: NodeStatus = {}): Record<string, string> {
-  return Object.fromEntries(Object.entries(capacity).filter(([name]) => isExtended(name)));
-}
-
-/** Conditions that other programs write, such as node-problem-detector and network plug-ins. */
-export function keptConditions({ conditions = [] }: NodeStatus = {}): NodeCondition[] {
-  return conditions.filter((one) => !OWN_CONDITIONS.includes(one.type) && !isOwnNetworkCondition(one));
-}
-
-/** The conditions that a kubelet writes about its own node. Pure. */
-
-interface NodeHealth {
-  wallMs: number;
-  /** The shortages that hold now, in Kubernetes' words. */
-  pressures: readonly { type: string; reason: string; message: string }[];
-  /** The limitations of this host, in sentences. */
-  limits: readonly string[];
-  problems: readonly Problem[];
-  /** Why no Pod can be started; undefined: the node is ready. */
-  notReady: string | undefined;
-}
-
-const CALM = [
-  ['MemoryPressure', 'KubeletHasSufficientMemory', 'kubelet has sufficient memory available'],
-  ['DiskPressure', 'KubeletHasNoDiskPressure', 'kubelet has no disk pressure'],
-  ['PIDPressure', 'KubeletHasSufficientPID', 'kubelet has sufficient PID available'],
-] as const;
-
-/** `before` are the conditions that the Node has: one whose status stays keeps the time of its last transition. */
-function ownConditions(before: readonly NodeCondition[], health: NodeHealth): NodeCondition[] {
-  const now = formatTime(health.wallMs);
-  const make = (type: string, holds: boolean, reason: string, message: string): NodeCondition => {
-    const status = holds ? 'True' : 'False';
-    const old = before.find((condition) => condition.type === type);
-    const lastTransitionTime = old?.status === status ? (old.lastTransitionTime ?? now) : now;
-    return { type, status, lastHeartbeatTime: now, lastTransitionTime, reason, message };
-  };
-  const all = problemCondition(bounded(health.problems));
-  const blocking = health.problems.filter(({ blocks }) => blocks === 'new-pods');
-  const network =
-    blocking.length > 0
-      ? [make(NETWORK_UNAVAILABLE, true, OWN_NETWORK_REASONS.True, problemCondition(blocking).message)]
-      : before.some(isOwnNetworkCondition)
-        ? [make(NETWORK_UNAVAILABLE, false, OWN_NETWORK_REASONS.False, 'the problem that kept new Pods away has ended')]
-        : [];
-  return [
-    ...network,
-    ...CALM.map(([type, reason, message]) => {
-      const found = health.pressures.find((one) => one.type === type);
-      return found ? make(type, true, found.reason, found.message) : make(type, false, reason, message);
-    }),
-    ...(health.limits.length > 0 ? [make('KontikiLimited', true, 'HostLimits', health.limits.join('; '))] : []),
-    ...(health.problems.length > 0 ? [make(PROBLEM_CONDITION, true, all.reason, all.message)] : []),
-    health.notReady === undefined
-      ? make('Ready', true, 'KubeletReady', 'kubelet is posting ready status')
-      : make('Ready', false, 'KubeletNotReady', health.notReady),
-  ];
-}
-
-/**
- * Kubernetes' nodeStatusMaxImages, and twice its number of names, since each name appears in two forms. Each copy of the Node
- * has them all.
- */
-const IMAGES_MAX = 50;
-const NAMES_MAX = 10;
-/** Images may also be loaded or removed without this node. */
-const FRESH_MS = 60_000;
-
-export interface NodeImageList {
-  /** The images, the largest first. While the engine does not answer the last list stays. */
-  list(): Promise<ContainerImage[]>;
-  /** Called when this node has pulled, loaded or removed an image. */
-  changed(): void;
-}
-
-/** Names an image as the engine does, and in full: Pods may write it either way. */
-function shown({ names, bytes }: { names: string[]; bytes: number }): ContainerImage {
-  const all = new Set([...names, ...names.filter((name) => !name.includes('@')).map(fullName)]);
-  return { names: [...all].slice(0, NAMES_MAX), sizeBytes: bytes };
-}
-
-/** `status.images` of the Node, by which the scheduler prefers nodes that need not pull. */
-export function createNodeImageList(runtime: Pick<Runtime, 'listImages'>, clock: Clock): NodeImageList {
-  let known: ContainerImage[] = [];
-  let readAtMs = -Infinity;
-  return {
-    async list() {
-      if (clock.monotonicMs() - readAtMs < FRESH_MS) return known;
-      const atMs = clock.monotonicMs();
-      try {
-        const images = (await runtime.listImages()).filter(({ names }) => names.length > 0);
-        known = images
-          .toSorted((a, b) => b.bytes - a.bytes || (a.id < b.id ? -1 : 1))
-          .slice(0, IMAGES_MAX)
-          .map(shown);
-        readAtMs = atMs;
-      } catch {
-        // The condition Ready tells of an engine that does not answer.
-      }
-      return known;
-    },
-    changed: () => void (readAtMs = -Infinity),
-  };
 }

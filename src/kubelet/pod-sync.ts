@@ -6,20 +6,21 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { hasEnded, isActive } from '#src/api/pod-state.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import type { Informer } from '#src/client/informer.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { partOf, type KubeletParts, type Leftovers, type RuntimeView } from './parts.ts';
-import type { PodStarts } from './metrics/kubelet-metrics.ts';
+import { createLoop, type Loop, pause } from '#src/base/loop.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Informer } from '#src/client/informer.ts';
+import type { Leftovers } from './leftovers.ts';
+import type { PodStarts } from './metrics/pod-starts.ts';
+import type { KubeletParts } from './parts.ts';
 import { PodWorker } from './pod/pod-worker.ts';
-import { SHUT_DOWN } from './figures.ts';
+import { type Others, othersOf, predecessorOf } from './predecessors.ts';
+import { partOf, type RuntimeView } from './runtime-view.ts';
+import { SHUT_DOWN } from './shutdown.ts';
 import { isMirror, isStatic, type StaticPods } from './static-pods.ts';
 import type { Workers } from './workers.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
-import { createLoop, pause, type Loop } from '#src/base/loop.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const POD_FAILED: ExpiringProblemKind = {
   part: 'kubelet',
@@ -254,50 +255,4 @@ export class PodSync {
     }
     if (!this.#stopped) this.look();
   }
-}
-
-/**
- * Finds the Pods that must end before a Pod begins. A Pod that was deleted by force runs on for a moment, or for as long as its
- * engine hangs, and its successor may have the same volumes: two databases in one directory destroy it. Pure.
- */
-
-interface Others {
-  /** Pods that the API does not have any more, and that have not ended here. */
-  left: Pod[];
-  /** Containers of unknown Pods, which were deleted while the node was away. */
-  strangers: ContainerState[];
-}
-
-/** `listed`: the uids of the Pods that the API has. */
-function othersOf(
-  seen: RuntimeView,
-  listed: ReadonlySet<string>,
-  workers: ReadonlyMap<string, { uid: string; isOver: boolean; pod: Pod }>,
-): Others {
-  return {
-    left: [...workers.values()].filter(({ uid, isOver }) => !listed.has(uid) && !isOver).map(({ pod }) => pod),
-    strangers: seen.containers.filter(({ podUid }) => !listed.has(podUid) && !workers.has(podUid)),
-  };
-}
-
-/** The reason why the Pod has to wait, in words; undefined: it may begin. */
-function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
-  if (!isActive(pod)) return undefined;
-  const claims = new Set(claimsOf(pod));
-  const { namespace = '', name = '' } = pod.metadata;
-  for (const one of left) {
-    if (one.metadata.namespace !== namespace) continue;
-    const claim = claimsOf(one).find((candidate) => claims.has(candidate));
-    if (claim === undefined && one.metadata.name !== name) continue;
-    const what = claim === undefined ? 'still runs' : `still uses the claim ${claim}`;
-    return `Pod ${one.metadata.name}, which was deleted by force, ${what} on this node`;
-  }
-  for (const { id, state, labels } of strangers) {
-    if (state === 'exited' || state === 'created') continue;
-    const [space, stranger] = [labels['io.kubernetes.pod.namespace'], labels['io.kubernetes.pod.name']];
-    // The claims of this container's Pod are no longer known, so any claim may be in use.
-    if ((space === namespace && stranger === name) || claims.size > 0)
-      return `container ${id.slice(0, 12)} of Pod ${space}/${stranger}, which was deleted while the node was away, still runs`;
-  }
-  return undefined;
 }

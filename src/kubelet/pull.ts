@@ -1,14 +1,15 @@
 /** Gets an image for one Pod: from this node, from a registry with the Pod's logins, or from another node. */
-import type { ServiceAccount, Secret } from '#src/api/objects/namespace.ts';
+import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import { decodeBase64, type References } from './spec/environment.ts';
-import type { KubeletParts, PullingAccount } from './parts.ts';
-import { isRegistryAway } from './images.ts';
-import { createPodTokens } from './volumes/claims.ts';
-import { readImageReference, registryOf } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
+import type { PullingAccount } from './config.ts';
+import { isRegistryAway } from './images.ts';
+import type { KubeletParts } from './parts.ts';
+import { pullLogins } from './pull-secrets.ts';
+import type { References } from './spec/environment.ts';
+import { createPodTokens } from './volumes/tokens.ts';
 
 const NO_LOGIN: ExpiringProblemKind = {
   part: 'image-credentials',
@@ -119,130 +120,4 @@ async function loginsOf(kubelet: KubeletParts, { pod, image, event }: ImageWish)
     log.warn('a login is missing', { error: messageOf(error) }, NO_LOGIN);
     return [];
   }
-}
-
-// The logins of a Pod's imagePullSecrets for one image. Pure.
-
-interface Login {
-  username?: unknown;
-  password?: unknown;
-  /** `username:password` in base64. */
-  auth?: unknown;
-}
-
-const text = (data: string): string => new TextDecoder().decode(decodeBase64(data));
-
-const entriesOf = (value: unknown): [string, Login][] =>
-  value instanceof Object
-    ? Object.entries(value as Record<string, Login | null>).map(([key, one]) => [key, one ?? {}])
-    : [];
-
-function loginsInSecret({ data = {} }: Secret): [string, Login][] {
-  try {
-    if (data['.dockerconfigjson'] !== undefined)
-      return entriesOf((JSON.parse(text(data['.dockerconfigjson'])) as { auths?: unknown } | null)?.auths);
-    return data['.dockercfg'] === undefined ? [] : entriesOf(JSON.parse(text(data['.dockercfg'])));
-  } catch {
-    return []; // The Secret holds no Docker configuration: it gives no login, as in Kubernetes.
-  }
-}
-
-/** `auth` goes first, as in Kubernetes. If it cannot be read, the fields beside it count. */
-function nameAndPassword({ auth, username, password }: Login): { username: string; password: string } | undefined {
-  if (typeof auth === 'string' && auth !== '') {
-    try {
-      const plain = text(auth.trim());
-      const colon = plain.indexOf(':');
-      if (colon > 0) return { username: plain.slice(0, colon), password: plain.slice(colon + 1) };
-    } catch {
-      // No base64.
-    }
-  }
-  if (typeof username !== 'string' || username === '') return undefined;
-  return { username, password: typeof password === 'string' ? password : '' };
-}
-
-/** `*` and `?` stand for letters of one part of the name. */
-function isLike(part: string, pattern: string): boolean {
-  if (!/[*?]/.test(pattern)) return part === pattern;
-  const source = pattern
-    .replaceAll(/[\\^$.+()|[\]{}]/g, String.raw`\$&`)
-    .replaceAll(/\*+/g, '.*')
-    .replaceAll('?', '.');
-  return new RegExp(`^${source}$`).test(part);
-}
-
-/** `https://index.docker.io/v1/`, `registry.example.com/team`, `*.example.com`. */
-export function isForImage(key: string, image: string): boolean {
-  const [host = '', ...path] = key
-    .trim()
-    .replace(/^https?:\/\//, '')
-    .replace(/^([^/]+)\/v\d(?=\/|$)/, '$1')
-    .replace(/\/+$/, '')
-    .split('/');
-  const wanted = readImageReference(image);
-  const pattern = registryOf(host).split('.');
-  const parts = wanted.registry.split('.');
-  const isHost = pattern.length === parts.length && pattern.every((part, index) => isLike(parts[index] ?? '', part));
-  return isHost && `${wanted.path}${wanted.version}/`.startsWith(path.join('/'));
-}
-
-/** The longest, which is the most exact, first. */
-export function credentialsFor(image: string, secrets: readonly Secret[]): RegistryCredentials[] {
-  return secrets
-    .flatMap((secret) => loginsInSecret(secret).map(([registry, login]) => ({ registry, login, secret })))
-    .filter(({ registry }) => isForImage(registry, image))
-    .toSorted((a, b) => b.registry.length - a.registry.length)
-    .flatMap(({ registry, login, secret: { metadata } }) => {
-      const known = nameAndPassword(login);
-      if (known === undefined) return [];
-      const { namespace = '', name = '', uid = '' } = metadata;
-      return [{ registry, ...known, holder: { kind: 'Secret' as const, namespace, name, uid } }];
-    });
-}
-
-/** The logins from the Secrets as they are now, and the names of the Secrets that do not exist. */
-async function pullLogins(
-  pod: Pod,
-  image: string,
-  references: References,
-): Promise<{ logins: RegistryCredentials[]; missing: string[] }> {
-  // Charts often render an entry without a name.
-  const names = (pod.spec?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
-  const secrets = await Promise.all(names.map((name) => references.secret(name)));
-  const found = secrets.flatMap((secret) => secret ?? []);
-  return { logins: credentialsFor(image, found), missing: names.filter((_, i) => secrets[i] === undefined) };
-}
-
-// Checks that an image's name is valid by the distribution's reference grammar. Pure.
-
-const DOMAIN_PART = '[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?';
-const DOMAIN = `(?:${DOMAIN_PART}(?:\\.${DOMAIN_PART})*|\\[[a-fA-F0-9:]+\\])(?::[0-9]+)?`;
-const PATH_PART = '[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*';
-const REFERENCE = new RegExp(
-  `^(?:${DOMAIN}/)?(${PATH_PART}(?:/${PATH_PART})*)(?::\\w[\\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,})?$`,
-);
-const NAME_MAX = 255;
-const DIGEST_ALONE = /^[a-f0-9]{64}$/;
-
-/** The sentence that Kubernetes puts into the Pod's status; undefined when the name is good. */
-export function wrongImageName(image: string): string | undefined {
-  const why = flawOf(image);
-  return why === undefined
-    ? undefined
-    : `Failed to apply default image tag "${image}": couldn't parse image name "${image}": ${why}`;
-}
-
-function flawOf(image: string): string | undefined {
-  if (DIGEST_ALONE.test(image)) return `invalid repository name (${image}), cannot specify 64-byte hexadecimal strings`;
-  const slash = image.indexOf('/');
-  const first = image.slice(0, slash);
-  const hasDomain = slash >= 0 && (/[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase());
-  const rest = hasDomain ? image.slice(slash + 1) : image;
-  const [path = ''] = rest.split(/[:@]/);
-  if (path !== path.toLowerCase())
-    return `invalid reference format: repository name (${hasDomain || path.includes('/') ? path : `library/${path}`}) must be lowercase`;
-  const [, name] = REFERENCE.exec(image) ?? [];
-  if (name === undefined) return 'invalid reference format';
-  return name.length > NAME_MAX ? `repository name must not be more than ${NAME_MAX} characters` : undefined;
 }

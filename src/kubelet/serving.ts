@@ -2,11 +2,13 @@
  * Answers requests over the links between nodes: streams into this node's containers, measurements, and the pages of the kubelet's
  * HTTP server.
  */
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
-import type { KubeletParts, KubeletConfig } from './parts.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import type { KubeletConfig } from './config.ts';
+import type { KubeletParts } from './parts.ts';
 import { kubeletFigures, type KubeletFigures } from './figures.ts';
 import { nodeText, type PresentValues } from './metrics/node-text.ts';
-import { createDiskMeter, createUsageMeter, serveUsage } from './stats/usage.ts';
+import { createDiskMeter } from './stats/disk-meter.ts';
+import { createUsageMeter, serveUsage } from './stats/usage.ts';
 import { createStats, type StatsOptions } from './stats/stats.ts';
 import type { Workers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

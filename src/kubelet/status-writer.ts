@@ -2,19 +2,12 @@
  * Pod statuses go to the API in waves, many in one batch, the newest of each Pod only (background writes stay few). One that tells of a
  * restarted container is written even if the container has ended since: who watches sees each new count with a container that runs.
  */
-import type { Pod } from '#src/api/objects/pod.ts';
 import { isApiError } from '#src/api/api-error.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
-import type { Write, Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { KubeObject } from '#src/api/object.ts';
-import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
-import type { RuntimeClass } from '#src/api/objects/policy.ts';
-import type { Service } from '#src/api/objects/service.ts';
-import type { CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
-import { pause } from '#src/base/loop.ts';
-import type { References } from './spec/environment.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Client, Write } from '#src/client/client.ts';
 
 const WAVE_MS = 20;
 const RETRY_MS = 500;
@@ -112,70 +105,5 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
       stopped = true;
       timer?.cancel();
     },
-  };
-}
-
-const STORAGE = 'storage.k8s.io';
-const ATTACH_WAIT_MS = 20_000;
-const ATTACH_POLL_MS = 250;
-
-export interface ApiObjects {
-  /** `isLocal`: the state of this node will do, however old it is. */
-  references(namespace: string, options?: { isLocal: boolean }): References;
-  /** The RuntimeClass of this name; undefined: there is none. */
-  runtimeClass(name: string): Promise<RuntimeClass | undefined>;
-}
-
-interface Wanted {
-  group?: string;
-  namespace?: string;
-  name: string;
-  isLocal: boolean;
-}
-
-/** The objects that Pods refer to, read from the API when a Pod needs them. */
-export function createApiObjects(options: {
-  client: Client;
-  clock: Clock;
-  services: () => Service[];
-  isStopped: () => boolean;
-}): ApiObjects {
-  const { client, clock, services, isStopped } = options;
-
-  async function find<T extends KubeObject>(resource: string, wanted: Wanted): Promise<T | undefined> {
-    const { name, isLocal, group = '', ...place } = wanted;
-    const freshness = isLocal ? { resourceVersion: '0' } : {};
-    try {
-      return await client.get<T>({ group, version: 'v1', resource }, name, { ...place, ...freshness });
-    } catch (error) {
-      if (isApiError(error, 'NotFound')) return undefined;
-      throw error;
-    }
-  }
-
-  /** An attachment usually follows a moment later. If the Pod were told at once that it is missing, users would see a failure. */
-  async function waitForAttachment(name: string, isLocal: boolean): Promise<VolumeAttachment | undefined> {
-    const endMs = clock.monotonicMs() + (isLocal ? 0 : ATTACH_WAIT_MS);
-    for (;;) {
-      const found = await find<VolumeAttachment>('volumeattachments', { group: STORAGE, name, isLocal });
-      const isDecided = found?.status?.attached === true || found?.status?.attachError !== undefined;
-      const isLeaving = found?.metadata.deletionTimestamp !== undefined;
-      if ((isDecided && !isLeaving) || isStopped() || clock.monotonicMs() >= endMs) return found;
-      await pause(clock, ATTACH_POLL_MS);
-    }
-  }
-
-  return {
-    references: (namespace, { isLocal } = { isLocal: false }) => ({
-      configMap: (name) => find<ConfigMap>('configmaps', { namespace, name, isLocal }),
-      secret: (name) => find<Secret>('secrets', { namespace, name, isLocal }),
-      services,
-      claim: (name) => find<PersistentVolumeClaim>('persistentvolumeclaims', { namespace, name, isLocal }),
-      volume: (name) => find<PersistentVolume>('persistentvolumes', { name, isLocal }),
-      csiDriver: (name) => find<CSIDriver>('csidrivers', { group: STORAGE, name, isLocal }),
-      attachment: (name) => waitForAttachment(name, isLocal),
-      secretIn: (other, name) => find<Secret>('secrets', { namespace: other, name, isLocal }),
-    }),
-    runtimeClass: (name) => find<RuntimeClass>('runtimeclasses', { group: 'node.k8s.io', name, isLocal: false }),
   };
 }

@@ -1,13 +1,12 @@
 /** The workers of a node's Pods, by uid, and what the other parts of the kubelet ask of all of them. */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import type { Claimed } from './parts.ts';
+import { sumOf } from './pod/claimed-resources.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import { podsToPreempt, PREEMPTED } from './preemption.ts';
 import { isStatic } from './static-pods.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
-import type { MeasuredPod } from './stats/usage.ts';
-import { sumOf } from './pod/resize.ts';
-import type { Claimed } from './parts.ts';
+import type { MeasuredPod } from './stats/disk-meter.ts';
 
 /** Kubernetes' default. */
 const GRACE_SECONDS = 30;
@@ -83,34 +82,3 @@ export class Workers extends Map<string, PodWorker> {
 
 const isNamed = ({ metadata }: Pod, namespace: string, name: string): boolean =>
   metadata.namespace === namespace && metadata.name === name;
-
-const AT_ONCE_MAX = 4;
-/** A start that takes longer waits for something else than the processor: a disk, a network, an engine that hangs. */
-export const PLACE_MS = 10_000;
-
-/**
- * Only a few sandboxes and containers start at once, since each start costs processor time. A start that hangs gives up its
- * place.
- */
-export function createStartLimit(clock: Clock): <T>(start: () => Promise<T>) => Promise<T> {
-  let taken = 0;
-  const waiting: (() => void)[] = [];
-  return async (start) => {
-    if (taken >= AT_ONCE_MAX) await new Promise<void>((resolve) => waiting.push(resolve));
-    taken += 1;
-    let hasPlace = true;
-    const leave = (): void => {
-      if (!hasPlace) return;
-      hasPlace = false;
-      taken -= 1;
-      waiting.shift()?.();
-    };
-    const timer = clock.after(PLACE_MS, leave);
-    try {
-      return await start();
-    } finally {
-      timer.cancel();
-      leave();
-    }
-  };
-}

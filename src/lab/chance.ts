@@ -2,11 +2,9 @@
  * Draws faults, requests and link delays of a run from its seed and virtual time alone, independent of what the code under test
  * does. So two variants with one seed meet the same faults, the same requests and the same delays on each link.
  */
-import { smallest } from '#src/lab/sim/engine.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import type { Distribution, FaultPlan, Load, NetworkOf, World, Outcome, Run } from './experiment.ts';
+import type { Distribution, FaultPlan, Load, NetworkOf, World } from './experiment.ts';
 import type { FaultKind } from './faults.ts';
-import type { ShrunkCase } from './results.ts';
 
 export interface PlannedFault {
   atMs: number;
@@ -184,75 +182,3 @@ function mix(value: number): number {
 
 /** The load of a shrunk run without requests. */
 export const NO_LOAD: Load = { writesPerSecond: 0, readsPerSecond: 0, reads: 'linearizable', valueBytes: 0, keys: 1 };
-
-// The smallest run that still ends in the same way: fewer faults, a shorter time, fewer requests, fewer members, a calmer
-// network. Any target can play it. Safety runs are shrunk by sim/consensus/run.ts.
-
-const RUNS_MAX = 60;
-
-/** Undefined when the run does not end in the same way again. */
-export async function shrinkRun(
-  run: Run,
-  play: (run: Run) => Promise<Outcome>,
-  isOver: () => boolean,
-): Promise<ShrunkCase | undefined> {
-  const first = await play(run);
-  if (first.ending === 'measured') return undefined;
-  const kind = kindOf(first);
-  let outcome = first;
-  let runs = 0;
-  const world = await smallest<World, FaultPlan>(spelledOut(run), {
-    async fails(smaller) {
-      if (runs >= RUNS_MAX || isOver()) return undefined;
-      runs += 1;
-      const found = await play({ ...run, world: smaller });
-      if (found.ending !== first.ending || kindOf(found) !== kind) return undefined;
-      outcome = found;
-      return smaller;
-    },
-    faultsOf: ({ faults }) => faults,
-    withFaults: (of, faults) => ({ ...of, faults }),
-    simpler: SIMPLER.map((simpler) => (of) => {
-      const next = simpler(of);
-      return JSON.stringify(next) === JSON.stringify(of) ? undefined : next;
-    }),
-  });
-  if (world === undefined) return undefined;
-  const smaller = { ...run, world };
-  return { message: outcome.why[0] ?? outcome.ending, story: storyOf(smaller, outcome), run: smaller };
-}
-
-const kindOf = ({ why }: Outcome): string => why[0]?.split(':')[0] ?? '';
-
-/** Writes each planned fault as an entry of its own, so that single ones can be left out. */
-function spelledOut({ world, seed }: Run): World {
-  const faults = faultsOf(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
-    kinds: [kind],
-    victims,
-    atMs,
-    lastsMs,
-    amount,
-  }));
-  return { ...world, faults };
-}
-
-const SIMPLER: ((world: World) => World)[] = [
-  (world) => ({ ...world, durationMs: Math.max(100, Math.round(world.durationMs / 2)) }),
-  ({ load, ...world }) => ({ ...world, load: { ...load, writesPerSecond: load.writesPerSecond / 2 } }),
-  ({ load, ...world }) => ({ ...world, load: { ...load, readsPerSecond: load.readsPerSecond / 2 } }),
-  ({ load, ...world }) => ({ ...world, load: { ...load, keys: 1, valueBytes: 0 } }),
-  (world) => (world.members > 1 ? { ...world, members: world.members - 1 } : world),
-  ({ network, ...world }) => ({ ...world, network: { ...network, jitterMs: 0, loss: 0 } }),
-];
-
-function storyOf({ world }: Run, outcome: Outcome): string[] {
-  const { writesPerSecond, readsPerSecond } = world.load;
-  return [
-    `${world.members} members, ${writesPerSecond} writes and ${readsPerSecond} reads a second`,
-    ...world.faults.map(
-      ({ atMs = 0, kinds, victims, lastsMs }) =>
-        `${atMs.toFixed(0)} ms: ${kinds.join()} ${victims.join(', ')} for ${lastsMs} ms`,
-    ),
-    ...outcome.why,
-  ];
-}

@@ -1,27 +1,27 @@
 /** Reads an experiment's file (docs/developers/laboratory.md), with the allowed values and the default of each field. */
+import { drawnDelay, namesIn, REQUESTS_MAX } from './chance.ts';
 import {
-  EXPERIMENT_FAULTS,
-  HUNT_TIERS,
-  PROFILES,
-  STATISTICS,
-  TIERS,
   type CoreChoice,
+  type Distribution,
   type Expectation,
   type Experiment,
+  EXPERIMENT_FAULTS,
   type FaultPlan,
   type Hunt,
-  type Load,
-  type Distribution,
+  HUNT_TIERS,
   type LinkOf,
+  type Load,
   type NetworkOf,
-  type Variant,
-  type World,
-  type WorkloadOf,
+  PROFILES,
   type SiteOf,
+  STATISTICS,
+  TIERS,
+  type Variant,
+  type WorkloadOf,
+  type World,
 } from './experiment.ts';
-import { drawnDelay, namesIn, REQUESTS_MAX } from './chance.ts';
-import { Source, type Field } from './fields.ts';
-import { MEASURES } from './statistics.ts';
+import { type Field, Source } from './fields.ts';
+import { MEASURES } from './measures.ts';
 import { quantile } from './statistics.ts';
 import { refuseOthers, type Subject } from './tiers.ts';
 
@@ -499,14 +499,15 @@ function settingOf(field: Field, name: string, subject: Subject): number | strin
   return field.choice(choices, choices[0] ?? '');
 }
 
-/** Reads the sites of an experiment with a federation: the names of the clusters, with their nodes. */
-
 const SITES_MAX = 7;
 const NODES_MAX = 5;
 const NAME = /^[a-z][a-z0-9]{0,20}$/;
 const DEFAULT: readonly SiteOf[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
 
-/** `{ amsterdam: 3, berlin: 1 }`: nodes by site. */
+/**
+ * Reads the sites of an experiment with a federation: the names of the clusters, with their nodes.
+ * `{ amsterdam: 3, berlin: 1 }`: nodes by site.
+ */
 function readSites(field: Field): readonly SiteOf[] {
   if (!field.isGiven) return DEFAULT;
   const sites = [...field.entries()].map(([name, nodes]) => {

@@ -1,9 +1,10 @@
 /** Writes the results of an experiment as one HTML page that needs no network and no script. Pure. */
-import { escape, svgOf, distribution, heatMap, lines, means, type Drawing, type Series } from './plots.ts';
+import { type Drawing, escape, svgOf } from './drawing.ts';
+import { MEASURES } from './measures.ts';
+import { distribution, heatMap, lines, means, type Series } from './plots.ts';
 import { differenceRows, expectedText, isAsExpected, leaderRows, originLines, rowsOf, verdictLines } from './text.ts';
 import { verdictOn, intervalOf, measuresOf, outcomesOf, summaryOf, valuesOf, type Results } from './results.ts';
 import type { Variant } from './experiment.ts';
-import { MEASURES } from './statistics.ts';
 
 /** `again` is the command that plays the experiment again; `source` is the text of its file. */
 export function reportOf(results: Results, { again, source }: { again: string; source: string }): string {

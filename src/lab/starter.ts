@@ -1,7 +1,7 @@
 /** The texts that `kontiki lab init` writes: a complete experiment, and a module with a rule to change. */
 import { EXPERIMENT_FAULTS } from './experiment.ts';
 import { FAULTS } from './faults.ts';
-import { MEASURES } from './statistics.ts';
+import { MEASURES } from './measures.ts';
 
 function listed(entries: [string, string][]): string {
   const width = Math.max(...entries.map(([name]) => name.length));

@@ -1,5 +1,6 @@
 /** Writes results as tables for a terminal, and as CSV for other programs. */
-import { MEASURES, type Interval } from './statistics.ts';
+import { MEASURES } from './measures.ts';
+import type { Interval } from './statistics.ts';
 import { worldOf, type Outcome, type World } from './experiment.ts';
 import {
   intervalOf,

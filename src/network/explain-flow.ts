@@ -2,17 +2,17 @@
  * Explains what decides about one flow, from a Pod to a Service or a Pod: the Service's port, its endpoints, the route, and the
  * NetworkPolicies of both sides. Pure, over the same functions that make the rules.
  */
-import { addressText, isWithin, parseCidr, baseOf } from '#src/api/cidr.ts';
-import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { addressText, baseOf, isWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
+import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { PolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';
-import { connectedPods, directionsOf, nameOf, podPolicies, selects, type Direction } from './policy-rules.ts';
+import { connectedPods, type Direction, directionsOf, nameOf, podPolicies, selects } from './policy-rules.ts';
 
 export interface FlowFacts {
   pods: readonly Pod[];
@@ -268,11 +268,12 @@ function letsThrough({ peers, ports }: PolicyRule, { ip, port, protocol }: Recei
   return isPeer && isPort;
 }
 
-/** The endpoints that a node prefers, for explanations; the rules themselves are made by service-rules.ts. Pure. */
-
 const ZONE_LABEL = 'topology.kubernetes.io/zone';
 
-/** Hints count only if every endpoint has them and one fits, as in kubernetes/pkg/proxy/topology.go, 1.36. */
+/**
+ * The endpoints that a node prefers, for explanations; the rules themselves are made by service-rules.ts.
+ * Hints count only if every endpoint has them and one fits, as in kubernetes/pkg/proxy/topology.go, 1.36.
+ */
 function nearEndpoints<T extends { hints?: EndpointHints | undefined }>(
   endpoints: readonly T[],
   node: Node | undefined,

@@ -5,10 +5,6 @@ import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { HostNode } from './service-rules.ts';
-import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** '' where Pods have no network of their own, and no policy counts. */
 export const SUBNETS = 'kontiki/subnets';
@@ -116,74 +112,4 @@ export function hostNodesOf(all: readonly Node[], nodeName: string): HostNode[] 
       return spec?.podCIDR ? [{ name: metadata.name ?? '', podCidr: spec.podCIDR, ...more }] : [];
     })
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
-}
-
-/** Changes within this time become one application. */
-const COALESCE_MS = 5;
-/** Doubled with each failure, up to the longest. */
-const RETRY_MS = 1000;
-const RETRY_MAX_MS = 10_000;
-
-export interface Applier {
-  /** Something that it depends on has changed. */
-  changed(): void;
-  /** The same, and resolves when the change was applied. Rejects with the fault of the application. */
-  now(): Promise<void>;
-  stop(): void;
-}
-
-/**
- * Brings one part of the data plane to what is wanted: changes of a short time become one application, a failure is tried
- * again, and without a change it is applied now and then in case somebody undid it.
- */
-export function createApplier(options: {
-  clock: Clock;
-  log: Log;
-  /** `the service rules`, for messages. */
-  what: string;
-  /** What it means for users when it keeps failing. */
-  problem: ProblemKind;
-  apply: () => Promise<void>;
-  /** The time without a change after which it is applied again. */
-  repairMs: number;
-}): Applier {
-  const { clock, log, problem, apply, repairMs } = options;
-  let isStopped = false;
-  let awaiting: PromiseWithResolvers<void>[] = [];
-
-  const loop = createLoop({
-    ...{ clock, log, problem, pauseMs: repairMs, retryMs: RETRY_MS, retryMsMax: RETRY_MAX_MS },
-    async look() {
-      const mine = awaiting;
-      awaiting = [];
-      try {
-        await apply();
-        for (const one of mine) one.resolve();
-      } catch (error) {
-        for (const one of mine) one.reject(error);
-        throw error;
-      }
-    },
-    failed: (error: unknown) =>
-      log.warn(`${options.what} could not be applied; trying again`, { error: messageOf(error) }),
-  });
-
-  // Before the first change there is nothing to apply.
-  loop.start(Infinity);
-  return {
-    changed: () => loop.soon(COALESCE_MS),
-    now() {
-      if (isStopped) return Promise.resolve();
-      const done = Promise.withResolvers<void>();
-      awaiting.push(done);
-      loop.soon();
-      return done.promise;
-    },
-    stop() {
-      isStopped = true;
-      loop.stop();
-      for (const one of awaiting) one.resolve();
-      awaiting = [];
-    },
-  };
 }

@@ -3,24 +3,19 @@
  * After the API's definition (networking.k8s.io/v1): policies add up, a Pod that none selects is open, and one that is selected
  * gets only what some rule lets through. Pods in the network of their node are no subject and no peer.
  */
-import { isWithin, parseCidr, widestRanges, secondAddress } from '#src/api/cidr.ts';
+import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
+import type { NetworkPod } from '#src/api/node-fit.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
-import type { NetworkPod } from '#src/api/node-fit.ts';
-import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
+import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
-import type { PodPolicy, PolicyPort, PolicyRule, Dataplane, PodAttachment } from '#src/base/ports/dataplane.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { NodeCache } from '#src/client/cache.ts';
-import type { Informer } from '#src/client/informer.ts';
-import { Fault } from '#src/base/fault.ts';
-import { createApplier } from './node-facts.ts';
+import type { PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
 
 export type Direction = 'ingress' | 'egress';
 
 /** A Pod with an address in the Pods' network. */
-interface Connected {
+export interface Connected {
   ip: string;
   pod: NetworkPod;
 }
@@ -37,7 +32,7 @@ export interface PolicyFacts {
 /**
  * The uid by which the node of a Pod knows it: for a static Pod that of its file, while its mirror in the API has another one.
  */
-function nodeUidOf({ metadata }: NetworkPod): string {
+export function nodeUidOf({ metadata }: NetworkPod): string {
   const hash = metadata.annotations?.[MIRROR_ANNOTATION];
   return hash?.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5') ?? metadata.uid ?? '';
 }
@@ -227,159 +222,4 @@ function portOf({ protocol = 'TCP', port, endPort }: NetworkPolicyPort, pod: Net
     .flatMap((container) => container.ports ?? [])
     .filter((one) => one.name === port && (one.protocol ?? 'TCP') === protocol)
     .map(({ containerPort }) => ({ protocol: known, from: containerPort, to: containerPort }));
-}
-
-/** How long a Pod waits to be connected while its policies are not known; then it is tried again with its sandbox. */
-const KNOWN_WAIT_MS = 10_000;
-/** Rules are applied again this often even without a change, in case they were removed. */
-const REPAIR_MS = 30_000;
-
-export interface PodNetwork {
-  start(): void;
-  stop(): void;
-  /** The data plane for the code that connects Pods: no packet of a Pod passes before its policies are in force. */
-  guarded(dataplane: Dataplane): Dataplane;
-}
-
-/**
- * Enforces what Pods may receive and send: it makes NetworkPolicies rules of the data plane, on each node for its own Pods.
- * Owns: `given`, the addresses that this node gave to Pods, which the API learns of later; the order of rules before packets.
- * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
- * Read next: proxy.ts (the way to other machines), explain-flow.ts (what decides about one flow).
- */
-export function createPodNetwork(options: {
-  cache: NodeCache;
-  clock: Clock;
-  log: Log;
-  dataplane: Dataplane;
-  nodeName: string;
-  /** The cluster's IPv6 range, of which Pods have addresses, too; absent: IPv4 only. */
-  secondPods?: string | undefined;
-}): PodNetwork {
-  const { cache, clock, dataplane, nodeName, secondPods } = options;
-  const policies = cache.shared<NetworkPolicy>('networkPolicies');
-  const pods = cache.networkPods({ indices: { uid: (pod) => [nodeUidOf(pod)] } });
-  const namespaces = cache.shared<Namespace>('namespaces');
-  const all = [policies, pods, namespaces];
-  const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
-  const given = new Map<string, string>();
-  /** The rules that are to be in force; undefined: something that they depend on has changed. */
-  let wanted: readonly PodPolicy[] | undefined;
-
-  const applier = createApplier({
-    clock,
-    log: options.log.scope('network'),
-    what: 'the rules of NetworkPolicies',
-    repairMs: REPAIR_MS,
-    async apply() {
-      wanted ??= rulesFor(
-        { policies: policies.list(), pods, namespaces: namespaces.list() },
-        { given, nodeName, secondPods },
-      );
-      await dataplane.applyPolicies(wanted);
-    },
-    problem: {
-      part: 'network-policies',
-      effect: 'Changes of NetworkPolicies are not enforced on this node, and Pods that they select do not start.',
-    },
-  });
-
-  function changed(): void {
-    wanted = undefined;
-    applier.changed();
-  }
-
-  /** Rules first, with the new address in them. */
-  async function admit({ podUid, ip }: PodAttachment): Promise<void> {
-    given.set(podUid, ip);
-    await within(clock, KNOWN_WAIT_MS, synced());
-    if (policies.list().length === 0) return;
-    await seen(clock, pods, podUid);
-    wanted = undefined;
-    await applier.now();
-  }
-
-  return {
-    start() {
-      for (const one of all) one.start();
-      void synced().then(() => {
-        policies.onChange(changed);
-        namespaces.onChange(() => {
-          if (policies.list().length > 0) changed();
-        });
-        pods.onChange((type, pod, previous) => {
-          if (policies.list().length === 0) return;
-          if (type !== 'MODIFIED' || previous === undefined || factsOf(pod) !== factsOf(previous)) changed();
-        });
-        // An earlier process of this node may have left rules of policies that are gone.
-        changed();
-      });
-    },
-    stop() {
-      applier.stop();
-      for (const one of all) one.stop();
-    },
-    guarded: (inner) => ({
-      ...inner,
-      async attachPod(pod) {
-        await admit(pod);
-        await inner.attachPod(pod);
-      },
-      async detachPod(podUid) {
-        await inner.detachPod(podUid);
-        if (given.delete(podUid) && policies.list().length > 0) changed();
-      },
-    }),
-  };
-}
-
-/** The rules for the Pods of this node. `given`: the addresses that it gave to them, by the uid of the Pod. */
-function rulesFor(
-  { policies, pods, namespaces }: { policies: NetworkPolicy[]; pods: Informer<NetworkPod>; namespaces: Namespace[] },
-  own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
-): PodPolicy[] {
-  const { given, nodeName, secondPods } = own;
-  // Without a policy there is no need to look at the Pods.
-  if (policies.length === 0) return [];
-  const connected = connectedPods(pods.list(), given);
-  const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);
-  // With two that say they have one address the kernel would refuse the rules of all.
-  const unique = [...new Map(mine.map((one) => [one.ip, one])).values()];
-  const facts = { policies, namespaces, pods: connected };
-  const rules = podPolicies(facts, unique);
-  if (secondPods === undefined) return rules;
-  const inIpv6 = (all: readonly Connected[]): Connected[] =>
-    all.map(({ ip, pod }) => ({ ip: secondAddress(secondPods, ip), pod }));
-  return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
-}
-
-/** Waits until the cache has the Pod: the kubelet that connects it may have heard of it a moment earlier. */
-async function seen(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
-  if (pods.byIndex('uid', podUid).length > 0) return;
-  const { promise: done, resolve } = Promise.withResolvers<void>();
-  const leave = pods.onChange((_, pod) => {
-    if (nodeUidOf(pod) === podUid) resolve();
-  });
-  try {
-    await within(clock, KNOWN_WAIT_MS, done);
-  } finally {
-    leave();
-  }
-}
-
-async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>): Promise<void> {
-  const late = Promise.withResolvers<never>();
-  const timer = clock.after(deadlineMs, () =>
-    late.reject(new Fault('NETWORK_POLICIES_UNKNOWN', 'its NetworkPolicies are not known yet', 'later')),
-  );
-  try {
-    await Promise.race([work, late.promise]);
-  } finally {
-    timer.cancel();
-  }
-}
-
-/** The fields of a Pod that policies look at, as text. */
-function factsOf(pod: NetworkPod): string {
-  return JSON.stringify([pod.metadata.labels, pod.status?.podIP, hasEnded(pod), pod.spec?.nodeName]);
 }

@@ -4,35 +4,28 @@
  * Imports: std, ports, api, registry's Client. Never: the kubelet, controllers, Docker, nft.
  * Read next: service-rules.ts (the pure part), ports/dataplane.ts.
  */
-import type { Node } from '#src/api/objects/node.ts';
-import type { EndpointSlice, Service, Endpoint } from '#src/api/objects/service.ts';
-import { parseAddressRange, isInPool, type AddressRange } from '#src/api/cidr.ts';
-import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import {
-  createApplier,
-  hostNodesOf,
-  isAnswering,
-  machineOf,
-  publicKeyOf,
-  wireguardPortOf,
-  ableToAnnounce,
-  isOwnAddress,
-  type Applier,
-} from './node-facts.ts';
-import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
-import type { Carrier, Dataplane, PodRoute } from '#src/base/ports/dataplane.ts';
-import type { Metrics } from '#src/base/metrics.ts';
-import { createCache, type NodeCache } from '#src/client/cache.ts';
-import type { Client } from '#src/client/client.ts';
-import type { Informer } from '#src/client/informer.ts';
-import { byService } from '#src/client/indices.ts';
-import { inSlices, Slices } from '#src/base/slices.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { parseAddressRange } from '#src/api/cidr.ts';
 import { blocksTraffic, forTraffic } from '#src/api/node-problems.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Metrics } from '#src/base/metrics.ts';
+import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Carrier, Dataplane } from '#src/base/ports/dataplane.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { inSlices, Slices } from '#src/base/slices.ts';
+import { createCache, type NodeCache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { byService } from '#src/client/indices.ts';
+import type { Informer } from '#src/client/informer.ts';
+import { announcedBy } from './announcements.ts';
+import { type Applier, createApplier } from './applier.ts';
+import { hostNodesOf, isAnswering, machineOf } from './node-facts.ts';
+import { podRoutes } from './routes.ts';
+import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
 
 const NOT_OWNED: ExpiringProblemKind = {
   part: 'service-rules',
@@ -286,102 +279,4 @@ function createBalancers(
       applier.stop();
     },
   };
-}
-
-/** Nodes in, routes to the Pods of other machines out. Pure. */
-
-/** The ranges of a node's Pods, one for each family. */
-function podRangesOf({ spec }: Node): string[] {
-  return (spec?.podCIDRs ?? [spec?.podCIDR ?? '']).filter((range) => range !== '');
-}
-
-/**
- * The routes between machines; the nodes of one machine share one. A node that has left the cluster has no object, and so no route.
- */
-export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
-  const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
-  if (own === undefined) return [];
-  return nodes
-    .flatMap((node) => {
-      const via = machineOf(node);
-      if (via === undefined || via === own) return [];
-      const publicKey = publicKeyOf(node);
-      const wireguardPort = wireguardPortOf(node);
-      return podRangesOf(node).map((podCidr) => ({
-        podCidr,
-        via,
-        ...(publicKey === undefined ? {} : { publicKey }),
-        ...(wireguardPort === undefined ? {} : { wireguardPort }),
-      }));
-    })
-    .toSorted((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
-}
-
-/**
- * Which addresses of load balancers a machine answers for. Pure: every machine comes to the same result from the same objects,
- * and when one fails its addresses spread over the others.
- */
-
-const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
-
-interface AnnouncementFacts {
-  services: readonly Service[];
-  nodes: readonly Node[];
-  pool: readonly AddressRange[];
-  slicesOf: (service: Service) => readonly EndpointSlice[];
-}
-
-/** The addresses that the machine at `own` answers for. */
-export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
-  if (own === undefined || facts.pool.length === 0) return [];
-  const healthy = forTraffic(
-    facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined),
-  );
-  return facts.services.flatMap((service) => {
-    const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>
-      isInPool(facts.pool, ip) ? [ip] : [],
-    );
-    if (ips.length === 0) return [];
-    const nodes = able(service, healthy, facts);
-    return ips.filter((ip) => {
-      // Another machine that answers for it would take it away from its own, with all that runs there.
-      const owners = facts.nodes.filter((node) => isOwnAddress(ip, node));
-      if (owners.length > 0) return owners.some((node) => machineOf(node) === own);
-      const machines = new Set(ableToAnnounce(ip, nodes).flatMap((node) => machineOf(node) ?? []));
-      return chosen(ip, [...machines]) === own;
-    });
-  });
-}
-
-/** With the policy Local a machine without endpoints would drop what it attracts. Ending ones that serve are better than none. */
-function able(service: Service, nodes: readonly Node[], { slicesOf }: AnnouncementFacts): readonly Node[] {
-  if (service.spec?.externalTrafficPolicy !== 'Local') return nodes;
-  const endpoints = slicesOf(service).flatMap((slice) => slice.endpoints ?? []);
-  const withSome = (serves: (conditions: Endpoint['conditions']) => boolean): readonly Node[] => {
-    const busy = new Set(endpoints.flatMap(({ conditions, nodeName }) => (serves(conditions) ? (nodeName ?? []) : [])));
-    return nodes.filter(({ metadata }) => busy.has(metadata.name ?? ''));
-  };
-  const ready = withSome((conditions) => conditions?.ready !== false);
-  return ready.length > 0
-    ? ready
-    : withSome((conditions) => conditions?.terminating === true && conditions.serving !== false);
-}
-
-/** Highest random weight: when a machine goes only its own addresses move. */
-export function chosen(ip: string, machines: readonly string[]): string | undefined {
-  let best: { machine: string; weight: number } | undefined;
-  for (const machine of machines.toSorted()) {
-    const weight = weigh(`${ip} ${machine}`);
-    if (best === undefined || weight > best.weight) best = { machine, weight };
-  }
-  return best?.machine;
-}
-
-/** FNV-1a, then mixed: addresses differ in their last characters only. */
-function weigh(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
 }

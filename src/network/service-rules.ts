@@ -3,8 +3,8 @@ import { specialRangeOf, widestRanges } from '#src/api/cidr.ts';
 import { isAnsweredByNodes } from '#src/api/well-known.ts';
 import { isIpv4, isIpv6, isPortNumber } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { byService } from '#src/client/indices.ts';
-import { formatIpv6, ipv6Number } from '#src/base/length-frames.ts';
 import { atOnce } from '#src/base/slices.ts';
 import type { HealthCheck, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 

@@ -1,5 +1,5 @@
 /** The settings `authentication` and `authorization`: who else knows users and permissions. Files are read before (cli). Pure. */
-import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/http.ts';
+import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/web-keys.ts';
 import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/core.ts';
 
 type Fail = (field: string, value: unknown, want: string) => never;

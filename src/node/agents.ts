@@ -2,25 +2,26 @@
  * What a server does for agents: it knows where they are, takes their reports, and answers their requests to the API.
  * Read next: agent/agent.ts (the other side), wire/links.ts (what they may ask).
  */
+import { bounded, problemsFrom } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { serveCarried } from '#src/server/apiserver/carried.ts';
-import { renewedKeys, reportOfAgent, type AgentKeys, type AgentKeysView } from '#src/cluster/own-key.ts';
+import type { PeerState } from '#src/base/ports/peers.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
+import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { checkPeerAddress } from '#src/cluster/join.ts';
+import { renewedKeys, reportOfAgent } from '#src/cluster/own-key.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import type { Agent, Records } from '#src/cluster/records.ts';
-import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { PeerState } from '#src/base/ports/transport.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
-import { heardNow } from './silence.ts';
-import type { Problem } from '#src/base/ports/problems.ts';
-import { bounded, problemsFrom } from '#src/api/node-problems.ts';
+import { serveCarried } from '#src/server/apiserver/carried.ts';
+import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
+import { heardNow } from './hearing.ts';
 
 /** Said of an agent that belonged to the cluster before a recovery or a restore. */
 const AWAITED =
@@ -207,42 +208,4 @@ function checkedReport(payload: unknown): AgentReport {
     throw new Fault('AGENT_REPORT', 'the report of an agent is malformed; bring both to one release', 'never');
   checkPeerAddress(report.peerAddress);
   return report as AgentReport;
-}
-
-// What agents and servers tell each other every few seconds. Read next: agents.ts, agent/servers.ts.
-
-export const REPORT_METHOD = 'agent.report';
-
-/** What an agent tells a server, every few seconds. */
-export interface AgentReport {
-  incarnation: string;
-  boots: number;
-  runs: string[];
-  run: string;
-  peerAddress: string;
-  apiAddress: string;
-  zone: string;
-  version: string;
-  keys: AgentKeysView;
-  /** It carries the connections of its Pods over links, and so wants to know where other agents are. */
-  isCarrying: boolean;
-  ready: boolean;
-  /** Why it is not ready. */
-  unready?: string;
-  /** Absent from agents of earlier releases. */
-  problems?: Problem[];
-}
-
-/** Where the servers are: the addresses of their links and of their API, by member. */
-export interface Servers {
-  /** The server that answers knows a leader: it is not cut off from the others. */
-  isLed?: boolean;
-  /** New ones for the agent that asks; absent: its own are good. */
-  keys?: AgentKeys;
-  /** Changes when something about replicated volumes does; absent: there are none. */
-  volumes?: string;
-  /** The links of other agents, for one that has asked for them. */
-  agents?: Record<string, string>;
-  peers: Record<string, string>;
-  apis: Record<string, string>;
 }

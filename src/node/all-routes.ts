@@ -2,7 +2,11 @@
  * All paths of a node's API server that are not Kubernetes' own: /cluster/v1, /telemetry, /prometheus and the dashboard at /ui.
  * Read next: routes.ts (/cluster/v1), log-routes.ts, metrics-routes.ts; server/apiserver/route.ts says what a route is.
  */
+import { createAccessRights } from './access-rights.ts';
+import { createExamination } from './examination.ts';
+import { clientAddressOf } from './moving-addresses.ts';
 import type { ServerVolumes } from './volumes.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Rotator } from '#src/cluster/rotator.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { LeaderDuties } from './duties.ts';
@@ -21,22 +25,19 @@ import { createPast } from '#src/dashboard/past/past.ts';
 import { createSessions } from '#src/dashboard/sessions.ts';
 import { createStorage } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import { createAccessRights } from './certificate-routes.ts';
 import { BACKUP_GAUGE } from './backups/backups.ts';
 import type { Restores } from './backups/restores.ts';
-import { createExamination, createOverview } from './overview.ts';
+import { createOverview } from './overview.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
 import { createMetricsRoutes } from './metrics-routes.ts';
 import { timeTrouble } from '#src/dashboard/why/urls.ts';
 import { createWhy } from './why.ts';
-import { clientAddressOf } from './network-address.ts';
 import { serversOf } from './companions.ts';
 import type { Allied } from './federation.ts';
 import { agentOf, type Ground } from './ground.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 
 const BACKUP_CONFIRM_MS = 5000;
 

@@ -1,25 +1,27 @@
 /** Gives a node its identity: from its data directory, from the bootstrap of a new cluster, or by joining one. */
-import { bootstrapCluster, type NewCluster, type ClusterAccess } from '#src/cluster/cluster.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { kubeconfigText } from '#src/cluster/access.ts';
+import { chooseRanges } from '#src/cluster/admission.ts';
+import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {
   FORMER,
+  type Identity,
   JOIN_TOKEN,
+  type Keys,
   memberNameOf,
   readIdentity,
   readText,
   writeIdentity,
-  type Identity,
-  type Keys,
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
-import { kubeconfigText } from '#src/cluster/access.ts';
-import { chooseRanges, overlaps, parseRange } from '#src/cluster/admission.ts';
-import { pause } from '#src/base/loop.ts';
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
-import type { Ports } from '#src/base/ports/ports.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from './config.ts';
-import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { type ClusterRanges, rangeConflicts } from './range-conflicts.ts';
 
 const RANGE_CONFLICT: ProblemKind = {
   part: 'address-ranges',
@@ -297,38 +299,4 @@ async function join(
       await pause(ports.clock, JOIN_RETRY_MS);
     }
   }
-}
-
-/** Ranges of a cluster that would take addresses from each other, or from the machine's own network. Pure. */
-
-interface ClusterRanges {
-  pods: string;
-  services: string;
-}
-
-const FREE = 'such as 10.64.0.0/16 and 10.65.0.0/16';
-const REACHED = 'other machines there would not be reached';
-
-/**
- * Conflicts between address ranges, each in a sentence with the settings and the fix. `subnets`: those of this machine, each
- * written with its own address. `wrong` ranges cannot work; `doubtful` ones do as long as no other machine uses the addresses.
- */
-export function rangeConflicts(
-  { pods, services }: ClusterRanges,
-  subnets: readonly string[],
-): { wrong: string[]; doubtful: string[] } {
-  const [wrong, doubtful]: [string[], string[]] = [[], []];
-  if (overlaps(parseRange(pods), parseRange(services)))
-    wrong.push(
-      `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that lie apart, ${FREE}`,
-    );
-  for (const [name, range] of Object.entries({ pods, services }))
-    for (const subnet of subnets) {
-      if (!overlaps(parseRange(range), parseRange(subnet))) continue;
-      const isOwn = overlaps(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
-      (isOwn ? wrong : doubtful).push(
-        `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose a range that nobody uses`,
-      );
-    }
-  return { wrong, doubtful };
 }

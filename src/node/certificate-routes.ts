@@ -6,31 +6,18 @@
  *   POST   access         {name, lifeSeconds, role, namespace}: makes a kubeconfig's certificate; without a role it may do everything
  *   DELETE access/ID      withdraws it, by its id or name
  */
-import { ACCESS_GROUP, parseAccessRequest, type AccessScope, type AccessView } from '#src/cluster/access.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import { ACCESS_GROUP, parseAccessRequest } from '#src/cluster/access.ts';
 import { issueAdminFor } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { hex, told } from '#src/cluster/join.ts';
-import { OWN_KEY_NAME, ROTATED, type Rotated } from '#src/cluster/own-key.ts';
+import { OWN_KEY_NAME, type Rotated, ROTATED } from '#src/cluster/own-key.ts';
 import type { Records } from '#src/cluster/records.ts';
 import type { Rotator } from '#src/cluster/rotator.ts';
-import type { Ports } from '#src/base/ports/ports.ts';
-import { Fault } from '#src/base/fault.ts';
-import type { Registry } from '#src/server/registry/registry.ts';
-import type { SealingOrder } from '#src/server/registry/sealing/orders.ts';
-import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
-import { isApiError } from '#src/api/api-error.ts';
-import type { RoleBinding } from '#src/api/objects/access.ts';
-import {
-  CLUSTER_ROLE_BINDINGS,
-  CLUSTER_ROLES,
-  NAMESPACES,
-  ROLE_BINDINGS,
-  ROLES,
-  type ResourceRef,
-} from '#src/api/resources.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
+import type { AccessRights } from './access-rights.ts';
 import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
-import type { Client } from '#src/client/client.ts';
 
 export function createCertificateRoutes(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
@@ -97,118 +84,3 @@ function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rot
     throw new Fault('CLUSTER_REQUEST', `${OWN_KEY_NAME} needs no end: the former one seals nothing any more`, 'never');
   return { action, roots: [...new Set(roots as Rotated[])] };
 }
-
-const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
-
-/**
- * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
- *   GET  secrets       a SealingReport
- *   POST secrets       a SealingOrder; a resource is named as for kubectl
- *   GET  secrets/key   the key that opens backups
- */
-export function createSecretsRoutes(options: {
-  sealing: Pick<Sealing, 'orders'>;
-  kinds: Registry['kinds'];
-  clusterId: string;
-  /** The key that opens a backup of now, in hex. */
-  clusterKey: () => string;
-}): Route[] {
-  const { sealing, kinds, clusterId, clusterKey } = options;
-  return [
-    clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
-    clusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
-    clusterRoute('POST secrets', 'administrator', async ({ request }) => ({
-      message: await sealing.orders.give(orderOf(await jsonOf(request), kinds)),
-    })),
-  ];
-}
-
-/** Faults: CLUSTER_REQUEST. */
-function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
-  const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
-  if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')
-    throw new Fault('CLUSTER_REQUEST', `action must be one of ${ACTIONS.join(', ')}, and name a text`, 'never');
-  if (action === 'remove') return { action, object: name };
-  if (action !== 'include' && action !== 'exclude') return { action } as SealingOrder;
-  const wanted = name.toLowerCase();
-  const kind = kinds
-    .all()
-    .find(({ resource, group, shortNames, singular }) =>
-      [resource, `${resource}.${group}`, singular, ...shortNames].includes(wanted),
-    );
-  if (kind === undefined) {
-    const message = `'${name.slice(0, 100)}' is no resource of this cluster; name it as for kubectl: secrets, configmaps, widgets.example.com`;
-    throw new Fault('CLUSTER_REQUEST', message, 'never');
-  }
-  return { action, resource: kind.storagePrefix.slice(0, -1) };
-}
-
-const RBAC = 'rbac.authorization.k8s.io';
-
-export interface AccessRights {
-  /** Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
-  check(scope: AccessScope): Promise<void>;
-  grant(scope: AccessScope, group: string): Promise<void>;
-  revoke(withdrawn: readonly Pick<AccessView, 'scope' | 'group'>[]): Promise<void>;
-}
-
-/**
- * The permissions of a kubeconfig that is not an administrator's: a binding of RBAC for a group that only its certificate has. So it may
- * exactly what it was made for, also beside others of the same name, and `kubectl get rolebindings` shows it.
- */
-export function createAccessRights(client: Client): AccessRights {
-  const isThere = async (resource: ResourceRef, name: string, namespace?: string): Promise<boolean> =>
-    await client.get(resource, name, namespace === undefined ? {} : { namespace }).then(
-      () => true,
-      (error: unknown) => {
-        if (isApiError(error, 'NotFound')) return false;
-        throw error;
-      },
-    );
-
-  /** A Role of the namespace counts before a ClusterRole of the same name. */
-  async function kindOf({ role, namespace }: AccessScope): Promise<'Role' | 'ClusterRole' | undefined> {
-    if (namespace !== undefined && (await isThere(ROLES, role, namespace))) return 'Role';
-    return (await isThere(CLUSTER_ROLES, role)) ? 'ClusterRole' : undefined;
-  }
-
-  return {
-    async check(scope) {
-      const { role, namespace } = scope;
-      const wrong = (message: string): Fault => new Fault('CLUSTER_REQUEST', message, 'never');
-      if (namespace !== undefined && !(await isThere(NAMESPACES, namespace)))
-        throw wrong(`there is no namespace '${namespace}'; 'kubectl create namespace ${namespace}' makes it`);
-      if ((await kindOf(scope)) === undefined)
-        throw wrong(`there is no role '${role}'; those of every cluster are view, edit and admin`);
-    },
-    async grant(scope, group) {
-      const { role: name, namespace } = scope;
-      const binding: RoleBinding = {
-        apiVersion: `${RBAC}/v1`,
-        kind: namespace === undefined ? 'ClusterRoleBinding' : 'RoleBinding',
-        metadata: { name: bindingOf(group), ...(namespace === undefined ? {} : { namespace }) },
-        subjects: [{ kind: 'Group', apiGroup: RBAC, name: group }],
-        roleRef: { apiGroup: RBAC, kind: (await kindOf(scope)) ?? 'ClusterRole', name },
-      };
-      await client.create(namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS, binding);
-    },
-    async revoke(withdrawn) {
-      for (const { scope, group } of withdrawn) {
-        if (scope === undefined || group === undefined) continue;
-        const { namespace } = scope;
-        const at = namespace === undefined ? {} : { namespace };
-        const resource = namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS;
-        await client.delete(resource, bindingOf(group), at).catch((error: unknown) => {
-          if (!isApiError(error, 'NotFound')) throw error;
-        });
-      }
-    },
-  };
-}
-
-/** `access:jane:3f9a21bc` is bound by `access-jane-3f9a21bc`. */
-const bindingOf = (group: string): string =>
-  `access-${group
-    .slice(ACCESS_GROUP.length)
-    .toLowerCase()
-    .replaceAll(/[^a-z0-9.-]/g, '-')}`;

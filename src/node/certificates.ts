@@ -4,6 +4,8 @@
  * open ones go on. When a root is replaced, this node follows, and reports what it trusts and uses (cluster/rotation.ts).
  */
 import { parseCidr } from '#src/api/cidr.ts';
+import { pemsIn } from '#src/base/pem.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { signingServing } from '#src/cluster/cluster.ts';
 import { JOIN_TOKEN, readText, writeKeys, type Keys } from '#src/cluster/identity.ts';
 import { withAuthority } from '#src/cluster/join.ts';
@@ -12,22 +14,11 @@ import type { Records } from '#src/cluster/records.ts';
 import { keyIdOf } from '#src/cluster/own-key.ts';
 import { authorityName, type CertificateReport } from '#src/cluster/rotation.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import { writeWhole } from '#src/base/ports/disk.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
 import { apiHostOf } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
-import {
-  DAY_MS,
-  factsOf,
-  isDue,
-  issueDue,
-  lifeMsOf,
-  openOwn,
-  renewalOf,
-  type FollowOwnKey,
-  type Own,
-} from './own-certificates.ts';
+import { DAY_MS, factsOf, isDue, issueDue, lifeMsOf, openOwn, type Own, renewalOf } from './own-certificates.ts';
+import type { FollowOwnKey } from './own-key.ts';
 
 const LOOK_MS = 1000;
 /** After a failure. */

@@ -1,25 +1,23 @@
 /** The parts that have a process of their own beside the node: the proxy for traffic from outside, and telemetry. */
-import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
+import { rereading } from '#src/client/rereading.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
-import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
-import { usualWorkers } from '#src/network/ingress/announce.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
+import type { Kubelet } from '#src/kubelet/kubelet.ts';
+import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
+import { usualWorkers } from '#src/network/ingress/runner.ts';
+import { parseYaml } from '#src/server/apiserver/body.ts';
 import { refuseOthers, serveAgents } from '#src/telemetry/between-nodes.ts';
 import { followCluster } from '#src/telemetry/cluster/follow.ts';
-import { rereading } from '#src/client/rereading.ts';
-import { logSettingsWith } from '#src/telemetry/settings.ts';
-import { createMetricApis, CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
+import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import { createPodAnswers } from '#src/telemetry/pods.ts';
+import { logSettingsWith } from '#src/telemetry/settings.ts';
 import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
 import { apiAddressOf } from './config.ts';
-import { kubeletSettings } from './kubelet-settings.ts';
-import { versionInfo } from './options.ts';
 import type { Ground } from './ground.ts';
-import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/health.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
-import type { Registry } from '#src/server/registry/registry.ts';
+import { kubeletSettings } from './kubelet-settings.ts';
+import { createOwnMetricApis, type OwnMetricApis } from './own-metric-apis.ts';
+import { versionInfo } from './version.ts';
 
 export function ingressOf(
   { options, own, clientOf, cache, replica, addresses }: Ground,
@@ -116,49 +114,4 @@ export function ownMetricApisOf({ options, registry, clientOf }: Ground, telemet
   const client = clientOf('system:apiserver', 'system:masters');
   const { clock } = options.ports;
   return createOwnMetricApis({ registry, apis: createMetricApis({ telemetry, client, clock }) });
-}
-
-export interface OwnMetricApis extends ComputedApis {
-  /** The answer to a path with its query; undefined: this node does not serve it. @throws ApiError. */
-  readPath(url: string): Promise<object | undefined>;
-}
-
-const GROUPS: readonly ComputedGroup[] = [
-  {
-    name: CUSTOM_METRICS,
-    versions: ['v1beta2', 'v1beta1'],
-    // namespaces/NAME/metrics/METRIC; those of other objects are below their resources.
-    resource: { name: 'metrics', kind: 'MetricValueList' },
-  },
-  {
-    name: EXTERNAL_METRICS,
-    versions: ['v1beta1'],
-    // The name by which KEDA's adapter stands for all metrics.
-    resource: { name: 'externalmetrics', kind: 'ExternalMetricValueList' },
-  },
-];
-
-/** Decides who answers custom.metrics.k8s.io and external.metrics.k8s.io: an APIService of these groups goes before this node. */
-export function createOwnMetricApis(options: {
-  registry: { aggregation: Pick<Registry['aggregation'], 'all'> };
-  apis: MetricApis;
-}): OwnMetricApis {
-  const { registry, apis } = options;
-
-  /** An adapter may serve an older version only: then the newer one is not ours either. */
-  function groups(): ComputedGroup[] {
-    const others = new Set(registry.aggregation.all().map(({ spec }) => spec?.group));
-    return GROUPS.filter(({ name }) => !others.has(name));
-  }
-
-  return {
-    groups,
-    read: (route, query) => apis.read(route, query),
-    async readPath(url) {
-      const { route, query } = parseTarget(url);
-      if (route.type !== 'resource') return undefined;
-      const group = groups().find(({ name }) => name === route.group);
-      return group?.versions.includes(route.version) ? await apis.read(route, query) : undefined;
-    },
-  };
 }

@@ -2,37 +2,28 @@
  * The settings of one node. All settings are read here, and the message about a wrong one names the field, its value and what
  * would be right.
  */
+import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/audit.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isInPool, parseAddressRange, ipv6RangeFault, overlap, type Ipv6Ranges } from '#src/api/cidr.ts';
 import { isDns1123Subdomain, isIpv4, isIpv6, isLabelValue, isQualifiedName } from '#src/api/names.ts';
-import type { IngressSettings } from '#src/network/ingress/announce.ts';
 import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { accessOf } from './access-settings.ts';
 import { maxPodsOf, reservedOf, type Resources } from './capacity-settings.ts';
 import { ALL_ADDRESSES, isHost } from './addresses.ts';
-import {
-  imageVerificationOf,
-  ingressOf,
-  podSecurityOf,
-  fail,
-  integer,
-  known,
-  oneOf,
-  record,
-  text,
-  parseTimes,
-  serverAt,
-  type NodeTimes,
-  type DnsSettings,
-} from './setting-values.ts';
+import { imageVerificationOf } from './image-settings.ts';
+import { ingressOf } from './ingress-settings.ts';
+import { podSecurityOf } from './pod-security-settings.ts';
+import { type DnsSettings, serverAt } from './resolvers.ts';
+import { fail, integer, known, oneOf, record, text } from './setting-values.ts';
+import { type NodeTimes, parseTimes } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { OutsideSettings } from '#src/server/registry/core.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 
-export { KUBERNETES_TIMES, parseTimes, type NodeTimes } from './setting-values.ts';
+export { KUBERNETES_TIMES, type NodeTimes, parseTimes } from './times.ts';
 
 export interface NodeConfig {
   /** The node holds only what concerns its Pods; absent: it is a server, which holds the whole state. */

@@ -7,8 +7,9 @@ import {
   type ControllersSetup,
 } from '#actors/controllers/controllers.ts';
 import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
-import type { Policies } from '#src/base/ports/plugins.ts';
 import { NODES } from '#src/api/resources.ts';
+import type { Policies } from '#src/base/ports/policies.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import {
@@ -37,7 +38,7 @@ import { createApiEndpointsKeeper } from './api-endpoints.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
 import type { ClientAddress } from './client-address.ts';
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
 import type { NodeTimes } from './config.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';

@@ -10,6 +10,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import {
   answerFar,
   farClusterOf,
@@ -26,7 +27,6 @@ import type { Federation } from '#src/federation/federation.ts';
 import { anyVisitorOf, visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { reachOf } from '#src/federation/workloads/acceptance.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import { apiAddressOf } from './config.ts';
 import type { Ground } from './ground.ts';
 

@@ -5,15 +5,16 @@
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { allKeys } from '#src/cluster/own-key.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
-import { issueLinkCredentials } from '#src/federation/links/connect.ts';
+import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { endedBond, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
 import { RELAY_ANNOTATION, RelayKeeper } from '#src/federation/services/relay-keeper.ts';
-import type { RelayTable } from '#src/federation/services/exports.ts';
+import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { sayFarewell } from '#src/federation/workloads/cluster-objects.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Operation, StoreView } from '#src/base/store/command.ts';
+import type { Operation } from '#src/base/store/command.ts';
 import type { Ground } from './ground.ts';
 
 const TABLE_KEY = '/kontiki/federation/relay';

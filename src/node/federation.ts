@@ -5,6 +5,9 @@
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { RELAY, SUFFIX } from '#src/federation/links/names.ts';
+import type { RelayHeader } from '#src/federation/links/relay.ts';
+import type { Capacity, ClusterName, Room } from '#src/federation/shared-records.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -12,9 +15,8 @@ import { roomOf } from '#src/dashboard/overview.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
-import { RELAY, SUFFIX, type RelayHeader } from '#src/federation/links/connect.ts';
 import type { Office } from '#src/federation/office.ts';
-import { SELF_KEY, type Capacity, type ClusterName, type Room } from '#src/federation/own-records.ts';
+import { SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Guests, Link, LinkKind } from '#src/base/ports/transport.ts';
 import { apiOf } from '#src/network/node-facts.ts';
@@ -24,7 +26,7 @@ import type { FederationProxy } from './federation-proxy.ts';
 import type { ServicesPart } from './federation-services.ts';
 import type { Ground } from './ground.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
-import { versionOf } from './options.ts';
+import { versionOf } from './version.ts';
 import type { Asked, Why } from './why.ts';
 import type { Explanation } from '#src/dashboard/why/finding.ts';
 
@@ -123,7 +125,7 @@ export class FederationPart {
     });
     wire.onStream(RELAY, async (_from, header, stream) => {
       const { kind, serverName, address } = header as RelayHeader;
-      const { linkOver } = await import('#src/federation/links/connect.ts');
+      const { linkOver } = await import('#src/federation/links/relay.ts');
       if ((await this.#office())?.take(linkOver(stream, address), kind, serverName) === true) return;
       throw new Fault('FEDERATION_NOT_HERE', 'this node does not speak for its cluster', 'later');
     });
@@ -221,7 +223,7 @@ export class FederationPart {
       if (leader === undefined || leader === self) throw new Fault('CLUSTER_NO_LEADER', 'no leader is known', 'later');
       const header: RelayHeader = { kind, serverName, address: link.peer.address };
       const stream = await wire.openStream(leader, RELAY, header);
-      const { relay } = await import('#src/federation/links/connect.ts');
+      const { relay } = await import('#src/federation/links/relay.ts');
       relay(link, stream);
     } catch (error) {
       link.close(messageOf(error));
@@ -242,7 +244,7 @@ export class FederationPart {
       this.#openServices(),
       this.#openProxy(),
       import('./federation-reach.ts'),
-      import('./federation-reach.ts'),
+      import('./federation-age.ts'),
     ]).then(
       ([{ Office: Loaded }, { spreadWorkloads }, { shareServices }, services, proxy, { answerReach }, { tellAge }]) => {
         const { options, own, replica, clientOf } = this.#ground!;

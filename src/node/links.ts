@@ -4,12 +4,13 @@
  */
 import { secondAddress, secondRange, type Ipv6Ranges } from '#src/api/cidr.ts';
 import { checkUsable, countBoot, memberNameOf, type Identity, type Start } from '#src/cluster/identity.ts';
-import { nodeAddressOf } from '#src/kubelet/parts.ts';
+import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
 import { bootstrapOrJoin, type NodeIdentity } from './bootstrap.ts';
-import { clientAddressOf, networkAddresses, type NodeAddresses } from './network-address.ts';
+import { clientAddressOf } from './moving-addresses.ts';
+import { networkAddresses, type NodeAddresses } from './network-address.ts';
 import type { NodeOptions } from './options.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -15,20 +15,17 @@ import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import {
-  mergeLogs,
-  withSpans,
   lineEntries,
-  restartEntry,
-  logQueryOf,
-  type NodeAnswer,
   type LogEntry,
-  type LogQuery,
-  type LogAnswer,
-  type LogFilter,
-  type Cursor,
-} from '#src/telemetry/log-questions.ts';
+  mergeLogs,
+  type NodeAnswer,
+  restartEntry,
+  withSpans,
+} from '#src/telemetry/log-entries.ts';
+import { type LogQuery, logQueryOf } from '#src/telemetry/log-query.ts';
+import type { Cursor, LogAnswer, LogFilter } from '#src/telemetry/log-questions.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import type { FoundSpan, TraceQuestion } from '#src/telemetry/traces/traces.ts';
+import type { FoundSpan, TraceQuestion } from '#src/telemetry/traces/span.ts';
 import { ownHistory, WHOLE_HISTORY, type OwnHistory } from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';

@@ -3,9 +3,9 @@
  * that is the Pod itself: there a node has an address of its own, which its Pods, those of other nodes and the machine reach alike.
  * Pure.
  */
-import type { Identity } from '#src/cluster/identity.ts';
-import { nodeAddressOf } from '#src/kubelet/parts.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
+import type { Identity } from '#src/cluster/identity.ts';
+import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { apiAddressOf, type NodeConfig } from './config.ts';
 import type { NodeOptions } from './options.ts';
 
@@ -48,24 +48,4 @@ export function networkAddresses(
     api,
     server: isLocal ? `${api.ip}:${api.port}` : apiAddressOf(config),
   };
-}
-
-// Addresses in the network of the machines that one of them at a time answers for (network/proxy.ts). Pure.
-
-/** Where clients find the API, whichever servers live; undefined: at each server's own address. */
-export function clientAddressOf(
-  { network, api }: Pick<NodeConfig, 'network' | 'api'>,
-  told: { clientAddress?: string },
-): { ip: string; port: number } | undefined {
-  const ip = network.clientAddress ?? told.clientAddress;
-  return ip === undefined ? undefined : { ip, port: api.port };
-}
-
-/** Addresses in the local network that one machine at a time answers for. */
-export function movingAddresses(
-  config: Pick<NodeConfig, 'network' | 'api'>,
-  told: { clientAddress?: string },
-): string[] {
-  const clients = clientAddressOf(config, told);
-  return clients === undefined ? config.network.loadBalancer : [...config.network.loadBalancer, clients.ip];
 }

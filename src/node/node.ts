@@ -5,6 +5,7 @@
  * Imports: everything but drivers, sim and cli.
  * Read next: bootstrap.ts (a new cluster, or join one), parts.ts (the parts of a node).
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import { issueAdminFor, type ClusterAccess } from '#src/cluster/cluster.ts';
 import { isOutdated as isCredentialOutdated, type Credentials } from '#src/cluster/access.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -12,20 +13,14 @@ import { createReplica, type Replica, type ReplicaSettings } from '#src/consensu
 import { Fault } from '#src/base/fault.ts';
 import { openAgentApi } from './agents.ts';
 import { firstStartSucceeded, type NodeIdentity } from './bootstrap.ts';
-import { openClientDoor } from './client-address.ts';
-import {
-  CLOSE_API_MS,
-  CLOSE_LOG_MS,
-  END_PODS_MS,
-  SETTLE_API_MS,
-  endingOf,
-  versionOf,
-  type EndStep,
-  type NodeOptions,
-} from './options.ts';
-import { startKubeletServer, kubeletSettings } from './kubelet-settings.ts';
-import { clientAddressOf, type NodeAddresses } from './network-address.ts';
-import { createMemberGuard, type MemberGuard } from './registration.ts';
+import { openClientDoor } from './client-door.ts';
+import { CLOSE_API_MS, CLOSE_LOG_MS, END_PODS_MS, endingOf, type EndStep, SETTLE_API_MS } from './ending.ts';
+import { startKubeletServer } from './kubelet-serving.ts';
+import { createMemberGuard, type MemberGuard } from './member-guard.ts';
+import { clientAddressOf } from './moving-addresses.ts';
+import type { NodeOptions } from './options.ts';
+import { kubeletSettings } from './kubelet-settings.ts';
+import type { NodeAddresses } from './network-address.ts';
 import { createParts, type Parts } from './parts.ts';
 import { statusOf, type NodeStatus } from './status.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
@@ -34,16 +29,16 @@ import { FederationPart, type Allied } from './federation.ts';
 import type { Beginning } from './ground.ts';
 import { requireValidPeer } from './own-certificates.ts';
 import { openLinks, prepareNetwork } from './links.ts';
+import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
-import { nodeAddressOf } from '#src/kubelet/parts.ts';
 import type { NodeCertificates } from './certificates.ts';
 import { ALL_ADDRESSES } from './addresses.ts';
 import type { NodeConfig, NodeTimes } from './config.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONSENSUS_DIRECTORY } from './rebuild.ts';
+import { versionOf } from './version.ts';
 
 export type { HostFacts, HostUsage, NodeOptions } from './options.ts';
 export type { NodeStatus } from './status.ts';

@@ -1,21 +1,20 @@
 /** The options that a node is built from: its ports, its settings, and facts about its host. */
-import type { Archives } from '#src/base/ports/volumes.ts';
-import type { Compression } from './backups/volumes.ts';
-import type { Finding, Neighbour } from '#src/cluster/findings.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { PageFiles } from '#src/dashboard/dashboard.ts';
-import type { PodFile } from '#src/kubelet/static-pods.ts';
-import type { OwnUsage, HostRoom } from '#src/kubelet/stats/usage.ts';
+import type { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
+import type { Archives } from '#src/base/ports/volumes.ts';
+import type { Finding, Neighbour } from '#src/cluster/findings.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { messageOf, type Fault } from '#src/base/fault.ts';
+import type { PageFiles } from '#src/dashboard/dashboard.ts';
+import type { RegistryLogins } from '#src/kubelet/config.ts';
+import type { PodFile } from '#src/kubelet/static-pods.ts';
+import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
+import type { OwnUsage } from '#src/kubelet/stats/usage.ts';
+import type { Compression } from './backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
-import type { ProcessFacts } from './status.ts';
-import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { RegistryLogins } from '#src/kubelet/parts.ts';
+import type { ProcessFacts } from './metrics.ts';
 
 /** Processor time and memory: of the machine for a node that has it alone, of the program where several share it. */
 export type HostUsage = (options: { isAlone: boolean }) => OwnUsage;
@@ -91,67 +90,4 @@ export interface NodeOptions {
   replica?: Partial<ReplicaSettings>;
   /** Changes to today's rules of consensus, for experiments (docs/developers/laboratory.md). */
   rules?: Partial<RaftRules> | undefined;
-}
-
-// The version of this program, and the Kubernetes version whose API it serves.
-
-/** The version of the release, as in package.json. */
-export const VERSION = '0.2.0';
-const KUBERNETES = { major: '1', minor: '36', patch: '0' };
-/** The number of digits that git shows of a commit. */
-const SHORT_DIGITS = 7;
-
-const shortOf = (commit: string | undefined): string[] => (commit === undefined ? [] : [commit.slice(0, SHORT_DIGITS)]);
-
-/** `0.2.0+abc1234`; without a commit, where nothing tells which one it is, `0.2.0`. */
-export const versionOf = (commit?: string): string => [VERSION, ...shortOf(commit)].join('+');
-
-/** Clients read `gitVersion` as a semantic version, which has one `+` (semver.org §10): `v1.36.0+kontiki.0.2.0.abc1234`. */
-export function versionInfo(commit?: string): VersionInfo {
-  const build = ['kontiki', VERSION, ...shortOf(commit)].join('.');
-  return {
-    major: KUBERNETES.major,
-    minor: KUBERNETES.minor,
-    gitVersion: `v${KUBERNETES.major}.${KUBERNETES.minor}.${KUBERNETES.patch}+${build}`,
-    gitCommit: commit ?? '',
-    gitTreeState: 'clean',
-    buildDate: '1970-01-01T00:00:00Z',
-    goVersion: 'none',
-    compiler: 'none',
-    platform: 'linux/amd64',
-  };
-}
-
-// The end of a node, step by step. Each step has a bound, so that one that hangs (a disk, a program of the machine) costs its own time
-// only; at level `debug` the log says how long each took.
-
-/**
- * The time of a step that names no other. All steps of a node together stay below the time after which its process ends without
- * them (`STOP_DEADLINE_MS` in src/host/running.ts).
- */
-const STEP_MS = 1500;
-/** Requests that wait for a leader do not hold up the end for longer. */
-export const SETTLE_API_MS = 500;
-/** The log hands leadership over before, and waits for the disk. */
-export const CLOSE_LOG_MS = 5000;
-/** The API lets requests end that are under way. */
-export const CLOSE_API_MS = 2500;
-/** When the machine goes down; what ends the Pods has bounds of its own below this. */
-export const END_PODS_MS = 61_000;
-
-/** Does one step. A step that fails or takes too long never keeps the others from being done. */
-export type EndStep = (what: string, end: () => Promise<void>, withinMs?: number) => Promise<void>;
-
-export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
-  return async (what, end, withinMs = STEP_MS) => {
-    const beganMs = clock.monotonicMs();
-    const late = Promise.withResolvers<'late'>();
-    const timer = clock.after(withinMs, () => late.resolve('late'));
-    const done = end().catch((error: unknown) => log.warn(`could not ${what}`, { error: messageOf(error) }));
-    const outcome = await Promise.race([done, late.promise]);
-    timer.cancel();
-    const tookMs = Math.round(clock.monotonicMs() - beganMs);
-    if (outcome === 'late') log.warn(`could not ${what} in time; this node ends without it`, { tookMs });
-    else log.debug(`the end of this node: ${what}`, { tookMs });
-  };
 }

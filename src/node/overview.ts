@@ -2,16 +2,13 @@
  * The cluster as its leader sees it, whichever node is asked: the leader asks every member at that moment, so that one that
  * has just gone is not counted. Without a leader the node that was asked does the same, and what it says is its own view.
  */
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { survivalNow, troublesOf, type Statement, type Trouble } from '#src/cluster/survival.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
-import { askEach } from '#src/base/loop.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import { askEach } from '#src/base/loop.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { type Statement, survivalNow, type Trouble, troublesOf } from '#src/cluster/survival.ts';
+import { LIVE_MS } from '#src/cluster/voters.ts';
+import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from './status.ts';
-import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
-import { healthFindings } from './health/findings.ts';
 
 export { leaderlessAt } from './status.ts';
 
@@ -108,102 +105,4 @@ export function createOverview(options: {
       return await gather();
     }
   };
-}
-
-// What `kontiki doctor` asks: GET /cluster/v1/examination of any node, which asks all other members over their links. With `?own`
-// the node answers for itself alone, for a member that the others do not reach.
-
-const METHOD = 'cluster.examine';
-/** A little more than the parts of an examination have. */
-const EXAMINATION_TIMEOUT_MS = 8000;
-const SELF_TEST_MS = 4000;
-
-export interface Examination {
-  /** By the name of the node. */
-  nodes: Record<string, Finding[]>;
-}
-
-export interface Examiner {
-  own: () => Promise<Examination>;
-  all: () => Promise<Examination>;
-}
-
-export function createExamination(options: {
-  wire: Peers;
-  status: () => NodeStatus;
-  /** Runs the self-tests, and waits for them no longer than this. */
-  testNow: (waitMs: number) => Promise<void>;
-  /** The examination of the machine; absent in a simulated one. */
-  examine: ((neighbours: readonly Neighbour[]) => Promise<Finding[]>) | undefined;
-}): Examiner {
-  const { wire, status, examine } = options;
-
-  async function findings(): Promise<Finding[]> {
-    const [machine = []] = await Promise.all([examine?.(neighboursIn(status())), options.testNow(SELF_TEST_MS)]);
-    const now = status();
-    // That the programs for the network are there says nothing; the self-tests tell whether it works.
-    const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
-    return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
-  }
-
-  const ask = async (member: string): Promise<Finding[]> =>
-    (await wire.request(member, METHOD, null, { timeoutMs: EXAMINATION_TIMEOUT_MS })) as Finding[];
-
-  function silenceOf(member: string, error: unknown): Finding {
-    if (isFault(error, 'WIRE_NO_METHOD'))
-      return { check: 'program', level: 'warning', measured: 'an older program, which does not examine its machine' };
-    return {
-      check: 'answers',
-      level: 'error',
-      measured: `${nodeOf(wire.self)} gets no answer from it: ${messageOf(error)}`,
-      effect: 'it does not count as a voter, and its Pods are replaced',
-      remedy: `start it, or see what 'kontiki doctor' says on that machine; if it runs and its ports can be reached, large packets are lost on the way: try 'ping -M do -s 1472 ${hostOf(member)}', and see 'packets to' in docs/operations.md`,
-    };
-  }
-
-  const hostOf = (member: string): string =>
-    (status().replica.addresses[member] ?? '').replace(/:\d+$/, '') || 'ADDRESS';
-
-  wire.onRequest(METHOD, () => findings());
-
-  const own = async (): Promise<Examination> => ({ nodes: { [status().name]: await findings() } });
-  return {
-    own,
-    async all() {
-      const { self } = status().replica;
-      const others = membersIn(status()).filter((id) => id !== self);
-      const [{ nodes }, { answers, away }] = await Promise.all([own(), askEach(others, ask)]);
-      for (const { node, answer } of answers) nodes[nodeOf(node)] = answer;
-      for (const { node, error } of away) nodes[nodeOf(node)] = [silenceOf(node, error)];
-      return { nodes };
-    },
-  };
-}
-
-/** Voters first: on them hangs most. */
-const membersIn = ({ replica }: NodeStatus): string[] => [
-  ...new Set([...replica.voters, ...replica.votersOutgoing, ...replica.learners]),
-];
-
-function neighboursIn(status: NodeStatus): Neighbour[] {
-  const { replica, apis } = status;
-  return membersIn(status).flatMap((id) => {
-    const [peer, api] = [replica.addresses[id], apis[nodeOf(id)]];
-    if (id === replica.self || peer === undefined) return [];
-    const link = status.peers.find(({ name }) => name === id);
-    return [{ name: nodeOf(id), peer, ...(api === undefined ? {} : { api }), ...(link === undefined ? {} : { link }) }];
-  });
-}
-
-/** What `kontiki status` says of the node, too. */
-function stateFindings({ ready, unready, leaderless, replica }: NodeStatus): Finding[] {
-  const alarms = replica.alarms.map((alarm): Finding => ({
-    check: 'alarm',
-    level: 'error',
-    measured: alarm,
-    remedy: 'docs/repair.md has a section for each alarm',
-  }));
-  if (ready) return [{ check: 'node', level: 'ok', measured: 'ready' }, ...alarms];
-  const why = leaderless ?? unready ?? 'not ready';
-  return [{ check: 'node', level: 'error', measured: why, effect: 'the node does not serve now' }, ...alarms];
 }

@@ -3,24 +3,15 @@
  * next is made.
  * Read next: certificates.ts (does it while the node runs).
  */
+import type { Ports } from '#src/base/ports/ports.ts';
 import { servingNames } from '#src/cluster/cluster.ts';
-import { memberNameOf, writeKeys, type Keys, type OwnKeys } from '#src/cluster/identity.ts';
-import { openOwnTrust, allKeys, keyIdOf, keysAt, ownKeyRecord } from '#src/cluster/own-key.ts';
+import { type Keys, memberNameOf, writeKeys } from '#src/cluster/identity.ts';
+import { openOwnTrust } from '#src/cluster/own-key.ts';
 import { issuePeer, issueServing, madeMsOf, NODE_DAYS, publicTrust, ROOTS, type Trust } from '#src/cluster/pki.ts';
 import type { CertificateView } from '#src/cluster/rotation.ts';
-import type { Ports } from '#src/base/ports/ports.ts';
 import { addressesOf, type NodeIdentity } from './bootstrap.ts';
 import type { NodeConfig } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
-import type { SealedPlace } from '#src/cluster/own-key-rotation.ts';
-import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/connect.ts';
-import { SELF_KEY } from '#src/federation/own-records.ts';
-import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/sealing/keyring.ts';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
-import { OWN_KEY, type Reader } from '#src/base/store/command.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Wire } from '#src/consensus/wire/wire.ts';
 
 export const DAY_MS = 86_400_000;
 /** Clocks that differ by less count as the same. */
@@ -144,100 +135,4 @@ export async function issueDue(
     leaves.serving = await issueServing(crypto, trust, config.name, names, lifeDays);
   }
   return leaves;
-}
-
-// How a server comes to the cluster's own key when that is replaced (cluster/own-key-rotation.ts): it asks another server over the
-// links between nodes. Agents, and members that were removed, get no answer. A server that was away while the key was replaced asks
-// in the same way: until then it has all that it needs under its old key.
-
-/** What the cluster's own key seals, beside the trust roots. */
-export const SEALED_PLACES: readonly SealedPlace[] = [
-  ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
-  { prefix: SELF_KEY, field: 'sealedAuthority', contextOf: () => LINKS_CONTEXT, guard: SELF_KEY },
-];
-
-const METHOD = 'cluster.key';
-const TIMEOUT_MS = 3000;
-
-/** Brings the keys up to what the local state says. True: they have changed, and are not written down yet. */
-export type FollowOwnKey = () => Promise<boolean>;
-
-export function followOwnKey(options: {
-  keys: OwnKeys;
-  reader: Pick<Reader, 'local'>;
-  membership: Pick<Membership, 'status'>;
-  wire: Pick<Wire, 'onRequest' | 'request'>;
-  log: Log;
-}): FollowOwnKey {
-  const { keys, reader, membership, wire } = options;
-  const log = options.log.scope('certificates');
-  /** The record that these keys fit. */
-  let followed: unknown;
-  /** The next key, as it was seen here last. */
-  let nextKey = keys.nextClusterKey;
-
-  const membersNow = (): string[] => {
-    const { voters, learners } = membership.status();
-    return [...voters, ...learners];
-  };
-  const find = (id: string): string | undefined => allKeys(keys).find((key) => keyIdOf(key) === id);
-
-  wire.onRequest(METHOD, async (from, payload): Promise<{ key: string }> => {
-    const { id } = (payload ?? {}) as { id?: unknown };
-    const record = ownKeyRecord(reader.local());
-    const isPresent = record?.id === id && membersNow().includes(from);
-    const isNext = record?.next?.id === id && record?.next?.members.includes(from) === true;
-    const key = typeof id === 'string' && id !== '' && (isPresent || isNext) ? find(id) : undefined;
-    if (key === undefined) throw new Fault('CLUSTER_KEY', `there is no such key for ${from} here (yet)`, 'later');
-    return { key };
-  });
-
-  async function ask(id: string): Promise<string | undefined> {
-    const { self, leader } = membership.status();
-    const others = membersNow().filter((member) => member !== self);
-    for (const member of others.toSorted((a, b) => Number(b === leader) - Number(a === leader))) {
-      try {
-        const { key } = (await wire.request(member, METHOD, { id }, { timeoutMs: TIMEOUT_MS })) as { key: string };
-        if (keyIdOf(key) === id) return key;
-      } catch (error) {
-        log.debug("this member does not give the cluster's key", { member, why: messageOf(error) });
-      }
-    }
-    return undefined;
-  }
-
-  /** False: something is lacking, and is asked for again. */
-  async function follow(): Promise<boolean> {
-    const view = reader.local();
-    const { id, next } = ownKeyRecord(view) ?? {};
-    if (id !== undefined && find(id) === undefined) {
-      const present = await ask(id);
-      if (present === undefined) return false;
-      keys.formerClusterKeys = [...(keys.formerClusterKeys ?? []), present];
-    }
-    place(keys, keysAt(keys, view));
-    const { self, role } = membership.status();
-    // The leader makes the next one.
-    if (next === undefined || next.id === '' || find(next.id) !== undefined) return true;
-    if (role === 'leader' || !next.members.includes(self)) return false;
-    const given = await ask(next.id);
-    if (given !== undefined) keys.nextClusterKey = given;
-    return given !== undefined;
-  }
-
-  return async () => {
-    const record = reader.local().get(OWN_KEY);
-    const present = keys.clusterKey;
-    if (record !== followed && (await follow())) followed = record;
-    const isChanged = keys.clusterKey !== present || keys.nextClusterKey !== nextKey;
-    nextKey = keys.nextClusterKey;
-    return isChanged;
-  };
-}
-
-/** In place: every part of the node has this object. */
-function place(keys: OwnKeys, { clusterKey, nextClusterKey, formerClusterKeys }: OwnKeys): void {
-  if (clusterKey === keys.clusterKey) return;
-  Object.assign(keys, { clusterKey, formerClusterKeys });
-  if (nextClusterKey === undefined) delete keys.nextClusterKey;
 }

@@ -4,7 +4,7 @@ import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { LogAnswer, LoggedRun } from '#src/telemetry/log-questions.ts';
-import type { FoundSpan } from '#src/telemetry/traces/traces.ts';
+import type { FoundSpan } from '#src/telemetry/traces/span.ts';
 
 export interface OwnHistory {
   /** Nothing older belongs to any of the namespaces. */

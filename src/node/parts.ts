@@ -2,6 +2,7 @@
  * The parts of a node, and the identity that each has. Each part is made once, from those above it.
  * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
  */
+import type { PodNetwork } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
@@ -18,7 +19,6 @@ import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
 import type { Dns } from '#src/network/dns/dns.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { PodNetwork } from '#src/network/policy-rules.ts';
 import type { Proxy } from '#src/network/proxy.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
@@ -26,30 +26,27 @@ import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
-import {
-  clockAheadMs,
-  createClockWatch,
-  createDiskRoom,
-  isHeard,
-  createSilenceWatch,
-  type ClockWatch,
-  type DiskRoom,
-  type SilenceWatch,
-} from './silence.ts';
+import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
+import { createDiskRoom, type DiskRoom } from './disk-room.ts';
+import { isHeard } from './hearing.ts';
+import { tellNode, tellProgram } from './metrics.ts';
+import { clientAddressOf, movingAddresses } from './moving-addresses.ts';
+import { SEALED_PLACES } from './own-key.ts';
+import type { OwnMetricApis } from './own-metric-apis.ts';
+import { createSilenceWatch, type SilenceWatch } from './silence.ts';
 import { askStatus } from './overview.ts';
 import { apiAddressOf } from './config.ts';
-import { clientAddressOf, movingAddresses, servicePortOf } from './network-address.ts';
+import { servicePortOf } from './network-address.ts';
 import { createLeaderDuties, createSealingWork, type LeaderDuties, type SealingWork } from './duties.ts';
 import type { Allied, FederationPart } from './federation.ts';
-import { tellNode, tellProgram, leaderlessAt, memberStateOf, unreadyReason } from './status.ts';
-import { SEALED_PLACES } from './own-certificates.ts';
+import { leaderlessAt, memberStateOf, unreadyReason } from './status.ts';
 import { createRegistration, type Registration } from './registration.ts';
-import { versionInfo } from './options.ts';
+import { versionInfo } from './version.ts';
 import { serverVolumesOf, type ServerVolumes } from './volumes.ts';
 import { routesOf } from './all-routes.ts';
 import { backupsOf } from './backups/backups.ts';
 import type { BackupSchedule } from './backups/schedule.ts';
-import { ingressOf, ownMetricApisOf, telemetryOf, type OwnMetricApis } from './companions.ts';
+import { ingressOf, ownMetricApisOf, telemetryOf } from './companions.ts';
 import { createAgentDoor, type AgentDoor } from './agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
 import { agentOf, groundOf, type Beginning, type Ground } from './ground.ts';

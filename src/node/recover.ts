@@ -4,24 +4,14 @@
  * `beginAnew`.
  * The command around it, with the copy that it makes before, is cli/commands/recover.ts.
  */
-import { beginRebuild, memberNameOf, type Identity, type Keys } from '#src/cluster/identity.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { beginRebuild, type Identity, memberNameOf } from '#src/cluster/identity.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { SnapshotSalvage, type SnapshotDamage } from '#src/consensus/store/salvage.ts';
-import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
-import { removeLog, readRepairNote } from '#src/consensus/wal/repair.ts';
+import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+import { removeLog } from '#src/consensus/wal/repair.ts';
+import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './leftover.ts';
 import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
-import type { Disk } from '#src/base/ports/disk.ts';
-import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import type { Configuration } from '#src/consensus/raft/types.ts';
-import { notedDivergence } from '#src/consensus/replica/state/refill.ts';
-import { createSha256, toHex } from '#src/base/sha256.ts';
-import { decodeCommand, encodeCommand } from '#src/consensus/store/codec.ts';
-import { recoverLog, type Replayed } from '#src/consensus/wal/recovery.ts';
-import { salvageLog } from '#src/consensus/wal/salvage.ts';
-import { readSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import type { Place } from '#src/consensus/wal/safeguards.ts';
-import type { Found } from '#src/consensus/wal/segments.ts';
 
 /** A data directory with what it holds. */
 export interface Held<L extends Leftover = Leftover> {
@@ -98,152 +88,4 @@ export async function beginAnew(
     // A term above all that these directories know; the new cluster id keeps out other nodes.
     term: Math.max(...held.flatMap(({ found, lastTerm }) => [found.hardState.currentTerm, lastTerm])) + 1,
   });
-}
-
-// Reads what the data directory of a stopped node holds: its identity, its log, and the state that the log adds up to. A damaged
-// log is read as far as it is sound: it may be the last copy, and reading it decides no vote.
-
-export interface Leftover {
-  /** The path of the directory, for messages. */
-  path: string;
-  disk: Disk;
-  identity: Identity;
-  keys: Keys;
-  place: Place;
-}
-
-export interface ReadLog extends Replayed {
-  /** The files as a start would find them; undefined when they are damaged. */
-  sound: Found | undefined;
-  /** The defect of the log: damage, or an earlier damage that the leader had not refilled when the node stopped. */
-  trouble: string | undefined;
-  /** Entries up to this index may have been acknowledged and be missing; undefined: none are. Infinity: the index is not known. */
-  repairTo: number | undefined;
-  /** The newest configuration that can be read, in a damaged log also behind the damage. */
-  configuration: Configuration | undefined;
-  /** The difference that was found between this state and that of the other replicas. The log is sound nevertheless. */
-  diverged: string | undefined;
-}
-
-/** Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
-export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog> {
-  const { repairTo, trouble } = await earlierRepair(place, path);
-  const names = await disk.list(place.directory);
-  const diverged = await notedDivergence(disk, place.directory);
-  try {
-    const sound = await recoverLog(place, names);
-    return { ...sound, sound, trouble, repairTo, configuration: configurationIn(sound), diverged };
-  } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT')) throw error;
-    const left = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
-    const { hardState, snapshot, entries, configuration } = left;
-    return {
-      ...{ hardState, snapshot, entries, configuration, diverged },
-      sound: undefined,
-      trouble: left.isSnapshotDamaged ? `${error.message}; its snapshot is damaged as well` : error.message,
-      repairTo: Math.max(left.repairTo, repairTo ?? 0),
-    };
-  }
-}
-
-async function earlierRepair(place: Place, path: string): Promise<Pick<ReadLog, 'repairTo' | 'trouble'>> {
-  try {
-    const note = await readRepairNote(place);
-    if (note === undefined) return { repairTo: undefined, trouble: undefined };
-    if (note.stage === 'refilling')
-      return {
-        repairTo: note.repairTo,
-        trouble: `it was damaged, and its leader had not refilled it yet: ${note.why}`,
-      };
-  } catch (error) {
-    if (!isFault(error, 'WAL_CORRUPT')) throw error;
-    return {
-      repairTo: Infinity,
-      trouble: 'it was damaged, and the note of how far it had acknowledged is damaged, too',
-    };
-  }
-  throw new Fault(
-    'WAL_REPAIRING',
-    `${path} stopped in the middle of putting a repaired log in place; start the node once, it goes on with it`,
-    'never',
-  );
-}
-
-/** The id of the last entry, or that of the snapshot when no entry follows it. */
-export function endOf({ entries, snapshot }: Replayed): { index: number; term: number } {
-  return entries.at(-1) ?? snapshot?.meta ?? { index: 0, term: 0 };
-}
-
-function configurationIn({ entries, snapshot }: Replayed): Configuration | undefined {
-  const configured = entries.findLast(({ type }) => type === 'configuration');
-  return configured ? decodeConfiguration(configured.data) : snapshot?.meta.configuration;
-}
-
-/** The index up to which all entries are certainly committed: what the node had heard, or everything when it is the only voter. */
-export function committedIn(left: Leftover, log: ReadLog): number {
-  const { voters = [], votersOutgoing = [] } = log.configuration ?? {};
-  const isAlone = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === left.place.nodeId;
-  return isAlone ? endOf(log).index : log.hardState.commitIndex;
-}
-
-/** The state after the entry `upTo`, or after all there are. Faults: WAL_CORRUPT when the snapshot does not read. */
-export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Promise<Store> {
-  const store = createStore();
-  if (log.snapshot !== undefined) {
-    const path = `${left.place.directory}/${log.snapshot.file}`;
-    const reader = new SnapshotReader();
-    try {
-      for await (const chunk of readSnapshotFile(left.disk, path, log.snapshot)) reader.push(chunk);
-    } catch (error) {
-      if (!isFault(error, 'WAL_CORRUPT') && !isFault(error, 'DISK_NOT_FOUND')) throw error;
-      throw new Fault(
-        'WAL_CORRUPT',
-        `the state up to index ${log.snapshot.meta.index} is lost: ${messageOf(error)}`,
-        'never',
-        error,
-      );
-    }
-    store.install(reader);
-  }
-  for (const entry of log.entries) if (entry.type === 'command' && entry.index <= upTo) store.apply(entry);
-  return store;
-}
-
-/**
- * The same for a damaged snapshot: its readable part, and the entries behind it. The conditions of these entries are judged anew,
- * so an entry that depends on a lost key fails.
- */
-async function salvagedStoreOf(
-  left: Leftover,
-  log: ReadLog,
-): Promise<{ store: Store; damage: SnapshotDamage } | undefined> {
-  const { snapshot, entries } = log;
-  if (snapshot === undefined || !(await left.disk.exists(`${left.place.directory}/${snapshot.file}`))) return undefined;
-  const salvage = new SnapshotSalvage();
-  const path = `${left.place.directory}/${snapshot.file}`;
-  const hash = createSha256();
-  for await (const { bytes, isSound } of salvageSnapshotFile(left.disk, path, snapshot)) {
-    salvage.push(bytes, isSound);
-    hash.update(bytes);
-  }
-  const isMended = toHex(hash.digest()) === snapshot.sha256;
-  const { reader, damage } = salvage.finish(snapshot.meta.index, { isMended });
-  const store = createStore();
-  store.install(reader);
-  // Numbered anew, since sessions that are lost are opened in between: nothing of an unknown one would be executed.
-  const apply = (term: number, data: Uint8Array): void =>
-    void store.apply({ index: store.appliedIndex + 1, term, data });
-  for (const { type, term, data } of entries) {
-    if (type !== 'command') continue;
-    const command = decodeCommand(data);
-    const used = command.type === 'batch' ? command.items.map(({ session }) => session) : [];
-    for (const session of used) {
-      if (salvage.sessions.has(session)) continue;
-      apply(term, encodeCommand({ version: 1, type: 'openSession', session }));
-      salvage.sessions.add(session);
-    }
-    if (command.type === 'openSession') salvage.sessions.add(command.session);
-    apply(term, data);
-  }
-  return { store, damage };
 }

@@ -5,17 +5,16 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
-import { UNANSWERED } from '#src/network/node-facts.ts';
+import { NODES } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
 import { askEach, createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
+import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
-import { NODES } from '#src/api/resources.ts';
-import type { Disk } from '#src/base/ports/disk.ts';
-import { aheadOfMost, clockAlarm } from '#src/cluster/findings.ts';
+import { UNANSWERED } from '#src/network/node-facts.ts';
+import { heardNow } from './hearing.ts';
 
 const METHOD = 'cluster.hears';
 const LOOK_MS = 250;
@@ -146,105 +145,3 @@ async function markedBefore(client: Client): Promise<Set<string>> {
   const all = items.filter(({ status }) => isConditionTrue(status?.conditions, UNANSWERED));
   return new Set(all.map(({ metadata }) => metadata.name ?? ''));
 }
-
-// Notices that the disk of this node's data is full before the log stands still: for minutes or hours the log goes on in files that it
-// has made ready. Such a voter is none to rely on, and should not lead.
-
-/** The next file of the log (`segmentBytesDefault` in src/consensus/wal/wal.ts). */
-const NEEDED_BYTES = 16 * 1024 * 1024;
-const ROOM_LOOK_MS = 5000;
-const MB = 1_000_000;
-
-export interface DiskRoom {
-  start(): void;
-  stop(): void;
-  /** The alarm while the disk is full. */
-  alarm(): string | undefined;
-}
-
-export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: Clock; log: Log }): DiskRoom {
-  const { disk, clock } = options;
-  const log = options.log.scope('disk');
-  let alarm: string | undefined;
-
-  async function look(): Promise<void> {
-    // The next write has a better message than a question for the room that fails.
-    const free = await disk.freeBytes().catch(() => Infinity);
-    const now = fullDisk(free);
-    if (now !== undefined && alarm === undefined) log.warn(now);
-    if (now === undefined && alarm !== undefined) log.info('the disk of the data has room again');
-    alarm = now;
-  }
-
-  const loop = createLoop({ clock, look, pauseMs: ROOM_LOOK_MS });
-  return {
-    start: () => loop.start(0),
-    stop: () => loop.stop(),
-    alarm: () => alarm,
-  };
-}
-
-/** The alarm for so much room; undefined: there is enough. */
-export function fullDisk(freeBytes: number): string | undefined {
-  if (freeBytes >= NEEDED_BYTES) return undefined;
-  const left = `${Math.floor(freeBytes / MB)} MB are free on the disk of the data`;
-  return `DISK_FULL: ${left}; this node goes on only until its log needs another file, and does not lead while others can: free some space`;
-}
-
-// Logs when the clock of this node is wrong, and when it is right again. Nothing else depends on it.
-
-const CLOCK_LOOK_MS = 10_000;
-
-/** The time by which this node's clock is ahead of most others, as its links measure it; undefined: no other node was heard. */
-export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
-  aheadOfMost(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
-
-export interface ClockWatch {
-  start(): void;
-  stop(): void;
-}
-
-export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: Clock; log: Log }): ClockWatch {
-  const { wire, clock } = options;
-  const log = options.log.scope('clock');
-  let isTold = false;
-
-  function look(): void {
-    const alarm = clockAlarm(clockAheadMs(wire));
-    if (alarm !== undefined && !isTold) log.warn(alarm);
-    if (alarm === undefined && isTold) log.info('the clock of this node agrees with the others again');
-    isTold = alarm !== undefined;
-  }
-
-  const loop = createLoop({ clock, look, pauseMs: CLOCK_LOOK_MS });
-  return {
-    start: () => loop.start(),
-    stop: () => loop.stop(),
-  };
-}
-
-// Tells which members this node hears. A member that a majority of the voters does not hear answers nobody; others take over
-// what it held, such as addresses of load balancers, long before its Node object says that it is not ready.
-
-/** Members say something every second, and a busy machine is late sometimes. */
-export const UNHEARD_MS = 2000;
-
-/** The members that this one hears now. */
-export function heardNow(wire: Pick<Peers, 'states'>): Set<string> {
-  const heard = wire.states().filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= UNHEARD_MS);
-  return new Set(heard.map(({ name }) => name));
-}
-
-/** Returns true if the node of this name is heard. */
-export const isHeard =
-  (
-    membership: Pick<Membership, 'status'>,
-    wire: Pick<Peers, 'states'>,
-    /** The name of an agent on the links, by that of its node. */
-    agentOf: (node: string) => string | undefined = () => undefined,
-  ) =>
-  (node: string): boolean => {
-    const members = membership.status();
-    const member = agentOf(node) ?? presentMember(members, node);
-    return member !== undefined && (member === members.self || heardNow(wire).has(member));
-  };

@@ -14,6 +14,7 @@ import { findCondition } from '#src/api/object.ts';
 import { NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { classOf, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import type { Keys } from '#src/cluster/identity.ts';
@@ -35,7 +36,6 @@ import {
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Ground } from './ground.ts';
 import type { NodeOptions } from './options.ts';
 import { createVolumeNotices } from './volume-notices.ts';

@@ -2,6 +2,7 @@
  * `GET /cluster/v1/why?type=pod&name=web&namespace=default`: any node answers it to any user, with the user's own rights. Facts
  * that only a process knows are asked of the leader (controllers, scheduler) and of the Pod's node (kubelet).
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { presentMember } from '#src/cluster/record-data.ts';
@@ -10,7 +11,6 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { explain, type ActorSaid, type Placement, type Sources } from '#src/dashboard/why/why.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Explanation } from '#src/dashboard/why/finding.ts';
 
 const TIMEOUT_MS = 1000;

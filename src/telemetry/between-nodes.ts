@@ -4,8 +4,8 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { isCount, isOneOf, isText, misfit } from '#src/base/shape.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 
 const METHOD = 'telemetry.ask';
 /** Agents ask servers, which answer only this. */

@@ -9,10 +9,11 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { formatQuantity } from '#src/api/quantity.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
-import { formatLabels, parseLabelSelector, type Requirement } from '#src/api/selectors.ts';
-import type { Client } from '#src/client/client.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
+import { formatLabels } from '#src/api/selectors.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Client } from '#src/client/client.ts';
+import { seriesQuery, sumQuery, type SumQuestion } from './metric-questions.ts';
 import type { Telemetry } from './telemetry.ts';
 
 export const CUSTOM_METRICS = 'custom.metrics.k8s.io';
@@ -197,95 +198,4 @@ function unavailable(error: unknown): never {
 function quantityOf(value: number): string {
   const bounded = Math.max(-QUANTITY_MAX, Math.min(value, QUANTITY_MAX));
   return formatQuantity({ nano: BigInt(Math.round(bounded * 1000)) * 1_000_000n, format: 'DecimalSI' });
-}
-
-/**
- * What custom.metrics.k8s.io and external.metrics.k8s.io are asked, as PromQL. Pure.
- * A name stands for the series of that name, or else for the rate of a counter: `requests` is also the rate of `requests_total`, and
- * `requests_per_second` that of `requests_total` or `requests`. A name that ends in `_total` is always a rate.
- */
-
-/** As Prometheus' scrapes of 30 seconds need it: four samples. */
-const RATE_WINDOW = '2m';
-const COUNTER = '_total';
-const PER_SECOND = '_per_second';
-
-/** The sum for each value of the label `by`, or one for all. `selector` is a label selector for series. */
-interface SumQuestion {
-  metric: string;
-  selector: string | undefined;
-  by?: string;
-  /** A value that a label must have. */
-  only?: { label: string; value: string };
-}
-
-/** @throws ApiError 400 for a wrong selector. */
-function sumQuery({ metric, selector, by, only }: SumQuestion): string {
-  const matchers = matchersOf(selector);
-  if (only !== undefined) matchers.push(`${quoted(only.label)}=${quoted(only.value)}`);
-  // The kubelet tells of whole Pods, too, without the name of a container: both together would count twice.
-  const parts = metric.startsWith('container_') ? ['container!=""', 'container=""'] : [undefined];
-  const sums = readings(metric).flatMap((reading) =>
-    parts.map((part) => `sum by (${by ?? ''}) (${reading(part === undefined ? matchers : [...matchers, part])})`),
-  );
-  return sums.join(' or ');
-}
-
-/** Each series by itself; those of the first reading that finds any. @throws ApiError 400 for a wrong selector. */
-function seriesQuery(metric: string, selector: string | undefined): string {
-  const matchers = matchersOf(selector);
-  return readings(metric)
-    .map((reading) => reading(matchers))
-    .join(' or on () ');
-}
-
-type Reading = (matchers: readonly string[]) => string;
-
-const valueOf =
-  (name: string): Reading =>
-  (matchers) =>
-    `{${[quoted(name), ...matchers].join(',')}}`;
-
-const rateOf =
-  (name: string): Reading =>
-  (matchers) =>
-    `rate(${valueOf(name)(matchers)}[${RATE_WINDOW}])`;
-
-/** What the name may mean, the likeliest first. */
-function readings(metric: string): Reading[] {
-  if (metric.endsWith(COUNTER)) return [rateOf(metric)];
-  const found = [valueOf(metric), rateOf(metric + COUNTER)];
-  const counted = metric.endsWith(PER_SECOND) ? metric.slice(0, -PER_SECOND.length) : '';
-  if (counted !== '') found.push(...[counted + COUNTER, counted].map((name) => rateOf(name)));
-  return found;
-}
-
-/** JSON escapes what PromQL does, in the same way. */
-const quoted = (text: string): string => JSON.stringify(text);
-
-function matchersOf(selector: string | undefined): string[] {
-  return parseLabelSelector(selector).requirements.map(matcherOf);
-}
-
-/** A label that is missing equals an empty one in PromQL. */
-function matcherOf({ key, operator, values }: Requirement): string {
-  const name = quoted(key);
-  const oneOf = quoted(values.map((value) => value.replaceAll('.', '\\.')).join('|'));
-  switch (operator) {
-    case 'In':
-      return `${name}=~${oneOf}`;
-    case 'NotIn':
-      return `${name}!~${oneOf}`;
-    case 'Exists':
-      return `${name}!=""`;
-    case 'DoesNotExist':
-      return `${name}=""`;
-    case 'Gt':
-    case 'Lt':
-      throw new ApiError(
-        400,
-        'BadRequest',
-        `the selector compares ${key} with '<' or '>'; metrics are chosen by =, !=, in and notin`,
-      );
-  }
 }

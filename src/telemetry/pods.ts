@@ -2,9 +2,10 @@
 import type { ContainerStateTerminated, Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SERVICES } from '#src/api/resources.ts';
-import type { NodeCache } from '#src/client/cache.ts';
-import { found, type Client } from '#src/client/client.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
+import type { NodeCache } from '#src/client/cache.ts';
+import { type Client, found } from '#src/client/client.ts';
+import { type AskedOutput, LEAVE_OUT_ANNOTATION, type PodFacts, type PodName } from './pod-facts.ts';
 import type { SettingsAnswer } from './settings.ts';
 
 /** The number of deleted Pods that are remembered: their last output may be read after they have gone from the API. */
@@ -134,31 +135,3 @@ function factsOf({ metadata, status }: Pod, name: PodName): PodFacts {
 
 const endText = ({ exitCode, reason }: ContainerStateTerminated): string =>
   `it had ended with exit code ${exitCode}${reason === undefined || reason === 'Error' ? '' : ` (${reason})`}`;
-
-// The answers of a node to its telemetry process about Pods, their output and the settings of logs.
-
-/** A Pod as the folder of its logs names it. */
-export interface PodName {
-  uid: string;
-  namespace: string;
-  name: string;
-}
-
-export interface PodFacts extends PodName {
-  labels: Record<string, string>;
-  /** The value of the annotation LEAVE_OUT_ANNOTATION. */
-  leaveOut?: string;
-  ips: string[];
-  /** The reasons why runs of containers began: `attempt` is the run, and `why` tells how the one before ended. */
-  restarts: { container: string; attempt: number; why: string }[];
-}
-
-/** Regular expressions, one a line: lines of the Pod's containers that match one are neither kept nor sent. */
-const LEAVE_OUT_ANNOTATION = 'kontiki/leave-out-logs';
-
-/** The answer to `logs.output`: lines of a container with their times, as its engine gives them; true marks a line of stderr. */
-export interface AskedOutput {
-  rows: [boolean, string][];
-  /** True when there are more lines. */
-  isCut: boolean;
-}

@@ -6,15 +6,16 @@
  * Never: sockets or files, except in process/ and the parts that it hosts.
  * Read next: process/parts.ts (the questions that the process answers), between-nodes.ts.
  */
-import { askEach, keepCompanion } from '#src/base/loop.ts';
-import type { Clock, Log, LogFields, Timer } from '#src/base/ports/clock.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
-import { askOther, KEEPS_NONE, serveOthers, type Ask } from './between-nodes.ts';
+import { askEach } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Companions } from '#src/base/ports/companions.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { type Ask, askOther, KEEPS_NONE, serveOthers } from './between-nodes.ts';
+import type { Questions } from './dialogue.ts';
 import type { PodAnswers } from './pods.ts';
+import { createRunner } from './runner.ts';
 import type { TelemetrySettings } from './settings.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
 
 export interface Answers {
   answers: { node: string; answer: unknown }[];
@@ -121,190 +122,6 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
     ask: (question, body, { timeoutMs }) => runner.ask(question, body, { timeoutMs }),
     askAll: (question, body, { timeoutMs, nodes }) =>
       askThese(nodes ?? [nodeName, ...others()], { question, body, timeoutMs }),
-  };
-}
-
-const COMMAND = 'telemetry';
-const FOLDER = 'telemetry';
-/** The delay of the first start, since the node starts Pods first. A question before that starts the process at once. */
-const FIRST_START_MS = 3000;
-const RETRY_MS = 500;
-const RETRY_MS_MAX = 60_000;
-/** The limit leaves room for a large question. */
-const HEAP_MB_MAX = 256;
-
-interface Runner {
-  start(): void;
-  stop(): void;
-  /** Asks the process. Faults: TELEMETRY_OFF; those of Dialogue.ask. */
-  ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
-}
-
-/** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
-function createRunner(options: {
-  companions: Companions;
-  clock: Clock;
-  log: Log;
-  /** Absent: this node is a server. */
-  role?: 'agent' | undefined;
-  nodeName: string;
-  version: string;
-  settings: TelemetrySettings;
-  /** The questions that the process may ask. */
-  questions: () => Questions;
-  /** Called when a new process has started, which knows nothing yet. */
-  started: () => void;
-}): Runner {
-  const { companions, clock, log, role, nodeName, version, settings, started } = options;
-  const dialogue = createDialogue({
-    ...{ clock, questions: options.questions },
-    send: (message: ToTelemetry) => companion.send(message),
-  });
-
-  function take(message: Exclude<FromTelemetry, ProblemMessage>): void {
-    if (message.type === 'log') log[message.level](message.message, message.fields);
-    else dialogue.take(message);
-  }
-
-  const companion = keepCompanion({
-    ...{ companions, clock, log, command: COMMAND, what: 'the telemetry process' },
-    needs: { folder: FOLDER, heapMbMax: HEAP_MB_MAX, isSecondary: true, hasBytes: true },
-    ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
-    first() {
-      started();
-      return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies ToTelemetry];
-    },
-    message: (message) => take(message as Exclude<FromTelemetry, ProblemMessage>),
-    ended: (why) => dialogue.lost(`the telemetry of this node ended: ${why}`),
-    problem: {
-      part: 'telemetry',
-      effect: 'This node stores no metrics, logs or traces. While it leads, no alerts are sent.',
-    },
-  });
-
-  return {
-    start: () => companion.start(FIRST_START_MS),
-    stop() {
-      dialogue.lost('this node stops');
-      companion.stop();
-    },
-    async ask(question, body, { timeoutMs }) {
-      if (companion.state === 'stopped')
-        throw new Fault('TELEMETRY_OFF', 'the telemetry of this node does not run', 'elsewhere');
-      // After a crash the pause holds, so that questions cannot restart the process in a busy loop.
-      if (companion.state === 'ended')
-        throw new Fault('TELEMETRY_LOST', 'the telemetry of this node starts again', 'later');
-      if (companion.state === 'waiting') companion.startNow();
-      return await dialogue.ask(question, body, { timeoutMs });
-    },
-  };
-}
-
-/** The messages between a node and its telemetry process, over the socket between them. */
-export type ToTelemetry =
-  /** `begin` is the first message. */
-  | {
-      type: 'begin';
-      /** Absent: a server. */ role?: 'agent';
-      nodeName: string;
-      version: string;
-      settings: TelemetrySettings;
-    }
-  | Spoken
-  | { type: 'end' };
-
-export type FromTelemetry =
-  | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields?: LogFields }
-  | ProblemMessage
-  | Spoken;
-
-// Questions and their answers, both ways over one channel of messages: the node asks its process, and the process asks the node.
-// Read next: process/parts.ts (the questions that the process answers).
-
-/** The most questions that wait for an answer at one time. */
-export const ASKED_MAX = 1000;
-
-type Spoken =
-  | { type: 'ask'; id: number; question: string; body: unknown }
-  | { type: 'answer'; id: number; answer: unknown }
-  | { type: 'fault'; id: number; code: string; message: string; retry: Fault['retry'] };
-
-/** Answers one question. A Fault that it throws reaches the side that asked. */
-export type Handler = (body: unknown) => unknown;
-export type Questions = Readonly<Record<string, Handler>>;
-
-export interface Dialogue {
-  /** Faults: TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the other side does not know it), TELEMETRY_LOST, the other side's. */
-  ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
-  take(message: Spoken): void;
-  /** Call it when the other side has gone: all open questions fail. */
-  lost(why: string): void;
-}
-
-/** Finds the handler of a question. Faults: TELEMETRY_QUESTION. */
-export function answerOf(questions: Questions, question: string): Handler {
-  const handler = Object.hasOwn(questions, question) ? questions[question] : undefined;
-  if (handler !== undefined) return handler;
-  throw new Fault('TELEMETRY_QUESTION', `the telemetry of this node does not know '${question}'`, 'elsewhere');
-}
-
-interface Asked {
-  timer: Timer;
-  done: (answer: unknown) => void;
-  failed: (fault: Fault) => void;
-}
-
-export function createDialogue(options: {
-  clock: Clock;
-  send: (message: Spoken) => void;
-  /** The questions that this side answers. */
-  questions: () => Questions;
-}): Dialogue {
-  const { clock, send, questions } = options;
-  const asked = new Map<number, Asked>();
-  let last = 0;
-
-  function settled(id: number): Asked | undefined {
-    const found = asked.get(id);
-    asked.delete(id);
-    found?.timer.cancel();
-    return found;
-  }
-
-  async function answer({ id, question, body }: Extract<Spoken, { type: 'ask' }>): Promise<void> {
-    try {
-      send({ type: 'answer', id, answer: await answerOf(questions(), question)(body) });
-    } catch (error) {
-      const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' as const };
-      send({ type: 'fault', id, code, message: messageOf(error), retry });
-    }
-  }
-
-  return {
-    ask(question, body, { timeoutMs }) {
-      return new Promise((done, failed) => {
-        if (asked.size >= ASKED_MAX) {
-          failed(new Fault('TELEMETRY_BUSY', `${ASKED_MAX} questions to telemetry wait for an answer`, 'later'));
-          return;
-        }
-        last += 1;
-        const id = last;
-        const timer = clock.after(timeoutMs, () => {
-          const why = `telemetry did not answer '${question}' within ${timeoutMs / 1000} s`;
-          settled(id)?.failed(new Fault('TELEMETRY_TIMEOUT', why, 'later'));
-        });
-        asked.set(id, { timer, done, failed });
-        send({ type: 'ask', id, question, body });
-      });
-    },
-    take(message) {
-      if (message.type === 'ask') void answer(message);
-      else if (message.type === 'answer') settled(message.id)?.done(message.answer);
-      else settled(message.id)?.failed(new Fault(message.code, message.message, message.retry));
-    },
-    lost(why) {
-      for (const id of asked.keys()) settled(id)?.failed(new Fault('TELEMETRY_LOST', why, 'later'));
-    },
   };
 }
 

@@ -1,12 +1,8 @@
 /** Which policy decides about an object, and when a placement must leave a cluster. */
 import test from 'ava';
 import { decidingPolicy } from '#src/api/claims.ts';
-import {
-  isTolerated,
-  mustLeaveAtMs,
-  type PropagationPolicy,
-  type PropagationSpec,
-} from '#src/federation/placement/member.ts';
+import type { PropagationPolicy, PropagationSpec } from '#src/federation/placement/policy.ts';
+import { isTolerated, mustLeaveAtMs } from '#src/federation/placement/taints.ts';
 
 const web = {
   apiVersion: 'apps/v1',

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { crc32c, wrongByte } from '#src/base/sha256.ts';
+import { crc32c, wrongByte } from '#src/base/crc32c.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);

@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { exactInteger, parseExactJson, parseStrictJson } from '#src/base/strict-json.ts';
+import { exactInteger, parseExactJson } from '#src/base/exact-integers.ts';
+import { parseStrictJson } from '#src/base/strict-json.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

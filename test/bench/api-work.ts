@@ -2,8 +2,9 @@
  * `npm run bench -- api --only work`: what the API server itself does for a request, in one process, without network, consensus and
  * disk. CPU time of many small rounds, so that other work on the machine disturbs it little: for comparing two states of the program.
  */
+import { createRandom } from '#src/drivers/random.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Client } from '#src/client/client.ts';

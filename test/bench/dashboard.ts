@@ -10,7 +10,7 @@ import { formatTime } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
-import { createRandom } from '#src/drivers/clock.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createPageFiles } from '#src/host/dashboard-files.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { CHROMIUM } from '#test/support/dashboard.ts';

@@ -5,11 +5,12 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { PLACEMENTS, SHARES } from '#src/federation/own-records.ts';
+import { PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
 import { type PlacementRecord, records, type ShareRecord } from '#src/federation/workloads/records.ts';
 import { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { FederationStatus } from '#src/federation/own-records.ts';
+import type { FederationStatus } from '#src/federation/status.ts';
 import { eventually, type Output } from '#test/support/lab.ts';
 import type { FederationTask } from './federation.ts';
 import { cutOff, heal, playClusters, type PlayedCluster } from './federation-machines.ts';

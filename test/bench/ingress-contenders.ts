@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { joinedFolder } from '#src/cli/joined.ts';
 import { COMPILE_CACHE, MEMORY_SETTINGS } from '#src/cli/local/processes.ts';
 import { SMALL_FLAGS } from '#src/drivers/companions.ts';
-import type { FromProxy, ToProxy } from '#src/network/ingress/announce.ts';
+import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, nothingHeld, type Change } from '#src/network/ingress/parts.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
 

@@ -9,12 +9,12 @@ import { layoutOf, nodeOf, readShape, type Layout, type Shape } from '#src/cli/l
 import { runningPid, spawnServer } from '#src/cli/local/processes.ts';
 import { clusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
+import { connectClient } from '#src/consensus/wire/client-links.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import { CLIENT_GET, CLIENT_PROPOSE, type ClientResult } from '#src/node/client-address.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { connectClient } from '#src/consensus/wire/admission.ts';
+import { CLIENT_GET, CLIENT_PROPOSE, type ClientResult } from '#src/node/client-door.ts';
 
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);

@@ -11,7 +11,7 @@ import type { Line } from '#src/telemetry/logs/line.ts';
 import { createLogs } from '#src/telemetry/logs/logs.ts';
 import { openHistory } from '#src/telemetry/logs/store/history.ts';
 import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts';
-import type { PodName } from '#src/telemetry/pods.ts';
+import type { PodName } from '#src/telemetry/pod-facts.ts';
 import { row } from './load.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 

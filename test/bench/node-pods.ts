@@ -2,7 +2,7 @@
 import { Agent, request } from 'node:https';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Engine } from '#src/drivers/docker/engine.ts';
-import { LABEL } from '#src/drivers/engines/mounts.ts';
+import { LABEL } from '#src/drivers/engines/security.ts';
 import { credentialsOf } from './credentials.ts';
 import { untilGone } from './engine-events.ts';
 

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import type { ContainerInfo } from 'dockerode';
 import { connectEngine, pingEngine } from '#src/drivers/docker/engine.ts';
 import { referenceOf } from '#src/drivers/engines/demo-image.ts';
-import { LABEL } from '#src/drivers/engines/mounts.ts';
+import { LABEL } from '#src/drivers/engines/security.ts';
 import { untilStarted } from './engine-events.ts';
 import { median, row, titles } from './load.ts';
 import type { NodeTask } from './node.ts';

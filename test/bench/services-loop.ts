@@ -5,12 +5,12 @@
 import { planService } from '#actors/service/services.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { ObjectCopy } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { isOfRange } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
 import { createPodPorts, podPorts, serviceRules } from '#src/network/service-rules.ts';
 import { byNamespace } from '#src/client/indices.ts';
-import { ObjectCopy } from '#src/client/informer.ts';
 import { atOnce, inSlices, Slices } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
 

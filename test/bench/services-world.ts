@@ -1,7 +1,8 @@
 /** Run by services.ts in a network namespace: a registry in memory, the real proxy, the real kernel. */
 import { createServer, connect } from 'node:net';
 import type { Service, EndpointSlice } from '#src/api/objects/service.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { rulesetText } from '#src/drivers/dataplane/ruleset.ts';

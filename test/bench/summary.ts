@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { messageOf } from '#src/base/fault.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { commitOf } from '#src/host/machine.ts';
+import { commitOf } from '#src/host/commit.ts';
 import { hasPrometheus, startPrometheus, type Prometheus } from '#test/telemetry/promql-server.ts';
 import { configMap, CONFIG_MAPS } from './api-cluster.ts';
 import { fill, measure, ourTrial, restartOfOne, startBoth, theirTrial, type Both, type Side } from './consensus.ts';

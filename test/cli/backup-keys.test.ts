@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { describeBackups } from '#src/cli/local/admin.ts';
-import { keyForBackup, saveBackupKey } from '#src/cli/commands/snapshot.ts';
+import { keyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
+import { describeBackups } from '#src/cli/local/backups.ts';
 import { writeKeys, type Keys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';

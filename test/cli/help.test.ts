@@ -8,7 +8,8 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { main } from '#src/cli/cli.ts';
-import { commandHelp, readFlags, textFlag } from '#src/cli/usage.ts';
+import { commandHelp } from '#src/cli/help.ts';
+import { readFlags, textFlag } from '#src/cli/usage.ts';
 
 const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'kt-help-'));

@@ -1,7 +1,8 @@
 /** What `kontiki join` reads before it asks anybody. */
 import { Readable } from 'node:stream';
 import test from 'ava';
-import { targetFrom, targetIn, addressTowards, ownName } from '#src/cli/commands/join.ts';
+import { targetFrom, targetIn } from '#src/cli/commands/join.ts';
+import { addressTowards, ownName } from '#src/cli/commands/own-address.ts';
 
 test('the target names a token and the API of a node', (t) => {
   const token = `kontiki1.${'a'.repeat(64)}.b`;

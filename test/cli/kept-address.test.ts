@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addressFlags } from '#src/cli/commands/node-settings.ts';
+import { addressFlags } from '#src/cli/commands/kept-address.ts';
 import { ADDRESS_FLAGS, readFlags } from '#src/cli/usage.ts';
 
 function directoryWith(t: ExecutionContext, files: Record<string, string>): string {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { remedyFor, type NamedRole } from '#src/cli/commands/can-i.ts';
+import { type NamedRole, remedyFor } from '#src/cli/commands/missing-binding.ts';
 
 const role = (name: string, verbs: string[], resources: string[], apiGroups = ['']): NamedRole => ({
   metadata: { name },

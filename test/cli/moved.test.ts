@@ -1,7 +1,7 @@
 /** What `kontiki up --host` changes in the settings of a node whose machine has another address. */
 import test from 'ava';
 import { parseDocument } from 'yaml';
-import { moveTo } from '#src/cli/machine/up-machine.ts';
+import { moveTo } from '#src/cli/machine/moved.ts';
 
 test('the addresses of the API and of the links follow, and all else stays', (t) => {
   const settings = parseDocument(`name: a # as the team calls it

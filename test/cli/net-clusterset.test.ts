@@ -3,11 +3,11 @@ import test from 'ava';
 import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
+import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { answerReach, parseAskedPort, type AskedPort } from '#src/node/federation-reach.ts';
 import type { FlowFacts, Verdict } from '#src/network/explain-flow.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import type { RelayTable } from '#src/federation/services/exports.ts';
 
 const namespace = 'shop';
 const service = (name: string, spec: ServiceSpec): Service => ({ metadata: { name, namespace }, spec });

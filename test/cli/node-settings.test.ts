@@ -2,8 +2,8 @@
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
 import { PLAIN_FLAGS, settingsFrom } from '#src/cli/commands/node-settings.ts';
-import { requireOwnAddresses } from '#src/host/cluster-files.ts';
 import { readFlags, UsageError } from '#src/cli/usage.ts';
+import { requireOwnAddresses } from '#src/host/own-addresses.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 
 const configOf = (...args: string[]) =>

@@ -1,6 +1,6 @@
 /** `kontiki down` inside the container of a node has to know that it ends with the node. */
 import test from 'ava';
-import { isMainOf } from '#src/cli/commands/down.ts';
+import { isMainOf } from '#src/cli/commands/own-container.ts';
 
 const SERVER = ['server', '--data', '/var/lib/kontiki', '--config', '/etc/kontiki/node.yaml'];
 const NODE = ['/usr/lib/kontiki/bin/node', '--max-semi-space-size=8', '/usr/lib/kontiki/app/main.js', ...SERVER];

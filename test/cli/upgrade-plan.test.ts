@@ -1,9 +1,10 @@
 /** What `kontiki upgrade --plan` says, and when a node may be restarted. */
 import test from 'ava';
-import { judge, planOf } from '#src/cli/upgrade/plan.ts';
+import type { View } from '#src/cli/local/view.ts';
+import { gathered } from '#src/cli/machine/findings.ts';
+import { judge } from '#src/cli/upgrade/health.ts';
+import { planOf } from '#src/cli/upgrade/plan.ts';
 import type { Finding } from '#src/cluster/findings.ts';
-import { gathered } from '#src/cli/machine/preflight.ts';
-import type { View } from '#src/cli/local/admin.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 
 type Seen = Pick<View, 'answers' | 'leader' | 'voice' | 'silent'>;

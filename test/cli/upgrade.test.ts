@@ -5,8 +5,9 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { requireReadable, install, installedProgram } from '#src/cli/commands/upgrade.ts';
-import { readRelease, type Release } from '#src/cli/upgrade/plan.ts';
+import { requireReadable } from '#src/cli/commands/upgrade.ts';
+import { install, installedProgram } from '#src/cli/upgrade/installed.ts';
+import { readRelease, type Release } from '#src/cli/upgrade/release-file.ts';
 import { PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

@@ -2,7 +2,8 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
-import { decodeHead, encodeHead, createRemoteClient, type AskedRequest } from '#src/client/remote/remote-client.ts';
+import { decodeHead, encodeHead } from '#src/client/remote/link-requests.ts';
+import { type AskedRequest, createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { rememberingClient, type ListStore } from '#src/client/remote/remembered.ts';
 import type { HttpAnswer } from '#src/base/ports/http.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';

@@ -1,6 +1,6 @@
 /** What a data directory says of itself, when it cannot be read any more. */
 import test from 'ava';
-import { writeWhole } from '#src/base/ports/disk.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { countBoot, readIdentity } from '#src/cluster/identity.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 

@@ -3,10 +3,11 @@
  * "Writes wait" is proved by a write that gets no answer. Prints the seed of a sentence that was not true.
  */
 import test from 'ava';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import { survivalOf } from '#src/cluster/voters.ts';
-import { fullDisk } from '#src/node/silence.ts';
+import { fullDisk } from '#src/node/disk-room.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';
@@ -16,7 +17,6 @@ import type { Knobs } from '#src/lab/sim/consensus/knobs.ts';
 import { calmQuality } from '#src/lab/sim/consensus/network.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { isLong, seedsOf } from '../lab/sim/seeds.ts';
 
 const STATES = isLong ? seedsOf(75) : 20;

@@ -2,12 +2,13 @@
 import { createServer, type Server } from 'node:http';
 import { connect, createServer as createTcp, type AddressInfo, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import { createDoors } from '#src/dashboard/doors.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import { createLog } from '#src/drivers/log/log.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { gateOf } from '#test/support/gate.ts';
 
 /** A connection as the kubelet of a Pod makes it. */

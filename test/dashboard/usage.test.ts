@@ -1,9 +1,9 @@
 /** The charts of the dashboard against the series that a node really makes. */
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
+import type { PodStats } from '#src/kubelet/stats/measurements.ts';
 import { usageQueries } from '#src/page/object/usage-queries.ts';
 import { tellCadvisor, type Figures } from '#src/kubelet/stats/text.ts';
-import type { PodStats } from '#src/kubelet/stats/usage.ts';
 import { tellMachine } from '#src/telemetry/own/machine.ts';
 import { machineLabels } from '#src/telemetry/own/own.ts';
 import { evaluate, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { UNIT } from '../../.ci/unit.ts';
 import { toldCommands } from '#src/cli/cli.ts';
-import { commandHelp } from '#src/cli/usage.ts';
+import { commandHelp } from '#src/cli/help.ts';
 import { MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
 import { KUBERNETES_TIMES } from '#src/node/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';

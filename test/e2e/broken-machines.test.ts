@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createSequences } from '#src/base/loop.ts';
+import { createSequences } from '#src/base/in-sequence.ts';
 import { problemText } from '#src/base/problems.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { hasEngine } from '#test/support/engine.ts';

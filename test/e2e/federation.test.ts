@@ -1,7 +1,7 @@
 /** Three clusters of one node each become a federation by commands, lose one, and decide on. */
 import test, { type ExecutionContext } from 'ava';
 
-import type { FederationStatus } from '#src/federation/own-records.ts';
+import type { FederationStatus } from '#src/federation/status.ts';
 import { eventually, type Lab, type Output } from '#test/support/lab.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 

@@ -3,7 +3,7 @@
  * namespaces only; lines with passwords are not kept.
  */
 import type { ExecutionContext } from 'ava';
-import type { LogEntry } from '#src/telemetry/log-questions.ts';
+import type { LogEntry } from '#src/telemetry/log-entries.ts';
 import { eventually, type Lab } from '#test/support/lab.ts';
 import { setTelemetry } from './metrics.ts';
 import { make, read } from './reads.ts';

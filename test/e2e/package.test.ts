@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findEngine } from '#src/cli/local/preflight.ts';
-import { commitOf } from '#src/host/machine.ts';
+import { commitOf } from '#src/host/commit.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { bringPackages } from '../../.ci/packages.ts';

@@ -1,5 +1,5 @@
 /** Pods whose lives the tests of pods.test.ts follow. */
-import { pauseImage } from '#src/drivers/engines/demo-image.ts';
+import { pauseImage } from '#src/drivers/engines/pause-image.ts';
 
 const container = (run: string): string => `name: c, image: kontiki/demo, command: [sh, -c, '${run}']`;
 const FOREVER = 'exec sleep 31415';

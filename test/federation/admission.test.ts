@@ -2,13 +2,11 @@
 import test from 'ava';
 
 import { admit, invite, othersIn, remove } from '#src/federation/admission.ts';
-import {
-  parseInvitation,
-  FEDERATION_PROTOCOL,
-  parseAdmitRequest,
-  type AdmitRequest,
-} from '#src/federation/requests.ts';
-import { endedBond, MEMBERS, memberRecords, REMOVED, mayFail, type SelfRecord } from '#src/federation/own-records.ts';
+import { parseInvitation } from '#src/federation/joining.ts';
+import { type AdmitRequest, FEDERATION_PROTOCOL, parseAdmitRequest } from '#src/federation/requests.ts';
+import { endedBond, type SelfRecord } from '#src/federation/own-records.ts';
+import { memberRecords, MEMBERS, REMOVED } from '#src/federation/shared-records.ts';
+import { mayFail } from '#src/federation/status.ts';
 import { createWorld, type NodeClock } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { found } from './founded.ts';

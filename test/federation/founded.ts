@@ -2,7 +2,7 @@
 import type { Admitting } from '#src/federation/admission.ts';
 import { openClusterDisk } from '#src/federation/disk/cluster-disk.ts';
 import { openMember, type Member } from '#src/federation/member.ts';
-import { FEDERATION_TIMES } from '#src/federation/own-records.ts';
+import { FEDERATION_TIMES } from '#src/federation/settings.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { PlainNetwork } from '#src/lab/sim/consensus/network.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';

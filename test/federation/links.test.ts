@@ -1,21 +1,14 @@
 /** Links between clusters, over the real transport: certificates, a cluster that cannot be dialed, new leaders, and removed clusters. */
 import test, { type ExecutionContext } from 'ava';
 
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import {
-  connectClusters,
-  createLinkAuthority,
-  issueLinkCredentials,
-  formatLinkName,
-  parseLinkName,
-  SUFFIX,
-  linkOver,
-  relay,
-  type ClusterLinks,
-  type LinkCredentials,
-} from '#src/federation/links/connect.ts';
+import { type ClusterLinks, connectClusters } from '#src/federation/links/connect.ts';
+import { createLinkAuthority, issueLinkCredentials, type LinkCredentials } from '#src/federation/links/credentials.ts';
+import { formatLinkName, parseLinkName, SUFFIX } from '#src/federation/links/names.ts';
+import { linkOver, relay } from '#src/federation/links/relay.ts';
 import type { Others } from '#src/federation/own-records.ts';
 import type { Link, LinkKind } from '#src/base/ports/transport.ts';
 import { openToSelf } from '#src/consensus/wire/wire.ts';

@@ -1,11 +1,11 @@
 /** A cluster writes its own records, and asks for changes of the others'. */
 import test from 'ava';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
-import { ownedPeers, trespass } from '#src/federation/member.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import type { Operation } from '#src/base/store/command.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import { ownedPeers, trespass } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 

@@ -1,9 +1,9 @@
 /** A deposed process of a member must not confirm reads (steward.ts). */
 import test from 'ava';
 
-import { vouchedPeers } from '#src/federation/identities.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import { vouchedPeers } from '#src/federation/vouching.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';
 

@@ -4,8 +4,8 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { commitOf } from '#src/host/machine.ts';
-import { VERSION, versionInfo, versionOf } from '#src/node/options.ts';
+import { commitOf } from '#src/host/commit.ts';
+import { VERSION, versionInfo, versionOf } from '#src/node/version.ts';
 
 const COMMIT = 'abc1234def'.repeat(4);
 /** semver.org, as its authors give it for programs; clients such as Helm refuse what it does not take. */

@@ -5,26 +5,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { clockFinding, poorLinksOf, type Finding } from '#src/cluster/findings.ts';
+import { diskSyncFinding, spaceFinding, syncTimesMs } from '#src/host/examination/disk.ts';
+import { judgeEngine } from '#src/host/examination/engine.ts';
+import { examineMachine } from '#src/host/examination/examination.ts';
 import {
-  diskSyncFinding,
-  spaceFinding,
-  syncTimesMs,
-  judgeEngine,
-  examineMachine,
   cgroupFinding,
   inotifyFinding,
   openFilesFinding,
   swapFinding,
   volumesFinding,
-} from '#src/host/examination/examination.ts';
-import {
-  judgeLink,
-  knownLink,
-  CONNECT_MS,
-  networkFinding,
-  packetFinding,
-  reachFinding,
-} from '#src/host/examination/network.ts';
+} from '#src/host/examination/kernel.ts';
+import { judgeLink, knownLink } from '#src/host/examination/link.ts';
+import { CONNECT_MS, networkFinding, packetFinding, reachFinding } from '#src/host/examination/network.ts';
 import { standStill } from '#test/support/stand-still.ts';
 
 const GB = 1e9;

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { EXPERIMENT, experimentFor, OWNER } from '#src/host/rules-module.ts';
+import { EXPERIMENT, experimentFor, OWNER } from '#src/host/experiment.ts';
 import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
 import { restartIn } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';

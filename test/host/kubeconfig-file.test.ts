@@ -1,7 +1,7 @@
 /** The kubeconfig in a node's directory follows the members; what people changed in it stays. */
 import test from 'ava';
 import { parse } from 'yaml';
-import { contextsIn, serversIn, withCurrent, withNodes } from '#src/host/output-file.ts';
+import { contextsIn, serversIn, withCurrent, withNodes } from '#src/host/kubeconfig-file.ts';
 import { kubeconfigText } from '#src/cluster/access.ts';
 
 const own = '192.0.2.1:6443';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { kubeconfigText } from '#src/cluster/access.ts';
-import { credentialsIn } from '#src/host/output-file.ts';
-import { createKubeconfigRenewal } from '#src/host/host.ts';
+import { credentialsIn } from '#src/host/kubeconfig-file.ts';
+import { createKubeconfigRenewal } from '#src/host/kubeconfig-renewal.ts';
 
 const textOf = (certificatePem: string): string =>
   kubeconfigText({

@@ -18,8 +18,8 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { outputFlags, writeAll } from '#src/cli/output-flags.ts';
 import { outputTo, writeOutput } from '#src/host/output-file.ts';
-import { outputFlags, writeAll } from '#src/cli/usage.ts';
 import { isFault } from '#src/base/fault.ts';
 
 function room(t: ExecutionContext): (name: string) => string {

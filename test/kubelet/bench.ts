@@ -2,11 +2,13 @@
 import type { ExecutionContext } from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { ContainerStatus, Pod, PodSpec } from '#src/api/objects/pod.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { createKubelet, type Kubelet, type KubeletConfig } from '#src/kubelet/kubelet.ts';
 import type { PodFile } from '#src/kubelet/static-pods.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
+import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
 import {
   createSimDataplane,
@@ -19,10 +21,8 @@ import {
   type SimRuntimeHost,
 } from '#src/lab/sim/runtime.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
-import type { HostRoom } from '#src/kubelet/stats/usage.ts';
 
 export const PODS = { group: '', version: 'v1', resource: 'pods' };
 const EVENTS = { group: '', version: 'v1', resource: 'events' };

@@ -1,6 +1,6 @@
 /** Containers that hang in the engine are their own Pods' trouble: on the simulated engine, in virtual time. */
 import test from 'ava';
-import { PLACE_MS } from '#src/kubelet/workers.ts';
+import { PLACE_MS } from '#src/kubelet/start-limit.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, first } from './bench.ts';
 

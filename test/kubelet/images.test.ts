@@ -1,9 +1,9 @@
 /** Images between nodes: real exchanges on engines that are maps, with links in memory. */
 import test from 'ava';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { createImageExchange, fullName, isRegistryAway, type ImageExchange } from '#src/kubelet/images.ts';
 import type { RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 /** Both ends of one stream. */

@@ -1,7 +1,8 @@
 /** What a kubelet refuses so that a Pod gets no more of the machine than its namespace allows. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { refusedField, securityOf } from '#src/kubelet/spec/security.ts';
+import { refusedField } from '#src/kubelet/spec/refused-fields.ts';
+import { securityOf } from '#src/kubelet/spec/security.ts';
 
 const container = { name: 'c', image: 'i' };
 

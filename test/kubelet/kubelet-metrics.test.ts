@@ -1,13 +1,16 @@
 /** /metrics and /metrics/probes of a kubelet, and what it tells of its images and of others' resources in its Node. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createDiskMeter } from '#src/kubelet/stats/usage.ts';
-import { keptConditions, keptResources, createNodeImageList } from '#src/kubelet/node-shape.ts';
-import { countedRuntime, createKubeletMetrics, watchStarts } from '#src/kubelet/metrics/kubelet-metrics.ts';
-import { countedVolumes } from '#src/kubelet/kubelet.ts';
+import type { KubeletConfig } from '#src/kubelet/config.ts';
+import { countedVolumes } from '#src/kubelet/counted-volumes.ts';
+import { countedRuntime } from '#src/kubelet/metrics/counted-runtime.ts';
+import { watchStarts } from '#src/kubelet/metrics/pod-starts.ts';
+import { keptConditions, keptResources } from '#src/kubelet/node-conditions.ts';
+import { createNodeImageList } from '#src/kubelet/node-images.ts';
+import { createDiskMeter } from '#src/kubelet/stats/disk-meter.ts';
+import { createKubeletMetrics } from '#src/kubelet/metrics/kubelet-metrics.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { nodeText } from '#src/kubelet/metrics/node-text.ts';
-import type { KubeletConfig } from '#src/kubelet/parts.ts';
 import { settingsOf } from '#src/kubelet/serving.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';

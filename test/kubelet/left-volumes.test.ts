@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createProcessVolumes } from '#src/drivers/process/process.ts';
-import { removeSecretMemory, secretFolderOf, mountsBelow } from '#src/drivers/volumes/tmpfs.ts';
+import { createProcessVolumes } from '#src/drivers/process/volumes.ts';
+import { removeSecretMemory, secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
+import { mountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 

@@ -1,10 +1,12 @@
 /** A machine that runs short: conditions, images, and Pods in Kubernetes' order; simulated engine, virtual time. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { isSameDisk, createImageDirectory } from '#src/host/world.ts';
-import { evictionOrder, isDiskNarrow, shortagesOf, type Bid } from '#src/kubelet/eviction/evictor.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { isSameDisk } from '#src/host/free-resources.ts';
+import { createImageDirectory } from '#src/host/image-directory.ts';
+import type { Bid } from '#src/kubelet/eviction/local-nodes.ts';
+import { evictionOrder, isDiskNarrow, shortagesOf } from '#src/kubelet/eviction/pressure.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { app, bench, condition, type Bench } from './bench.ts';
 

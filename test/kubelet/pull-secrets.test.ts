@@ -1,7 +1,7 @@
 /** Logins in the many forms in which people write them. */
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import { credentialsFor, isForImage } from '#src/kubelet/pull.ts';
+import { credentialsFor, isForImage } from '#src/kubelet/pull-secrets.ts';
 
 const HUB = [
   'docker.io',

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import { app, bench, condition, first, PODS, type Bench } from './bench.ts';
-import { refusalOf } from '#src/kubelet/pod/resize.ts';
+import { refusalOf } from '#src/kubelet/pod/claimed-resources.ts';
 
 const sized = (cpu: string, memory: string, more: Partial<Container> = {}): Container =>
   app({ resources: { requests: { cpu, memory }, limits: { cpu, memory } }, ...more });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { sharedCall } from '#src/kubelet/kubelet.ts';
+import { sharedCall } from '#src/kubelet/shared-call.ts';
 
 test('who asks while an answer is under way shares the next one, which is begun later; a failure is no end', async (t) => {
   let begun = 0;

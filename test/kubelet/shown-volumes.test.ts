@@ -1,8 +1,8 @@
 /** Volumes of Pods, where backup agents look for them. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createShownVolumes } from '#src/kubelet/volumes/own-folders.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
+import { createShownVolumes } from '#src/kubelet/volumes/shown-volumes.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

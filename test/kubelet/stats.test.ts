@@ -2,10 +2,11 @@
 import test from 'ava';
 
 import type { Pod } from '#src/api/objects/pod.ts';
-import { cgroupUsage, refuseBelow, parseTraffic } from '#src/drivers/engines/cgroup.ts';
+import { cgroupUsage, refuseBelow } from '#src/drivers/engines/cgroup.ts';
+import { parseTraffic } from '#src/drivers/engines/traffic.ts';
+import type { NodeStats } from '#src/kubelet/stats/measurements.ts';
+import { summaryOf } from '#src/kubelet/stats/summary.ts';
 import { cadvisorText, resourceText } from '#src/kubelet/stats/text.ts';
-import { summaryOf } from '#src/kubelet/stats/stats.ts';
-import type { NodeStats } from '#src/kubelet/stats/usage.ts';
 
 const DEV = `Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed

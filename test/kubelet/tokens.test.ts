@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { References } from '#src/kubelet/spec/environment.ts';
-import { createPodTokens } from '#src/kubelet/volumes/claims.ts';
+import { createPodTokens } from '#src/kubelet/volumes/tokens.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { TokenRequest } from '#src/server/registry/tokens/token-request.ts';

@@ -1,16 +1,18 @@
 /** What is made of results: intervals, verdicts, tables and the page. */
 import test from 'ava';
+import { pdfOf, svgOf } from '#src/lab/drawing.ts';
 import type { Experiment, Outcome, Run, Variant } from '#src/lab/experiment.ts';
-import { Campaign, merged } from '#src/lab/campaign.ts';
+import { Campaign } from '#src/lab/campaign.ts';
+import { merged } from '#src/lab/merge.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { reignsIn, type Account, type Reigns, type RoleNote } from '#src/lab/account.ts';
-import { pdfOf, svgOf } from '#src/lab/plots.ts';
 import { figuresOf, reportOf } from '#src/lab/report.ts';
 import { judge, pairedDifference, tell, verdictOf, type Results } from '#src/lab/results.ts';
 import { grouped95, interval95, quantile, student975 } from '#src/lab/statistics.ts';
 import { starterFile } from '#src/lab/starter.ts';
 import { csvOf, isAsExpected, isUnpaired, leaderRows, rowsOf, samplesOf, verdictLines } from '#src/lab/text.ts';
-import { tracePage, TraceWalk } from '#src/lab/trace-walk.ts';
+import { tracePage } from '#src/lab/trace-page.ts';
+import { TraceWalk } from '#src/lab/trace-walk.ts';
 import { traceText, type RunTrace } from '#src/lab/trace.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 

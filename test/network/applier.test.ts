@@ -1,7 +1,7 @@
 /** When one part of the data plane is applied. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
-import { createApplier } from '#src/network/node-facts.ts';
+import { createApplier } from '#src/network/applier.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

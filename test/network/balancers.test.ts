@@ -4,8 +4,8 @@ import { planBalancers } from '#actors/service/load-balancers.ts';
 import { freeAddress, isInPool, parseAddressRange } from '#src/api/cidr.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { gratuitousArp } from '#src/drivers/dataplane/announcer.ts';
-import { announcedBy, chosen } from '#src/network/proxy.ts';
+import { gratuitousArp } from '#src/drivers/dataplane/arp.ts';
+import { announcedBy, chosen } from '#src/network/announcements.ts';
 import { healthChecks } from '#src/network/service-rules.ts';
 
 const pool = [parseAddressRange('192.0.2.10-192.0.2.11')!];

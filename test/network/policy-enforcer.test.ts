@@ -1,7 +1,7 @@
 /** A Pod is connected after its policies are in force, with its new address in them. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { createPodNetwork } from '#src/network/policy-rules.ts';
+import { createPodNetwork } from '#src/network/policy-enforcer.ts';
 import type { Dataplane, PodPolicy } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { tunnelOf } from '#src/drivers/dataplane/devices.ts';
+import { largest } from '#src/drivers/dataplane/paths.ts';
 import {
-  largest,
   asRouted,
   createRouteKeeper,
   routedIpv6Ranges,
@@ -14,8 +14,8 @@ import {
   routePlan,
   tunnelMac,
 } from '#src/drivers/dataplane/routes.ts';
-import { podRoutes } from '#src/network/proxy.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
+import { podRoutes } from '#src/network/routes.ts';
 
 const node = (name: string, address: string | undefined, podCIDR: string): Node => ({
   metadata: { name },

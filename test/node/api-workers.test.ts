@@ -1,9 +1,10 @@
 /** The copy of the state from which a worker of the API answers. In whole processes: test/e2e/one-cluster.test.ts. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
-import type { Operation, Reader, StoreView } from '#src/base/store/command.ts';
+import type { Operation } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';

@@ -1,10 +1,10 @@
 /** What clients of the peer links ask of the store, and that nothing they send does harm. */
 import test from 'ava';
-import { CLIENT_GET, CLIENT_OPERATIONS_MAX, CLIENT_PROPOSE, openClientDoor } from '#src/node/client-address.ts';
+import type { ClientHandler } from '#src/consensus/wire/client-links.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
 import type { Operation, Transaction } from '#src/base/store/command.ts';
-import type { ClientHandler } from '#src/consensus/wire/admission.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
+import { CLIENT_GET, CLIENT_OPERATIONS_MAX, CLIENT_PROPOSE, openClientDoor } from '#src/node/client-door.ts';
 import { Cluster, create, put } from '#test/consensus/replica/cluster.ts';
 
 async function door(): Promise<{ cluster: Cluster; ask: (method: string, payload: unknown) => Promise<unknown> }> {

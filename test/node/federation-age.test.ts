@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS_RESOURCE } from '#src/client/event-recorder.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { tellAge } from '#src/node/federation-reach.ts';
+import { tellAge } from '#src/node/federation-age.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { explain } from '#src/dashboard/why/why.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/workloads/clusters.ts';

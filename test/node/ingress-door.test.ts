@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { proxiesIn } from '#src/node/agent/agent.ts';
+import { proxiesIn } from '#src/node/agent/ingress-door.ts';
 
 const node = (name: string, options: { ports?: string; isServer?: boolean; ready?: 'True' | 'Unknown' }): Node => ({
   metadata: {

@@ -2,17 +2,8 @@
 import test from 'ava';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Entry } from '#src/consensus/raft/types.ts';
-import {
-  committedIn,
-  endOf,
-  readLog,
-  storeOf,
-  isDisputed,
-  look,
-  mostComplete,
-  type Leftover,
-  type Held,
-} from '#src/node/recover.ts';
+import { committedIn, endOf, type Leftover, readLog, storeOf } from '#src/node/leftover.ts';
+import { type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createLab, type Lab } from '#test/support/wal-lab.ts';
 

@@ -1,6 +1,6 @@
 /** A cluster is not made with ranges that would take addresses from each other or from the machine's own network. */
 import test from 'ava';
-import { rangeConflicts } from '#src/node/bootstrap.ts';
+import { rangeConflicts } from '#src/node/range-conflicts.ts';
 
 const LAN = ['192.168.1.7/24', '10.9.0.3/8'];
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { serverAt } from '#src/node/setting-values.ts';
+import { serverAt } from '#src/node/resolvers.ts';
 
 for (const [text, host, port] of [
   ['10.0.0.2', '10.0.0.2', 53],

@@ -1,9 +1,9 @@
 /** `GET /cluster/v1/why`: whoever asks much keeps nobody else from an answer. */
 import test from 'ava';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { createWhy } from '#src/node/why.ts';
 import type { ApiError } from '#src/api/api-error.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 test('the limit of requests is one for each user', async (t) => {

@@ -2,7 +2,8 @@
 import { wrapped } from '#src/api/effects/page.ts';
 import { toldCommands } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';
-import { flagLines, DATA_FLAG, JSON_FLAG, type Form, type FlagTable } from '#src/cli/usage.ts';
+import { flagLines, type Form } from '#src/cli/help.ts';
+import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
 import { FLAGS as WHY_FLAGS } from '#src/cli/commands/why.ts';
 
 /** Told once, at the top. */

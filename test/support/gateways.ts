@@ -1,9 +1,8 @@
 /** Objects of Gateway API as tests write them, and the facts that the table is made of. */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import type { GatewayFacts, Place } from '#src/network/ingress/gateway/facts.ts';
 import type {
-  GatewayFacts,
-  Place,
   AnyRoute,
   BackendTlsPolicy,
   Gateway,

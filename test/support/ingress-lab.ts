@@ -2,13 +2,13 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
+import type { Acme, AcmeProgress, AcmeRenewal, AcmeSettings } from '#src/base/ports/acme.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createIngress } from '#src/network/ingress/ingress.ts';
-import type { ToProxy } from '#src/network/ingress/announce.ts';
+import type { ToProxy } from '#src/network/ingress/messages.ts';
 import { exchange, nothingHeld, tableIn } from '#src/network/ingress/parts.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
-import type { Acme, AcmeProgress, AcmeRenewal, AcmeSettings } from '#src/base/ports/prober.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { FromProxy, ToProxy } from '#src/network/ingress/announce.ts';
+import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type { Certificate, Handling, Listener, Pool, Route, Table } from '#src/network/ingress/route.ts';
 

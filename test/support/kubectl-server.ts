@@ -6,14 +6,15 @@ import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { kindOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { memoryReplica } from './memory-replica.ts';
 
 const SERVICE_CIDR = '10.96.0.0/16';

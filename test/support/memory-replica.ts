@@ -1,6 +1,7 @@
 /** A cluster of one without consensus: every proposal is applied at once, every read is confirmed. */
-import type { Proposer, Reader, Command, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { Reader } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 

@@ -6,6 +6,7 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { findKind, kindOf, KINDS, type Kind } from '#src/api/kinds.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { assert } from '#src/base/fault.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { commit, commitAll } from '#src/server/registry/commit.ts';
@@ -19,7 +20,6 @@ import { alreadyExists, notFound } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { memoryReplica, type MemoryReplica } from './memory-replica.ts';
 import { settle } from './virtual.ts';
 

@@ -1,6 +1,7 @@
 /** The API server behind a real TLS port on loopback, over a memory replica: for tests that speak bytes. */
+import { createRandom } from '#src/drivers/random.ts';
 import { createApiServer, type ApiServerOptions } from '#src/server/apiserver/apiserver.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';

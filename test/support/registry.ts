@@ -7,8 +7,8 @@ import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gzipSync } from 'node:zlib';
+import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { tarBytes } from '#src/drivers/engines/demo-image.ts';
 
 export const BASIC = '127.0.0.1:5000';
 export const BEARER = '127.0.0.1:5001';

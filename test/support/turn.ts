@@ -1,6 +1,6 @@
 /** Turns of tests with real clusters: on a busy machine their deadlines would only measure each other. */
 import { availableParallelism } from 'node:os';
-import { createOwnership, type Ownership } from '#src/drivers/dataplane/remains.ts';
+import { createOwnership, type Ownership } from '#src/drivers/dataplane/ownership.ts';
 
 const TURNS = availableParallelism() + 1;
 

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createTelemetry, type ToTelemetry, type Telemetry, type TelemetryOptions } from '#src/telemetry/telemetry.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import type { ToTelemetry } from '#src/telemetry/messages.ts';
+import { createTelemetry, type Telemetry, type TelemetryOptions } from '#src/telemetry/telemetry.ts';
 import type { PARTS } from '#src/telemetry/process/parts.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog, type MemoryLog } from '#test/support/memory-log.ts';
 

@@ -1,7 +1,8 @@
 import test from 'ava';
-import { createAskedFollower } from '#src/telemetry/logs/files/containers.ts';
+import { createAskedFollower } from '#src/telemetry/logs/files/engine-follower.ts';
 import { newBuffer } from '#src/telemetry/logs/files/follower.ts';
-import { createPodAnswers, type AskedOutput } from '#src/telemetry/pods.ts';
+import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
+import { createPodAnswers } from '#src/telemetry/pods.ts';
 
 test('what an engine tells twice is read once, also after a restart', async (t) => {
   const rowOf = (ms: number, text: string): [boolean, string] => [false, `2026-01-01T00:00:00.00${ms}000000Z ${text}`];

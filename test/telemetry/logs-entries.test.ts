@@ -1,18 +1,13 @@
 /** Pure: what is asked, what nodes answer, and how it becomes one history. */
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
-import {
-  mergeLogs,
-  withSpans,
-  logQueryOf,
-  momentOf,
-  type NodeAnswer,
-  type LoggedRun,
-} from '#src/telemetry/log-questions.ts';
+import { mergeLogs, type NodeAnswer, withSpans } from '#src/telemetry/log-entries.ts';
+import { logQueryOf, momentOf } from '#src/telemetry/log-query.ts';
+import type { LoggedRun } from '#src/telemetry/log-questions.ts';
 import { parseLogSettings, revealed } from '#src/telemetry/logs/settings.ts';
 import { secretNamesIn } from '#src/telemetry/settings-object.ts';
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
-import { spansOfJson, spansOfProtobuf } from '#src/telemetry/traces/traces.ts';
+import { spansOfJson, spansOfProtobuf } from '#src/telemetry/traces/spans.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 2);
 const HOUR_MS = 3_600_000;

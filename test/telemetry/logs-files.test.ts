@@ -21,7 +21,7 @@ import { createTimes, rawLineOf } from '#src/telemetry/logs/files/raw-lines.ts';
 import { LINE_CHARS_MAX } from '#src/telemetry/logs/line.ts';
 import { openHistory } from '#src/telemetry/logs/store/history.ts';
 import { linesFrom } from '#src/telemetry/logs/store/ranges.ts';
-import type { PodFacts } from '#src/telemetry/pods.ts';
+import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const TIME = '2026-12-21T07:58:29.123456789Z';

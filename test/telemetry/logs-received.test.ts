@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { LINE_CHARS_MAX, type ReceivedEvent } from '#src/telemetry/logs/line.ts';
+import { keepReceived } from '#src/telemetry/logs/received.ts';
 import { openHistory, type History } from '#src/telemetry/logs/store/history.ts';
 import { searchHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
-import { keepReceived } from '#src/telemetry/logs/logs.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 1);
 const LIMITS = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };

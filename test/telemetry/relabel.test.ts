@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
-import { md5, relabeler } from '#src/telemetry/relabel.ts';
+import { md5 } from '#src/telemetry/md5.ts';
+import { relabeler } from '#src/telemetry/relabel.ts';
 
 test('MD5 of texts of all lengths around a block', (t) => {
   for (let length = 0; length < 200; length += 1) {

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { openSpans, type Span } from '#src/telemetry/traces/traces.ts';
+import type { Span } from '#src/telemetry/traces/span.ts';
+import { openSpans } from '#src/telemetry/traces/store.ts';
 
 test('spans that cannot be kept do not keep out those that follow', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));

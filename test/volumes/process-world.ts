@@ -10,7 +10,7 @@ import { MEMORY_SETTINGS } from '#src/cli/local/processes.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { SMALL_FLAGS } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createPluginCalls } from '#src/drivers/plugins/answers.ts';
+import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { VolumeState } from '#src/volumes/process/control.ts';
 import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';

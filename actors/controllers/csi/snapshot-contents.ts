@@ -19,7 +19,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { exactInteger } from '#src/base/strict-json.ts';
+import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStored } from '../pod-writes.ts';

@@ -1,5 +1,5 @@
 /** Converts JSON to values and back. Objects are wrapped, not copied, so that unread members cost nothing. */
-import { exactInteger } from '#src/base/strict-json.ts';
+import { exactInteger } from '#src/base/exact-integers.ts';
 import { CelFailure, CelMap, Duration, keyOf, kindOf, Optional, Timestamp, Uint, type CelValue } from './values.ts';
 import { parseDuration, parseTimestamp, textOfDuration, textOfTimestamp } from './time.ts';
 import type { CelType, ObjectType, CallContext } from './check.ts';

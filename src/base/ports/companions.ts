@@ -41,35 +41,3 @@ export interface Companions {
   /** The whole path of the folder that a companion with these needs gets. */
   folder(name: string): string;
 }
-
-/** The process beside a node that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
-export interface VolumeProcessLink {
-  send(message: object): void;
-  /** The process goes on. */
-  close(): void;
-}
-
-/** Some content of a volume. Offset and length are multiples of 4096. */
-export interface Piece {
-  offset: number;
-  bytes: Uint8Array;
-}
-
-export interface VolumeProcess {
-  /** What a process says that was started by this program, and the command that starts one: after an upgrade it takes over. */
-  readonly program: { id: string; command: readonly string[] };
-  /**
-   * Connects to the process of this node, and starts it if there is none. `closed` is called once, when the process is gone. Faults:
-   * VOLUME_PROCESS, with what this machine lacks.
-   */
-  connect(on: { message: (message: unknown) => void; closed: () => void }): Promise<VolumeProcessLink>;
-  /**
-   * Asks for work with the content of volumes (src/volumes/process/cuts.ts): takes and gives pieces, and returns the result. Who reads slowly
-   * slows it down. Faults: those of the work; VOLUME_PROCESS when the process is not there, or ends meanwhile.
-   */
-  exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;
-  /** Free bytes of the disk with the copies. */
-  freeBytes(): number;
-  /** Whether the data file of this node's copy is on the disk right now. */
-  hasCopy(id: string): boolean;
-}

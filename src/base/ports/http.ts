@@ -2,6 +2,7 @@
  * HTTP server and client. TLS ends in the driver, which hands on the verified client
  * certificate. One request is one HttpExchange, whatever the HTTP version.
  */
+
 export type HttpHeaders = Record<string, string>;
 
 /** Separates the values of a repeated header of impersonation; no value contains it. */
@@ -194,41 +195,4 @@ export interface Http {
   fetch(options: HttpFetchOptions): Promise<HttpFetchResult>;
   /** Resolves with the head, for which `timeoutMs` counts. Faults: those of `fetch`. */
   open(options: HttpOpenOptions): Promise<HttpAnswer>;
-}
-
-// Signatures by the keys that other issuers of tokens publish (RFC 7517). A port, because the runtime verifies them.
-
-/** The algorithms that kube-apiserver knows (--oidc-signing-algs). None is symmetric: the keys are public. */
-export const WEB_ALGORITHMS = [
-  'RS256',
-  'RS384',
-  'RS512',
-  'ES256',
-  'ES384',
-  'ES512',
-  'PS256',
-  'PS384',
-  'PS512',
-] as const;
-export type WebAlgorithm = (typeof WEB_ALGORITHMS)[number];
-
-/** One entry of a key set. */
-export type WebKey = Readonly<Record<string, unknown>>;
-
-export interface WebKeys {
-  /** False also for a key that does not fit the algorithm, or is none. */
-  verify(key: WebKey, algorithm: WebAlgorithm, bytes: Uint8Array, signature: Uint8Array): boolean;
-}
-
-/** Passes TCP connections on, unread: TLS stays between the client and the server behind. Real: drivers/companions.ts. */
-export interface Relay {
-  /**
-   * Listens at a place of this machine. `targets` gives HOST:PORT of those that answer now, the best first; a connection whose
-   * target is no longer among them is cut, so that its client dials again. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE.
-   */
-  listen(place: { host: string; port: number }, targets: () => readonly string[]): Promise<RelayListener>;
-}
-
-export interface RelayListener {
-  close(): void;
 }

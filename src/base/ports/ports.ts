@@ -5,17 +5,23 @@
  * Read next: clock.ts, disk.ts, transport.ts, http.ts, transport.ts, runtime.ts, volumes.ts,
  * dataplane.ts.
  */
-import type { Acme, Prober } from './prober.ts';
+import type { Acme } from './acme.ts';
+import type { Datagrams } from './datagrams.ts';
+import type { Policies } from './policies.ts';
+import type { Prober } from './prober.ts';
 import type { Clock, Log, Random } from './clock.ts';
-import type { Companions, VolumeProcess } from './companions.ts';
+import type { Companions } from './companions.ts';
+import type { Relay } from './relay.ts';
 import type { ContainerLogs, Runtime } from './runtime.ts';
 import type { Crypto } from './crypto.ts';
-import type { Datagrams, Transport } from './transport.ts';
+import type { Transport } from './transport.ts';
 import type { Dataplane } from './dataplane.ts';
 import type { Disk } from './disk.ts';
-import type { Http, Relay, WebKeys } from './http.ts';
-import type { Plugins, Policies } from './plugins.ts';
+import type { Http } from './http.ts';
+import type { Plugins } from './plugins.ts';
+import type { VolumeProcess } from './volume-process.ts';
 import type { Volumes } from './volumes.ts';
+import type { WebKeys } from './web-keys.ts';
 
 /** Everything a node is given; the composition root takes nothing else but its config. */
 export interface Ports {

@@ -7,20 +7,12 @@
  * Read next: frames.ts (the bytes, compression).
  */
 import { messageOf } from '#src/base/fault.ts';
-import {
-  encodeFrame,
-  FrameReader,
-  SETTING_INITIAL_WINDOW_SIZE,
-  STATUS,
-  HeaderReader,
-  HeaderWriter,
-  malformed,
-  type Frame,
-  type Headers,
-} from './frames.ts';
-import { INITIAL_WINDOW_BYTES, SendWindow, WINDOW_BYTES_MAX, Stream, type SpdyStream } from './stream.ts';
+import { encodeFrame, type Frame, FrameReader, SETTING_INITIAL_WINDOW_SIZE, STATUS } from './frames.ts';
+import { HeaderReader, type Headers, HeaderWriter, malformed } from './header-block.ts';
+import { INITIAL_WINDOW_BYTES, SendWindow, WINDOW_BYTES_MAX } from './send-window.ts';
+import { type SpdyStream, Stream } from './stream.ts';
 
-export type { Headers } from './frames.ts';
+export type { Headers } from './header-block.ts';
 export type { SpdyStream } from './stream.ts';
 
 /** Streams that may be open at the same time; a port-forward needs two for each of its connections. */

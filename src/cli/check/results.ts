@@ -1,5 +1,5 @@
 /** The results of `kontiki check`, and their table. Pure. */
-import { tableOf } from '../usage.ts';
+import { tableOf } from '../help.ts';
 
 export type Result = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
 

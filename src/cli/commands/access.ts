@@ -1,10 +1,11 @@
 /** `kontiki access`: makes, lists and withdraws kubeconfigs, of administrators and of people with a role. */
 import { readFileSync } from 'node:fs';
 import { kubeconfigText, type AccessView } from '#src/cluster/access.ts';
-import { serversIn, type Credentials } from '#src/host/output-file.ts';
+import { type Credentials, serversIn } from '#src/host/kubeconfig-file.ts';
+import { tableOf } from '../help.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError, type Flags } from '../usage.ts';
+import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { secondsOf } from './token.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 import { runsProcesses } from '#src/api/isolation.ts';

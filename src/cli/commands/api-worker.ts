@@ -1,10 +1,11 @@
 /** `kontiki api-worker`: serves the API of a server on another core. The server starts it and speaks with it over a socket of their own. */
 import type { Connection } from '#src/base/ports/http.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPassage } from '#src/drivers/http/passage.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
 import { messageOf } from '#src/base/fault.ts';

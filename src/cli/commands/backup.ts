@@ -2,9 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Listed } from '#src/node/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
-import { bestFirst, describeBackups, scheduledBackups, askNewer, type Backups } from '../local/admin.ts';
+import { tableOf } from '../help.ts';
+import { askNewer, bestFirst } from '../local/admin.ts';
+import { type Backups, describeBackups, scheduledBackups } from '../local/backups.ts';
 import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
 
 const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;

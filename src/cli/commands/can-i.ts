@@ -3,14 +3,12 @@
  * server judges; this command only asks, with the rights of the caller.
  */
 import { KINDS } from '#src/api/kinds.ts';
-import type { SelfSubjectAccessReview, SelfSubjectReview, PolicyRule } from '#src/api/objects/access.ts';
+import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
 import { isFault } from '#src/base/fault.ts';
 import { layoutOf } from '../local/layout.ts';
 import { kubeconfigsOf, openKubeconfig, type UserApi } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag, UsageError, type FlagTable } from '../usage.ts';
-import type { ObjectMeta } from '#src/api/object.ts';
-import { holdsUrl } from '#src/server/registry/authorize.ts';
-import { ruleAllows } from '#src/server/registry/rbac.ts';
+import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
+import { type Asked, type NamedRole, remedyFor } from './missing-binding.ts';
 
 const ACCESS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const SELF = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -157,110 +155,4 @@ async function rolesAt(api: UserApi, path: string): Promise<NamedRole[]> {
     if (isFault(error, 'CLI_REFUSED')) return [];
     throw error;
   }
-}
-
-/** The shortest way to give a user a right that is missing: a binding of a role that exists, or a role for exactly this. Pure. */
-
-type Asked =
-  | { verb: string; path: string }
-  | {
-      verb: string;
-      resource: string;
-      group: string;
-      subresource?: string | undefined;
-      namespace?: string | undefined;
-      name?: string | undefined;
-    };
-
-export interface NamedRole {
-  metadata: ObjectMeta;
-  rules?: PolicyRule[] | null;
-}
-
-const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
-
-/** Lines for people; the commands among them can be typed as they stand. */
-export function remedyFor(
-  { user }: { user: string; groups: readonly string[] },
-  asked: Asked,
-  roles: readonly NamedRole[],
-): string[] {
-  const what = 'path' in asked ? `${asked.verb} ${asked.path}` : `${asked.verb} ${fullNameOf(asked)}`;
-  const namespace = 'path' in asked ? undefined : asked.namespace;
-  const place = namespace === undefined ? '' : ` --namespace=${quoted(namespace)}`;
-  const binding = namespace === undefined ? 'clusterrolebinding' : 'rolebinding';
-  const subject = subjectFlag(user);
-  const name = bindingName(user, asked);
-  const bind = (role: string): string => `kubectl create ${binding} ${name} ${role} ${subject}${place}`;
-  const found = narrowest(asked, roles);
-  const own = namespace === undefined ? 'clusterrole' : 'role';
-  const isKnown = 'path' in asked || !UNKNOWN.includes(asked.resource);
-  const create = isKnown ? `kubectl create ${own} ${name} ${ruleFlags(asked)}${place}` : clusterRoleOf(name, asked);
-  const exact = [create, bind(`--${own}=${name}`)];
-  const lines = [`no role that "${user}" has allows ${what}${namespace === undefined ? '' : ` in ${namespace}`}`];
-  if (found === undefined) return [...lines, 'this gives exactly that:', ...exact];
-  const kind = found.metadata.namespace === undefined ? 'clusterrole' : 'role';
-  const existing = bind(`--${kind}=${quoted(found.metadata.name ?? '')}`);
-  return [...lines, 'a role that exists has it, with other rights:', existing, 'these give exactly that:', ...exact];
-}
-
-/** The role with the fewest rights that holds it. One that allows everything is no advice. */
-function narrowest(asked: Asked, roles: readonly NamedRole[]): NamedRole | undefined {
-  const holds = (rule: PolicyRule): boolean => {
-    if ('path' in asked)
-      return rule.verbs.includes(asked.verb) && rule.nonResourceURLs?.some((own) => holdsUrl(own, asked.path)) === true;
-    const { verb, name, subresource, resource, group } = asked;
-    return ruleAllows(rule, { verb, name, subresource, resource: { group, version: '', resource } });
-  };
-  return roles
-    .filter(({ metadata, rules }) => metadata.name?.startsWith('system:') !== true && rules?.some(holds))
-    .filter(({ rules }) => rules?.some(isEverything) !== true)
-    .toSorted((a, b) => rightsIn(a) - rightsIn(b))[0];
-}
-
-const isEverything = ({ verbs, resources = [] }: PolicyRule): boolean => verbs.includes('*') && resources.includes('*');
-
-const rightsIn = ({ rules }: NamedRole): number =>
-  (rules ?? []).reduce(
-    (sum, { verbs, resources = [], nonResourceURLs = [] }) =>
-      sum + verbs.length * (resources.length + nonResourceURLs.length),
-    0,
-  );
-
-function ruleFlags(asked: Asked): string {
-  const verb = `--verb=${quoted(asked.verb)}`;
-  if ('path' in asked) return `${verb} --non-resource-url=${quoted(asked.path)}`;
-  const only = asked.name === undefined ? '' : ` --resource-name=${quoted(asked.name)}`;
-  return `${verb} --resource=${quoted(fullNameOf(asked))}${only}`;
-}
-
-/** Resources for which kubectl makes no role, since no API server has objects of them. */
-const UNKNOWN = ['uids', 'signers'];
-
-function clusterRoleOf(name: string, { verb, group, resource, name: only }: Exclude<Asked, { path: string }>): string {
-  const names = only === undefined ? {} : { resourceNames: [only] };
-  const rules = [{ apiGroups: [group], resources: [resource], ...names, verbs: [verb] }];
-  const role = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole', metadata: { name }, rules };
-  return `echo ${quoted(JSON.stringify(role))} | kubectl apply -f -`;
-}
-
-function fullNameOf({ resource, group, subresource }: Exclude<Asked, { path: string }>): string {
-  return `${resource}${group === '' ? '' : `.${group}`}${subresource === undefined ? '' : `/${subresource}`}`;
-}
-
-function subjectFlag(user: string): string {
-  const [, namespace, name] = ACCOUNT.exec(user) ?? [];
-  return name === undefined ? `--user=${quoted(user)}` : `--serviceaccount=${quoted(`${namespace}:${name}`)}`;
-}
-
-/** `jane-get-pods`, for roles and bindings, as a name that the API takes. */
-function bindingName(user: string, asked: Asked): string {
-  const what = 'path' in asked ? [asked.path] : [asked.resource, asked.subresource ?? ''];
-  const words = [user.replace(/^system:serviceaccount:/, ''), asked.verb, ...what].join('-').toLowerCase();
-  return words.replace(/[^a-z0-9]+/g, '-').replace(/^-|-$/g, '');
-}
-
-/** A word for the shell, in quotes where it needs them. */
-function quoted(word: string): string {
-  return /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

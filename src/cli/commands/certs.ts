@@ -3,9 +3,10 @@ import type { OwnKeyView } from '#src/cluster/own-key-rotation.ts';
 import { OWN_KEY_NAME, ROTATED, type Rotated } from '#src/cluster/own-key.ts';
 import { TRUST_NAMES, type TrustName } from '#src/cluster/pki.ts';
 import type { CertificatesView, RootView } from '#src/cluster/rotator.ts';
+import { tableOf } from '../help.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError, type Flags } from '../usage.ts';
+import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/certificates';

@@ -1,13 +1,13 @@
 /** `kontiki completion bash|zsh|fish`: prints what a shell needs to complete the words of `kontiki`. */
+import { bashCompletion } from '../completion/bash.ts';
 import {
-  bashCompletion,
+  type CommandTold,
+  type Offer,
   quoted as posixQuoted,
   tasksOf,
   valueOffer,
-  waysOf,
-  type CommandTold,
-  type Offer,
   type Way,
+  waysOf,
 } from '../completion/ways.ts';
 import { zshCompletion } from '../completion/zsh.ts';
 import { readFlags, taskOf } from '../usage.ts';

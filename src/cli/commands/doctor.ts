@@ -2,15 +2,15 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
-import type { Examination } from '#src/node/overview.ts';
+import type { Examination } from '#src/node/examination.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
+import { agentStatusIn } from '../local/agent-status.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
-import { findingLines, gathered, hasErrors } from '../machine/preflight.ts';
+import { findingLines, gathered, hasErrors } from '../machine/findings.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { healthFindings } from '#src/node/health/findings.ts';
-import { agentStatusIn } from '../local/processes.ts';
 import { clusterStatus, type ClusterStatus } from './status.ts';
 
 /** For all members, several at a time, each of which has some seconds. */

@@ -1,15 +1,16 @@
 /** `kontiki down`: ends the nodes of a local cluster, or the one node of a data directory, and removes what they have left. */
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { noteDown, endProcess, runningPid, startTimeOf } from '../local/processes.ts';
-import { layoutOf, readShape, type Layout } from '../local/layout.ts';
+import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { removeRemains } from '../local/remains.ts';
 import { stopUnit, unitOf } from '#src/host/supervisor.ts';
+import { noteDown } from '../local/ended.ts';
+import { type Layout, layoutOf, readShape } from '../local/layout.ts';
+import { endProcess, runningPid, startTimeOf } from '../local/processes.ts';
+import { removeRemains } from '../local/remains.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
-import { readFileSync } from 'node:fs';
+import { endsContainer } from './own-container.ts';
 
 export const STOP_GRACE_MS = 20_000;
 /** The exit code of a command that Ctrl-C has ended. */
@@ -120,40 +121,4 @@ async function hasEnded(pid: number, started: string, withinMs: number): Promise
     await sleep(POLL_MS);
   }
   return true;
-}
-
-/** A node that is the main process of its container: when it ends, the container ends, and with it every command in it. */
-
-/** Programs that container engines start as the first process, to end processes without a parent: `docker run --init`. */
-const INITS = new Set(['docker-init', 'tini', 'catatonit', 'dumb-init']);
-/** The parent of a container's first process, seen with `docker run --pid host`. */
-const SHIM = 'containerd-shim';
-
-/** A file of a process; empty when it has ended. */
-function fileOf(pid: number, name: string): string {
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  } catch {
-    return '';
-  }
-}
-
-/** The words with which a process was started. */
-const wordsOf = (pid: number): string[] => fileOf(pid, 'cmdline').split('\0').slice(0, -1);
-
-/** Whether the end of this process, which is a node, ends the container in which this command runs. */
-function endsContainer(pid: number): boolean {
-  const parent = Number(/^PPid:\s+(\d+)$/m.exec(fileOf(pid, 'status'))?.[1]);
-  return pid === 1 || isMainOf(wordsOf(parent), wordsOf(pid));
-}
-
-/** `first` are the words of the node's parent. A node that a shell in the container has started is not the main process. */
-export function isMainOf([program = '', ...first]: readonly string[], node: readonly string[]): boolean {
-  if (basename(program).startsWith(SHIM)) return true;
-  if (!INITS.has(basename(program))) return false;
-  // It runs the script `kontiki`, which becomes the node with the same words behind it.
-  const given = first.slice(first.indexOf('--') + 2);
-  return (
-    given.length > 0 && node.length > given.length && given.every((word, at) => word === node.at(at - given.length))
-  );
 }

@@ -1,15 +1,16 @@
 /** `kontiki federation witness`: a process whose vote decides between two clusters. It runs in the foreground until it is stopped. */
 import { resolve } from 'node:path';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { startWitness } from '#src/federation/witness.ts';
-import { versionOf } from '#src/node/options.ts';
 import { type Flags } from '../usage.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { versionOf } from '#src/node/version.ts';
 
 export async function runWitness(flags: Flags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);

@@ -1,23 +1,15 @@
 /** `kontiki federation`: begins a federation of clusters, lets others in, shows it and leaves it. */
-import type { FederationStatus } from '#src/federation/own-records.ts';
+import { succeed } from '#src/federation/relay/succession.ts';
+import type { ToRelay } from '#src/federation/services/relay-table.ts';
+import type { FederationStatus } from '#src/federation/status.ts';
 import type { Accepted } from '#src/federation/workloads/accepts.ts';
+import { tableOf } from '../help.ts';
 import { askAny, bestFirst } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster, type Shape } from '../local/layout.ts';
 import { asTyped } from '../self.ts';
-import {
-  tableOf,
-  DATA_FLAG,
-  JSON_FLAG,
-  readFlags,
-  taskOf,
-  textFlag,
-  UsageError,
-  type Flags,
-  type FlagTable,
-} from '../usage.ts';
+import { DATA_FLAG, type Flags, type FlagTable, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { secondsOf } from './token.ts';
-import { succeed, Relay } from '#src/federation/relay/relay.ts';
-import type { ToRelay } from '#src/federation/services/exports.ts';
+import { Relay } from '#src/federation/relay/relay.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { messageOf } from '#src/base/fault.ts';
 

@@ -5,9 +5,10 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import type { Delivery, NodeImages } from '#src/kubelet/images.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { tableOf } from '../help.ts';
 import { askAny, bestFirst, readCredentials } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
 
 export const LIST_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const GIVE_FLAGS = LIST_FLAGS;

@@ -1,6 +1,6 @@
 /** `kontiki ingress`: the proxy for traffic from outside. Its node starts it and speaks with it over a socket of their own. */
 import type { Server } from 'node:net';
-import type { ToProxy } from '#src/network/ingress/announce.ts';
+import type { ToProxy } from '#src/network/ingress/messages.ts';
 import type { ToHelper } from '#src/network/ingress/process/crew.ts';
 import { createHelper, type Helper } from '#src/network/ingress/process/helper.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';

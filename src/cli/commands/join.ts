@@ -4,12 +4,13 @@ import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/findings.ts';
 import { layoutOf } from '../local/layout.ts';
 import { joinAnew } from '../machine/anew.ts';
-import { startMachine, settingsFor } from '../machine/machine.ts';
+import { settingsFor, startMachine } from '../machine/machine.ts';
 import { asTyped } from '../self.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
   DATA_FLAG,
+  type Flags,
   hostFlag,
   portFlags,
   readFlags,
@@ -17,10 +18,8 @@ import {
   RUNTIMES,
   textFlag,
   UsageError,
-  type Flags,
 } from '../usage.ts';
-import { createSocket } from 'node:dgram';
-import { hostname } from 'node:os';
+import { addressTowards, ownName } from './own-address.ts';
 
 const API_PORT = 6443;
 
@@ -90,26 +89,4 @@ export function targetIn(target: string): { token: string; host: string; port: n
       ),
     );
   return { token, host, port: Number(port) };
-}
-
-/** The address of this machine as another one sees it, and its name. */
-
-/** The address that the kernel takes as the source of packets to that host; nothing is sent. Undefined when no route leads there. */
-export async function addressTowards(host: string): Promise<string | undefined> {
-  return await new Promise((resolve) => {
-    const socket = createSocket('udp4');
-    const end = (address?: string): void => {
-      socket.close();
-      resolve(address);
-    };
-    socket.once('error', () => end());
-    // Any port will do.
-    socket.connect(9, host, () => end(socket.address().address));
-  });
-}
-
-/** The first label of the host's name, as a name for its node. */
-export function ownName(name = hostname()): string {
-  const label = (name.split('.')[0] ?? '').toLowerCase().replaceAll(/[^a-z0-9-]/g, '-');
-  return label.slice(0, 63).replaceAll(/^-+|-+$/g, '');
 }

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { fetchOnce } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
 import { readCredentials, reasonOf } from '../local/admin.ts';
-import { contextsIn, withCurrent, type Context } from '#src/host/output-file.ts';
+import { type Context, contextsIn, withCurrent } from '#src/host/kubeconfig-file.ts';
 import { layoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';

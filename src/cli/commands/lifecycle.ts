@@ -1,8 +1,8 @@
 /** `kontiki start`, `stop` and `kill-leader`: starts, stops and kills single nodes of a local cluster. */
+import { hasData, prepareToJoin } from '../local/rejoin.ts';
 import { STOP_GRACE_MS } from './down.ts';
 import { layoutOf, nodeOf, readShape, readCluster, type Layout, type Shape, type ShapeNode } from '../local/layout.ts';
 import { endProcess, runningPid, spawnServer, waitFor, logTail } from '../local/processes.ts';
-import { hasData, prepareToJoin } from '../local/first-start.ts';
 import { identityIn, putAside } from '../machine/anew.ts';
 import { KONTIKI } from '../self.ts';
 import { clusterStatus, removedText } from './status.ts';

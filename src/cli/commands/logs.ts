@@ -1,7 +1,8 @@
 /** `kontiki logs --search timeout -l app=web --since 2h`: lines of containers on all nodes, with what happened to their Pods. */
 import type { HttpAnswer } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { LINES_DEFAULT, type LogEntry } from '#src/telemetry/log-questions.ts';
+import type { LogEntry } from '#src/telemetry/log-entries.ts';
+import { LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { askAny, openAny } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { askerOf } from '../local/user-kubeconfig.ts';

@@ -5,10 +5,12 @@
 import type { MemberAction } from '#src/cluster/operations.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
-import { askAny, askNode, bestFirst, noAnswer, readCredentials, viewOf, type View } from '../local/admin.ts';
+import { tableOf } from '../help.ts';
+import { askAny, askNode, bestFirst, noAnswer, readCredentials } from '../local/admin.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
+import { type View, viewOf } from '../local/view.ts';
 import { asTyped } from '../self.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, type Flags } from '../usage.ts';
+import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
 
 const CHANGE_TIMEOUT_MS = 20_000;
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };

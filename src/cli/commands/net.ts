@@ -14,7 +14,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { secretsOf } from '#src/network/ingress/annotations.ts';
-import { classNameOf, isOurs } from '#src/network/ingress/stock.ts';
+import { classNameOf, isOurs } from '#src/network/ingress/classes.ts';
 import { joined } from '#src/network/ingress/route.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
 import { explainUrl, type Described, type UrlVerdict } from '#src/dashboard/why/urls.ts';

@@ -2,28 +2,24 @@
  * The settings of one node, from a file or from flags, as `parseNodeConfig` takes them. Files that the settings name (the join
  * token, the audit policy) are read here, because a node opens no files by itself.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { readSettings, readTextFile } from '#src/host/user-files.ts';
+import type { Form } from '../help.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
+  type Flags,
+  type FlagTable,
   integerFlag,
   RUNTIME_FLAG,
   RUNTIMES,
   textFlag,
   UsageError,
-  hostFlag,
-  portFlags,
-  type Form,
-  type Flags,
-  type FlagTable,
 } from '../usage.ts';
-import { credentialsIn } from '../local/user-kubeconfig.ts';
-import { isLoopbackAddress } from '#src/cluster/findings.ts';
-import { isHost } from '#src/node/addresses.ts';
-import { API_ADDRESS, PEER_ADDRESS } from '#src/host/cluster-files.ts';
-import { readSettings, readTextFile } from '#src/host/user-files.ts';
+import { withAccessFiles } from './access-files.ts';
+import { addressFlags } from './kept-address.ts';
 
 const DATA = { type: 'string', value: 'DIR', meaning: 'needed: where this node keeps its state' } as const;
 const LOG_FILE = {
@@ -196,125 +192,5 @@ function withAuditPolicy(settings: unknown, flags: Flags): unknown {
       ...set,
       policy: readSettings(file, flag === '' ? `setting 'audit.policyFile':` : 'the audit policy'),
     },
-  };
-}
-
-/** Replaces the files that the settings `authentication` and `authorization` name by what is in them. */
-
-type Fields = Record<string, unknown>;
-
-/** What is wrong with the other settings is told later, by those who know them. Faults: CONFIG_INVALID. */
-function withAccessFiles(settings: unknown): unknown {
-  const caFile = inlined(settings, ['authentication', 'oidc', 'caFile'], 'a PEM file with the authority', (file) => ({
-    authorityPem: readTextFile(file),
-  }));
-  const secret = inlined(
-    caFile,
-    ['authentication', 'oidc', 'clientSecretFile'],
-    "a file with the client's secret",
-    (file) => ({ clientSecret: readTextFile(file).trim() }),
-  );
-  return ['authentication', 'authorization'].reduce<unknown>(
-    (all, section) =>
-      inlined(all, [section, 'webhook', 'kubeconfigFile'], 'a kubeconfig that names the webhook', (file) => ({
-        server: reviewServerIn(file),
-      })),
-    secret,
-  );
-}
-
-function reviewServerIn(file: string): object {
-  const { server, token, authorityPem, certificatePem, privateKeyPem } = credentialsIn(file);
-  if (!server.startsWith('https://')) throw new Error(`its server ${JSON.stringify(server)} is no https:// address`);
-  const all = { url: server, token, authorityPem, certificatePem, privateKeyPem };
-  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
-}
-
-function inlined(
-  settings: unknown,
-  [section, part, name]: readonly [string, string, string],
-  want: string,
-  read: (file: string) => object,
-): unknown {
-  const outer = (settings as Record<string, Fields | undefined> | null)?.[section];
-  const inner = outer?.[part] as Fields | undefined;
-  const file = inner?.[name];
-  if (file === undefined) return settings;
-  const wrong = (why: string, error?: unknown): Fault => {
-    const field = `${section}.${part}.${name}`;
-    return new Fault('CONFIG_INVALID', `setting '${field}' is ${JSON.stringify(file)}; ${why}`, 'never', error);
-  };
-  if (typeof file !== 'string' || file === '') throw wrong(`it must be ${want}`);
-  const { [name]: _file, ...others } = inner ?? {};
-  try {
-    return { ...(settings as Fields), [section]: { ...outer, [part]: { ...others, ...read(file) } } };
-  } catch (error) {
-    throw wrong(`it must be ${want}: ${messageOf(error)}`, error);
-  }
-}
-
-/**
- * Reads the address of a node at its last start. A node that is started again without address flags keeps its address, so that
- * the others find it.
- */
-
-interface Place {
-  host: string;
-  port: number;
-}
-
-function placeIn(text: string | undefined): Place | undefined {
-  const [, host, port] = /^([^\s:]+):(\d{1,5})\s*$/.exec(text ?? '') ?? [];
-  return host !== undefined && isHost(host) ? { host, port: Number(port) } : undefined;
-}
-
-function textOf(file: string): string | undefined {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return undefined; // The node has never started, or an earlier release started it.
-  }
-}
-
-/** The address in identity.json, for a restored directory or one of an earlier release. */
-function toldByIdentity(data: string): Place | undefined {
-  try {
-    const {
-      nodeName,
-      member = nodeName,
-      peers,
-    } = JSON.parse(textOf(join(data, 'identity.json')) ?? '{}') as {
-      nodeName?: string;
-      member?: string;
-      peers?: Record<string, string>;
-    };
-    return placeIn(peers?.[member ?? '']);
-  } catch {
-    return undefined; // The start of the node reports what is wrong with the file.
-  }
-}
-
-/**
- * The address of the API, for a node of an earlier release that has moved since it joined. A loopback address there only means
- * that the node was started without --host, and the node returns to the address at which it joined.
- */
-const movedTo = (api: Place | undefined): Place | undefined =>
-  api && !isLoopbackAddress(`${api.host}:${api.port}`) ? api : undefined;
-
-/** The given address and ports; those that are not given, as at the last start. */
-export function addressFlags(flags: Flags, data: string): { host: string; port: number; peerPort: number } {
-  const api = placeIn(textOf(join(data, API_ADDRESS)));
-  const last = placeIn(textOf(join(data, PEER_ADDRESS)));
-  const first = toldByIdentity(data);
-  const peer = last ?? first;
-  const given = (name: string): boolean => flags.values[name] !== undefined;
-  const ports = portFlags(
-    given('port') || api === undefined ? flags : { ...flags, values: { ...flags.values, port: String(api.port) } },
-  );
-  const isSamePort = api === undefined || ports.port === api.port;
-  return {
-    host: given('host') ? hostFlag(flags) : ((last ?? movedTo(api) ?? first ?? api)?.host ?? hostFlag(flags)),
-    port: ports.port,
-    peerPort: given('peer-port') || !isSamePort ? ports.peerPort : (peer?.port ?? ports.peerPort),
   };
 }

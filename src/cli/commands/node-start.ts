@@ -1,7 +1,8 @@
 /** What `kontiki server` and `kontiki agent` read before their node starts. */
 import { join } from 'node:path';
-import { isThere, requireOwnAddresses } from '#src/host/cluster-files.ts';
+import { isThere } from '#src/host/cluster-files.ts';
 import { hostIpOf } from '#src/host/machine.ts';
+import { requireOwnAddresses } from '#src/host/own-addresses.ts';
 import type { HostOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { removeUsedToken } from '../machine/used-token.ts';

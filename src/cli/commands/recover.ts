@@ -4,26 +4,17 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import { type Identity, memberNameOf } from '#src/cluster/identity.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Identity } from '#src/cluster/identity.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
-import { nodeAddressOf } from '#src/kubelet/parts.ts';
-import { beginAnew, isDisputed, look, mostComplete, type Held } from '#src/node/recover.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import {
-  copyDurably,
-  openDirectory,
-  PODS_OF_LOST,
-  quietLog,
-  type OpenDirectory,
-  missingOf,
-} from '../local/data-directory.ts';
-import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError, tableOf } from '../usage.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { viewOf } from '../local/admin.ts';
-import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
+import { createRandom } from '#src/drivers/random.ts';
+import { nodeAddressOf } from '#src/kubelet/addresses.ts';
+import { beginAnew, type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
+import { copyDurably, type OpenDirectory, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
+import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
+import { leaderOf, QUORUM_LEFT, type Report, reportOf, tableIn } from './recover-report.ts';
 
 export const FLAGS = {
   use: { type: 'string', value: 'DIR', meaning: 'the directory that begins anew, instead of the most complete one' },
@@ -204,142 +195,4 @@ async function agreed(nodeName: string): Promise<boolean> {
   } finally {
     terminal.close();
   }
-}
-
-/**
- * Finds out whether the cluster of a stopped node still runs on other machines. Then no recovery from that node's data is needed.
- */
-
-/** The leader, found through the kubeconfig in the node's directory; undefined when none can be found from here. */
-async function leaderOf(directory: string, { clusterId }: Identity): Promise<string | undefined> {
-  const layout = layoutOf(directory);
-  if (!isThere(layout.kubeconfig)) return undefined;
-  try {
-    const { leader } = await viewOf(layout, readCluster(layout));
-    // A cluster that was restored from a backup accepts the same certificates.
-    return leader?.clusterId === clusterId ? leader.name : undefined;
-  } catch {
-    return undefined; // A damaged kubeconfig must not stand in the way of a recovery.
-  }
-}
-
-/** The most keys that are named when a damaged snapshot leaves them in doubt. */
-const DOUBTFUL_NAMED = 20;
-/** What the data directories hold that are left of a cluster, for `kontiki recover`. */
-const QUORUM_LEFT = 'a quorum of them is here: start them instead, and nothing is lost';
-
-/** One directory, as `--json` shows it. */
-interface Row {
-  directory: string;
-  node: string;
-  lastTerm: number;
-  lastIndex: number;
-  knownCommitted: number;
-  revision: number;
-  remark: string;
-}
-
-interface Report {
-  rows: Row[];
-  /** Sentences about what is there, and what is lost. */
-  lines: string[];
-  voters: string[];
-  /** Enough intact voters are here to continue without a recovery. */
-  isQuorum: boolean;
-}
-
-function tableIn({ rows }: Report): string {
-  return tableOf([
-    ['DIRECTORY', 'NODE', 'LAST TERM', 'LAST INDEX', 'KNOWN COMMITTED', 'REVISION', ''],
-    ...rows.map((row) => Object.values(row).map(String)),
-  ]);
-}
-
-/** What the directories hold, when `best` begins anew. */
-function reportOf(held: Held<OpenDirectory>[], unread: string[], best: Held): Report {
-  const lines: string[] = [];
-  const rows = held.map((one) => ({
-    directory: one.opened.path,
-    node: one.opened.identity.nodeName,
-    lastTerm: one.lastTerm,
-    lastIndex: one.lastIndex,
-    knownCommitted: one.found.hardState.commitIndex,
-    revision: one.store.revision,
-    remark: remarkOn(one, best),
-  }));
-  for (const { opened, found, damage } of held) {
-    if (found.trouble !== undefined) lines.push(`${opened.path}: ${found.trouble}`);
-    if (found.diverged !== undefined) lines.push(`${opened.path}: its state has ${found.diverged}`);
-    if (damage !== undefined) lines.push(`${opened.path}: its snapshot is damaged; ${inWords(damage)}`);
-  }
-  for (const line of unread) lines.push(`not readable: ${line}`);
-  const { lastIndex } = best;
-  const { configuration } = best.found;
-  // During a change of voters both groups must agree, and each may have entries that the other lacks.
-  const groups = [configuration?.voters ?? [], configuration?.votersOutgoing ?? []].filter(({ length }) => length > 0);
-  // An old copy of a directory does not replace the damaged one: it lacks what the node has promised since.
-  const ofMember = (id: string): Held[] => held.filter(({ opened }) => memberNameOf(opened.identity) === id);
-  const isHere = (id: string): boolean =>
-    ofMember(id).length > 0 &&
-    ofMember(id).every(({ found, damage }) => found.repairTo === undefined && damage === undefined);
-  const quorumOf = (group: readonly string[]): number => Math.floor(group.length / 2) + 1;
-  const known = best.found.sound === undefined ? ', as far as it can be read,' : '';
-  lines.push(
-    groups.length === 0
-      ? '\nwho the voters were cannot be read: writes may have been acknowledged that can be read nowhere here'
-      : `\nthe voters were${known} ${groups.map((group) => group.join(', ')).join(', changed from ')}`,
-  );
-  const absent = groups.find((group) => group.filter((id) => !isHere(id)).length >= quorumOf(group));
-  const isQuorum = groups.length > 0 && groups.every((group) => group.filter(isHere).length >= quorumOf(group));
-  if (isQuorum) {
-    lines.push(QUORUM_LEFT);
-  } else if (absent !== undefined) {
-    const away = absent.filter((id) => ofMember(id).length === 0);
-    const damaged = absent.filter((id) => ofMember(id).length > 0 && !isHere(id));
-    const who = [
-      ...(away.length > 0 ? [`${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} not here`] : []),
-      ...(damaged.length > 0 ? [`${damaged.join(', ')} ${damaged.length === 1 ? 'is' : 'are'} damaged`] : []),
-    ].join(', ');
-    lines.push(`${who}: writes may have been acknowledged that can be read nowhere here; those are lost`);
-  } else if (groups.length > 0) {
-    lines.push('every acknowledged write is on one of the nodes here');
-  }
-  for (const one of held)
-    if (one.lastIndex > lastIndex)
-      lines.push(`${one.lastIndex - lastIndex} entries that only ${one.opened.path} has are lost with this choice`);
-  // The most complete log contains every entry that any directory knows to be committed.
-  const committed = Math.max(...held.map((one) => one.found.hardState.commitIndex));
-  const uncertain = lastIndex - committed;
-  if (uncertain > 0)
-    lines.push(
-      `${uncertain === 1 ? 'one entry is' : `${uncertain} entries are`} kept without being known to be committed: clients may have been told nothing`,
-    );
-  return { rows, lines, voters: [...new Set(groups.flat())], isQuorum };
-}
-
-/** Describes what a damaged snapshot has lost. */
-function inWords({ lost, doubtful }: SnapshotDamage): string {
-  if (lost === 0 && doubtful.length === 0) return 'a byte is wrong and can be put right, nothing is lost';
-  const unread =
-    lost === undefined
-      ? 'its end is missing, with nobody knows how many records'
-      : lost === 0
-        ? 'every record can be read'
-        : `${lost === 1 ? 'one record' : `${lost} records`} cannot be read`;
-  if (doubtful.length === 0) return unread;
-  const named = doubtful.slice(0, DOUBTFUL_NAMED).join(', ');
-  const more = doubtful.length > DOUBTFUL_NAMED ? ` and ${doubtful.length - DOUBTFUL_NAMED} more` : '';
-  return `${unread}; look at these, which lie where the damage is: ${named}${more}`;
-}
-
-function remarkOn(one: Held, best: Held): string {
-  const { found, lastIndex, damage } = one;
-  const fewer = best.lastIndex - lastIndex;
-  return [
-    ...(one === best ? ['<- this one'] : []),
-    ...(fewer > 0 ? [`${fewer} ${fewer === 1 ? 'entry' : 'entries'} fewer`] : []),
-    ...(found.repairTo === undefined ? [] : [`damaged: ${missingOf(found)}`]),
-    ...(found.diverged === undefined ? [] : ['its state had diverged']),
-    ...(damage === undefined ? [] : ['its snapshot is damaged']),
-  ].join('; ');
 }

@@ -7,7 +7,7 @@ import { storeFrom } from '#src/node/rebuild.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import { explanationText, type Explanation } from '#src/dashboard/why/finding.ts';
-import { tableOf } from '../usage.ts';
+import { tableOf } from '../help.ts';
 
 /** Three nodes hold the state, their logs and decoded objects. */
 const MEMORY_FACTOR = 20;

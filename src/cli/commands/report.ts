@@ -1,6 +1,6 @@
 /** `kontiki report`: writes one archive for a bug report. It needs no running cluster. */
 import { gzipSync } from 'node:zlib';
-import { tarBytes, type TarEntry } from '#src/drivers/engines/demo-image.ts';
+import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { layoutOf } from '../local/layout.ts';
 import { contentsOf } from '../report/contents.ts';

@@ -13,9 +13,10 @@ import type { Plan } from '#src/node/backups/restore.ts';
 import type { Planned, Progress, RestoreRequest } from '#src/node/backups/restores.ts';
 import { readBackupKey } from '#src/node/backup-key.ts';
 import { Fault } from '#src/base/fault.ts';
+import { tableOf } from '../help.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { askNewer } from '../local/admin.ts';
-import { tableOf, DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
+import { DATA_FLAG, type Flags, integerFlag, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
 import { asTyped } from '../self.ts';
 import type { OwnKeys } from '#src/cluster/identity.ts';
 

@@ -4,10 +4,11 @@ import type { SealingReport } from '#src/server/registry/sealing/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
+import { tableOf } from '../help.ts';
 import { askAny } from '../local/admin.ts';
 import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
 import { asTyped } from '../self.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
 
 const TIMEOUT_MS = 20_000;
 const PATH = '/cluster/v1/secrets';

@@ -5,25 +5,26 @@ import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { stringify } from 'yaml';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { keysAt } from '#src/cluster/own-key.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { keysAt } from '#src/cluster/own-key.ts';
-import { backupChunks, openBackup, type OpenBackup, type BackupHeader } from '#src/node/backup.ts';
-import { backupKeyId, backupKeyText, readBackupKey } from '#src/node/backup-key.ts';
-import { isNodeName, NODE_NAME } from '#src/node/config.ts';
-import { rebuild, storeFrom } from '#src/node/rebuild.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
-import { committedIn, endOf, readLog, storeOf, type ReadLog } from '#src/node/recover.ts';
-import { missingOf, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { lockedKeys, readUnlocked } from '#src/host/locked-keys.ts';
-import { outputTo, writeOutput, type Write } from '#src/host/output-file.ts';
+import { GIT_IGNORE, ignoreDirectory } from '#src/host/git-ignore.ts';
+import { lockedKeys } from '#src/host/locked-keys.ts';
+import { outputTo, type Write, writeOutput } from '#src/host/output-file.ts';
+import { backupKeyId, backupKeyText, readBackupKey } from '#src/node/backup-key.ts';
+import { backupChunks, type OpenBackup, openBackup } from '#src/node/backup.ts';
+import { isNodeName, NODE_NAME } from '#src/node/config.ts';
+import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/leftover.ts';
+import { rebuild, storeFrom } from '#src/node/rebuild.ts';
+import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
+import { missingOf, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
+import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
 import { layoutOfMachine, settingsFor } from '../machine/machine.ts';
 import { asTyped, KONTIKI } from '../self.ts';
-import { keyOfCluster } from './secrets.ts';
 import {
   ADDRESS_FLAGS,
   DATA_FLAG,
@@ -36,7 +37,8 @@ import {
   textFlag,
   UsageError,
 } from '../usage.ts';
-import { GIT_IGNORE, ignoreDirectory } from '#src/host/git-ignore.ts';
+import { keyForBackup, saveBackupKey } from './backup-keys.ts';
+import { keyOfCluster } from './secrets.ts';
 
 const SAVE_TIMEOUT_MS = 10_000;
 const REFUSAL_LENGTH_MAX = 500;
@@ -328,49 +330,4 @@ async function restore(args: string[]): Promise<number> {
     }
     return 0;
   });
-}
-
-/** The file with the key of a backup: beside the backup, with the name of that and `.key`. */
-
-const SUFFIX = '.key';
-
-/** Returns the path. Faults: CLI_FILE_EXISTS when a file with another key is there. */
-export async function saveBackupKey(backup: string, key: string): Promise<string> {
-  const path = `${backup}${SUFFIX}`;
-  if (!isThere(path)) await writeOutput(path, key, { isSecret: true });
-  // The key of an earlier backup is the same, also of a cluster from which this one was restored.
-  else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
-    const next = "move it away, then 'kontiki secrets key FILE' writes that of this backup";
-    throw new Fault('CLI_FILE_EXISTS', `the backup is saved, but ${path} is there with another key; ${next}`, 'never');
-  }
-  return path;
-}
-
-/** Faults: BACKUP_KEY, KEY_FILE. */
-const keyIn = (path: string, keyId?: string): string =>
-  readBackupKey(new TextDecoder().decode(readUnlocked(path, createCrypto())), path, keyId);
-
-function isSameKey(path: string, key: string): boolean {
-  try {
-    return keyIn(path) === readBackupKey(key, path);
-  } catch (error) {
-    if (isFault(error)) return false; // The file is something else.
-    throw error;
-  }
-}
-
-/** `given`: the file that the operator names, or ''. Faults: BACKUP_KEY, KEY_FILE. */
-export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader, given: string): string {
-  const path = given === '' ? `${backup}${SUFFIX}` : resolve(given);
-  const where =
-    `name it with --key FILE: 'snapshot save' wrote it to a file that ends with ${SUFFIX}, 'kontiki secrets key FILE' writes it ` +
-    `while the cluster runs, and pki.json in the data directory of each member of cluster ${clusterId} has it, too`;
-  if (!isThere(path) || statSync(path).isDirectory())
-    throw new Fault('BACKUP_KEY', `the backup is encrypted, and ${path} is no file with its key; ${where}`, 'never');
-  const key = keyIn(path, keyId);
-  if (backupKeyId(key) !== keyId) {
-    const why = 'has another key than this backup: that of another cluster, or of another time';
-    throw new Fault('BACKUP_KEY', `${path} ${why}; ${where}`, 'never');
-  }
-  return key;
 }

@@ -1,32 +1,27 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
+import { problemText } from '#src/base/problems.ts';
 import { poorLinksOf } from '#src/cluster/findings.ts';
 import { lastRemoved, nodeOf, presentMember } from '#src/cluster/record-data.ts';
 import { slowDisksOf } from '#src/cluster/slow-leader.ts';
 import { NO_LEADER } from '#src/cluster/survival.ts';
 import { listOf, LIVE_MS } from '#src/cluster/voters.ts';
-import type { AgentView } from '#src/node/agents.ts';
-import type { NodeStatus } from '#src/node/node.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import {
-  noAnswer,
-  askNode,
-  readCredentials,
-  describeBackups,
-  scheduledBackups,
-  settingsTwice,
-  viewOf,
-  type View,
-} from '../local/admin.ts';
-import { agentStatusIn, tellAgentStatus, runningPid } from '../local/processes.ts';
-import { addressOf, layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
+import { readProblemsFile } from '#src/host/problems-file.ts';
+import type { AgentView } from '#src/node/agents.ts';
+import { isStateOfMember } from '#src/node/health/health.ts';
+import type { NodeStatus } from '#src/node/node.ts';
+import { tableOf } from '../help.ts';
+import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
+import { agentStatusIn, tellAgentStatus } from '../local/agent-status.ts';
+import { describeBackups, scheduledBackups, settingsTwice } from '../local/backups.ts';
+import type { NodeHealth } from '../local/health-lines.ts';
+import { addressOf, type Layout, layoutOf, readCluster, type Shape } from '../local/layout.ts';
+import { runningPid } from '../local/processes.ts';
+import { type View, viewOf } from '../local/view.ts';
 import { asTyped } from '../self.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { evictionLines } from './status-evictions.ts';
 import { poorVolumes } from './volume.ts';
-import { problemText } from '#src/base/problems.ts';
-import { readProblemsFile } from '#src/host/problems-file.ts';
-import { isStateOfMember } from '#src/node/health/health.ts';
-import type { NodeHealth } from '../local/health-lines.ts';
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
@@ -344,15 +339,16 @@ function detourOf(shape: Shape, { nodes }: ClusterStatus): string | undefined {
   return `${own?.name}, which this kubeconfig asks by default, does not answer: use kubectl --context kontiki-${other.name}`;
 }
 
-/** The alerts that fire, as the leader's node tells them (docs/metrics.md). */
-
 const ANSWER_MS_MAX = 3000;
 
 interface Told {
   data?: { alerts?: { state: string; labels: Record<string, string>; annotations: Record<string, string> }[] };
 }
 
-/** Undefined: the node keeps no metrics, or does not answer. `node`: the leader, or another one that answers. */
+/**
+ * The alerts that fire, as the leader's node tells them (docs/metrics.md).
+ * Undefined: the node keeps no metrics, or does not answer. `node`: the leader, or another one that answers.
+ */
 async function firingAlerts(layout: Layout, shape: Shape, node: string): Promise<string[] | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;

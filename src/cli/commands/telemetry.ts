@@ -5,7 +5,7 @@
 import { createClock } from '#src/drivers/clock.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { ToTelemetry } from '#src/telemetry/telemetry.ts';
+import type { ToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { UsageError } from '../usage.ts';
 

@@ -5,6 +5,7 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { ASIDE } from '#src/base/ports/whole-file.ts';
 import { parseTelemetry, parseTimes, type NodeTimes } from '#src/node/config.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import {
@@ -14,22 +15,23 @@ import {
   writeClusterFile,
   writeNewClusterFile,
 } from '#src/host/cluster-files.ts';
-import { ASIDE } from '#src/base/ports/disk.ts';
+import type { Form } from '../help.ts';
+import { untilEnded } from '../local/ended.ts';
+import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
 import { STOP_GRACE_MS, stopAll } from './down.ts';
-import { untilEnded, endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
+import { endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
 import {
+  type CommonSettings,
   READY_DEADLINE_MS,
   requireAlive,
   startFirst,
-  timesOf,
   writeMissingSettings,
-  hasData,
-  prepareToJoin,
-  type CommonSettings,
 } from '../local/first-start.ts';
 import {
   choiceFlag,
   DATA_FLAG,
+  type Flags,
+  type FlagTable,
   integerFlag,
   PEER_PORT_OFFSET,
   readFlags,
@@ -37,9 +39,6 @@ import {
   shellWord,
   textFlag,
   UsageError,
-  type Form,
-  type Flags,
-  type FlagTable,
 } from '../usage.ts';
 import { layoutOf, readShape, type Layout, type Shape } from '../local/layout.ts';
 import { diskSyncP99, findEngine, freePortFrom, requireFreePorts } from '../local/preflight.ts';

@@ -5,32 +5,25 @@
  * Read next: upgrade/plan.ts (what is checked), commands/upgrade.ts (how it is replaced), upgrade/plan.ts.
  */
 import { execFile } from 'node:child_process';
-import { join, resolve, dirname } from 'node:path';
+import { join, resolve } from 'node:path';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
-import { restartUnit, unitOf, type Unit } from '#src/host/supervisor.ts';
+import { restartUnit, type Unit, unitOf } from '#src/host/supervisor.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
-import { agentStatusIn, waitFor, startTimeOf } from '../local/processes.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
+import { agentStatusIn } from '../local/agent-status.ts';
+import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
+import { startTimeOf, waitFor } from '../local/processes.ts';
 import { isMachine } from '../machine/machine.ts';
-import { healthOf, showPlan, wayDown, readRelease, type Release } from '../upgrade/plan.ts';
+import { healthOf } from '../upgrade/health.ts';
+import { install, installedProgram } from '../upgrade/installed.ts';
+import { showPlan, wayDown } from '../upgrade/plan.ts';
+import { readRelease, type Release } from '../upgrade/release-file.ts';
 import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
-import {
-  copyFileSync,
-  cpSync,
-  existsSync,
-  fsyncSync,
-  linkSync,
-  openSync,
-  closeSync,
-  renameSync,
-  rmSync,
-} from 'node:fs';
 
 const DATA_OF_UNIT = '/var/lib/kontiki';
 const COMMAND_MS = 300_000;
@@ -202,14 +195,15 @@ async function untilReady(layout: Layout, version: string | undefined, waitMs: n
   }
 }
 
-/** What the node of this machine says of itself: a server by its API, an agent by a file, since it has no right to ask the cluster. */
-
 type Running =
   | { role: 'server'; status: NodeStatus }
   /** Agents of earlier releases do not tell their version. */
   | { role: 'agent'; status: { ready: boolean; unready?: string; version?: string } };
 
-/** Undefined: it does not run, or does not answer. */
+/**
+ * What the node of this machine says of itself: a server by its API, an agent by a file, since it has no right to ask the cluster.
+ * Undefined: it does not run, or does not answer.
+ */
 async function runningNode(layout: Layout): Promise<Running | undefined> {
   const agent = agentStatusIn(layout.directory);
   // What an ended process has written is still there.
@@ -217,82 +211,4 @@ async function runningNode(layout: Layout): Promise<Running | undefined> {
   const [own] = readCluster(layout).nodes;
   const answer = own && (await askNode(readCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
   return answer === undefined ? undefined : { role: 'server', status: answer as NodeStatus };
-}
-
-/** The program that is installed on this machine: replaced by another release, and brought back when that one fails. */
-
-/** Where the Debian package has the program. */
-const PACKAGE_HOME = '/usr/lib/kontiki';
-const INSTALL_MS = 300_000;
-
-interface Installed {
-  /** The command that people call. */
-  file: string;
-  form: Release['form'];
-}
-
-/** Faults: CLI_NOT_INSTALLED for a checkout and an npm package, which have their own ways. */
-export function installedProgram(file = process.env['KONTIKI_FILE']): Installed {
-  if (file === undefined)
-    throw new Fault(
-      'CLI_NOT_INSTALLED',
-      "this program is no single file and no Debian package; see 'Upgrade' in docs/repair.md for a checkout",
-      'never',
-    );
-  const whole = resolve(file);
-  return { file: whole, form: whole === '/usr/bin/kontiki' && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
-}
-
-/** Puts the release in place. Returns a function that brings the old one back. Faults: CLI_CANNOT_INSTALL. */
-export async function install({ file, form }: Installed, release: Release): Promise<() => void> {
-  if (form !== release.form)
-    throw new Fault(
-      'CLI_CANNOT_INSTALL',
-      `${file} is ${form === 'package' ? 'of the Debian package' : 'one file'}, and ${release.path} is ${form === 'package' ? 'one file' : 'a package'}; give the same form`,
-      'never',
-    );
-  return form === 'package' ? await installPackage(release.path) : replaceFile(file, release.path);
-}
-
-/** At every moment one of the two whole files has the name. */
-function replaceFile(file: string, source: string): () => void {
-  const [next, before] = ['.kontiki-next', '.kontiki-before'].map((name) => join(dirname(file), name)) as [
-    string,
-    string,
-  ];
-  try {
-    copyFileSync(source, next);
-    const handle = openSync(next, 'r+');
-    fsyncSync(handle);
-    closeSync(handle);
-    rmSync(before, { force: true });
-    linkSync(file, before);
-    renameSync(next, file);
-  } catch (error) {
-    rmSync(next, { force: true });
-    const message = `${file} cannot be replaced: ${(error as Error).message}; nothing was changed`;
-    throw new Fault('CLI_CANNOT_INSTALL', message, 'never', error);
-  }
-  return () => renameSync(before, file);
-}
-
-/** dpkg knows no way back, so the files stay beside the new ones until the next upgrade. */
-async function installPackage(path: string): Promise<() => void> {
-  const before = `${PACKAGE_HOME}.before`;
-  rmSync(before, { recursive: true, force: true });
-  cpSync(PACKAGE_HOME, before, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
-  await new Promise<void>((done, fail) => {
-    execFile('dpkg', ['--install', '--force-confold', path], { timeout: INSTALL_MS }, (error, _stdout, stderr) => {
-      if (error === null) done();
-      else
-        fail(
-          new Fault('CLI_CANNOT_INSTALL', `dpkg refuses ${path}: ${stderr.trim() || error.message}`, 'never', error),
-        );
-    });
-  });
-  return () => {
-    rmSync(PACKAGE_HOME, { recursive: true, force: true });
-    renameSync(before, PACKAGE_HOME);
-    console.error('  ! dpkg still names the new version: install the earlier package again when you have it');
-  };
 }

@@ -1,7 +1,7 @@
 /** `kontiki version`: prints the versions that belong in a bug report. */
-import { versionInfo, versionOf } from '#src/node/options.ts';
+import { commitOf } from '#src/host/commit.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
-import { commitOf } from '#src/host/machine.ts';
+import { versionInfo, versionOf } from '#src/node/version.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
 
 export const FLAGS = { json: JSON_FLAG };

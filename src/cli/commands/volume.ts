@@ -1,11 +1,12 @@
 /** `kontiki volume`: replicated volumes, where their copies are, and what the loss of a node would cost. Adds and moves copies, and chooses between two histories. */
 import type { VolumesView } from '#src/node/volumes.ts';
+import { tableOf } from '../help.ts';
 import { askNode, readCredentials, askNewer } from '../local/admin.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
 import { asTyped } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
-import { tableOf, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import type { CopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;

@@ -7,7 +7,7 @@ import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
-import { programId } from '#src/host/machine.ts';
+import { programId } from '#src/host/commit.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';

@@ -6,10 +6,11 @@ import { decodeCommand } from '#src/consensus/store/codec.ts';
 import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import { endOf, readLog, type ReadLog } from '#src/node/recover.ts';
+import { endOf, readLog, type ReadLog } from '#src/node/leftover.ts';
+import { tableOf } from '../help.ts';
 import { missingOf, openDirectory, type OpenDirectory } from '../local/data-directory.ts';
 import { asTyped } from '../self.ts';
-import { tableOf, integerFlag, JSON_FLAG, readFlags, shellWord, taskOf } from '../usage.ts';
+import { integerFlag, JSON_FLAG, readFlags, shellWord, taskOf } from '../usage.ts';
 import type { Found } from '#src/consensus/wal/segments.ts';
 
 const SHOWN_DEFAULT = 100;

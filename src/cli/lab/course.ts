@@ -4,7 +4,9 @@ import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
-import { outputFlags, writeAll, tableOf, integerFlag, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
+import { tableOf } from '../help.ts';
+import { outputFlags, writeAll } from '../output-flags.ts';
+import { integerFlag, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
 import { KONTIKI } from '../self.ts';
 import { EXERCISES, type Exercise, type Finding } from './exercises.ts';
 

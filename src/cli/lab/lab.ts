@@ -5,11 +5,12 @@
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import { Campaign, playedBy, merged } from '#src/lab/campaign.ts';
+import { Campaign, playedBy } from '#src/lab/campaign.ts';
+import { pdfOf, svgOf } from '#src/lab/drawing.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
+import { merged } from '#src/lab/merge.ts';
 import { verdictOn, type Results } from '#src/lab/results.ts';
 import { reportOf, figuresOf } from '#src/lab/report.ts';
-import { pdfOf, svgOf } from '#src/lab/plots.ts';
 import {
   csvOf,
   differenceRows,
@@ -20,23 +21,10 @@ import {
   samplesOf,
   verdictLines,
 } from '#src/lab/text.ts';
-import { VERSION } from '#src/node/options.ts';
 import { messageOf } from '#src/base/fault.ts';
-import {
-  outputFlags,
-  writeAll,
-  tableOf,
-  choiceFlag,
-  integerFlag,
-  readFlags,
-  shellWord,
-  taskOf,
-  textFlag,
-  UsageError,
-  type Form,
-  type Output,
-  type Flags,
-} from '../usage.ts';
+import { type Form, tableOf } from '../help.ts';
+import { type Output, outputFlags, writeAll } from '../output-flags.ts';
+import { choiceFlag, type Flags, integerFlag, readFlags, shellWord, taskOf, textFlag, UsageError } from '../usage.ts';
 import { originOf, PACK_FLAGS, packCommand, VERIFY_FLAGS, verifyCommand } from './archive.ts';
 import { COURSE_FLAGS, courseCommand } from './course.ts';
 import { experimentFrom } from './file.ts';
@@ -49,6 +37,7 @@ import { existsSync } from 'node:fs';
 import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
+import { VERSION } from '#src/node/version.ts';
 
 const STANDARD = 'experiment.yaml';
 

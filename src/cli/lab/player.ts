@@ -1,9 +1,9 @@
 /** Plays single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
+import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
-import { shrinkRun } from '#src/lab/chance.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { ownCode } from '#src/lab/sim/lab/recorder.ts';
 import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';

@@ -3,7 +3,7 @@
  * experiment ends.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { EXPERIMENT, isTriedIn } from '#src/host/rules-module.ts';
+import { EXPERIMENT, isTriedIn } from '#src/host/experiment.ts';
 import { restartIn } from './restarts.ts';
 import { layoutOf } from '../local/layout.ts';
 import { spawnServer } from '../local/processes.ts';

@@ -1,20 +1,21 @@
 /** `kontiki lab trace`: shows one run of an experiment, or a recorded case, step by step. */
 import { readFile } from 'node:fs/promises';
+import { messageOf } from '#src/base/fault.ts';
+import { rulesFrom } from '#src/host/rules-module.ts';
 import { playedBy } from '#src/lab/campaign.ts';
 import type { Experiment, Run } from '#src/lab/experiment.ts';
 import type { Results } from '#src/lab/results.ts';
-import { tracePage, TraceWalk } from '#src/lab/trace-walk.ts';
-import { traceText, type RunTrace } from '#src/lab/trace.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import { Recorder, type Window } from '#src/lab/sim/lab/recorder.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { tracePage } from '#src/lab/trace-page.ts';
+import { type RunTrace, traceText } from '#src/lab/trace.ts';
+import { outputFlags, writeAll } from '../output-flags.ts';
+import { caseIn, playedWith } from '../sim/consensus.ts';
+import { type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
 import { experimentFrom } from './file.ts';
 import { Player } from './player.ts';
-import { rulesFrom } from '#src/host/rules-module.ts';
-import { outputFlags, writeAll, integerFlag, readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
-import { caseIn, playedWith } from '../sim/consensus.ts';
-import { emitKeypressEvents, type Key } from 'node:readline';
+import { isWalkable, walk } from './trace-viewer.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -145,45 +146,3 @@ async function ofRun(title: string, run: Run, flags: Flags): Promise<RunTrace> {
 }
 
 const empty = (title: string): RunTrace => ({ format: 'kontiki-trace-1', title, members: [], steps: [], isCut: false });
-
-/** Shows a trace in a terminal; keys move through it. The previous content of the terminal returns afterwards, as with `less`. */
-
-const OWN_SCREEN = '\x1b[?1049h\x1b[?25l';
-const SCREEN_BACK = '\x1b[?25h\x1b[?1049l';
-const FROM_TOP = '\x1b[H';
-const REST_OF_LINE = '\x1b[K';
-const REST_OF_SCREEN = '\x1b[J';
-
-/** Returns true if input and output are a terminal. */
-const isWalkable = (): boolean => process.stdin.isTTY && process.stdout.isTTY;
-
-async function walk(trace: RunTrace): Promise<void> {
-  const { stdin, stdout } = process;
-  const way = new TraceWalk(trace);
-  const draw = (): void => {
-    const lines = way.screen({ width: stdout.columns, height: stdout.rows });
-    stdout.write(FROM_TOP + lines.map((line) => line + REST_OF_LINE).join('\n') + REST_OF_SCREEN);
-  };
-  emitKeypressEvents(stdin);
-  stdin.setRawMode(true);
-  stdout.write(OWN_SCREEN);
-  stdout.on('resize', draw);
-  draw();
-  await new Promise<void>((resolve) => {
-    const press = (text: string | undefined, key: Key): void => {
-      if (way.press(nameOf(text, key))) return draw();
-      stdin.off('keypress', press);
-      resolve();
-    };
-    stdin.on('keypress', press);
-  });
-  stdout.off('resize', draw);
-  stdout.write(SCREEN_BACK);
-  stdin.setRawMode(false);
-  stdin.pause();
-}
-
-function nameOf(text: string | undefined, { name = '', ctrl = false, shift = false }: Key): string {
-  if (ctrl) return `ctrl+${name}`;
-  return shift && name.length === 1 ? name.toUpperCase() : name === '' ? (text ?? '') : name;
-}

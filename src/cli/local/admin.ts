@@ -1,25 +1,12 @@
 /** Sends requests to the nodes of a local cluster with the administrator's certificate from its kubeconfig. */
 import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { HttpAnswer } from '#src/base/ports/http.ts';
+import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { addressOf, requireServer, type Layout, type Shape, type ShapeNode } from './layout.ts';
-import { START, asTyped } from '../self.ts';
-import { humanDuration } from '#src/api/usage.ts';
-import { STATUS_NAME, type BackupRecord } from '#src/node/backups/record.ts';
-import {
-  SECTIONS,
-  SETTINGS,
-  SETTINGS_NAME,
-  SETTINGS_NAMESPACE,
-  type ClusterSettings,
-  type Section,
-  whichCounts,
-} from '#src/client/cluster-settings.ts';
-import type { Overview } from '#src/node/overview.ts';
-import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import { START } from '../self.ts';
+import { addressOf, type Layout, requireServer, type Shape, type ShapeNode } from './layout.ts';
 
 interface Credentials {
   authorityPem: string;
@@ -317,9 +304,10 @@ export function reasonOf(error: unknown): string {
     .replace(/; if the root CA is installed locally[^)]*/, '');
 }
 
-// Requests that nodes of earlier releases do not know.
-
-/** Like `askAny`. Faults: CLI_OLDER_NODE when the node that answers has an earlier release. */
+/**
+ * Requests that nodes of earlier releases do not know.
+ * Like `askAny`. Faults: CLI_OLDER_NODE when the node that answers has an earlier release.
+ */
 export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unknown> {
   try {
     return await askAny(...asked);
@@ -328,155 +316,4 @@ export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unk
     const message = 'the node that answers has an earlier release, which does not know this; upgrade all nodes first';
     throw new Fault('CLI_OLDER_NODE', message, 'later', error);
   }
-}
-
-// What became of the scheduled backups, as the cluster keeps it (docs/operations.md).
-
-const ANSWER_MS_MAX = 3000;
-
-export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
-
-/** Undefined: there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
-export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
-  const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
-  if (asked === undefined) return undefined;
-  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${STATUS_NAME}`;
-  const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
-  const { data } = (found ?? {}) as { data?: BackupRecord };
-  if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
-  const { settings: _, bytes, ...told } = data;
-  return { ...told, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
-}
-
-/** Which place counts, for each section of the cluster's settings that is set in two. `node`: as above. */
-export async function settingsTwice(layout: Layout, shape: Shape, node: string): Promise<string[]> {
-  const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
-  if (asked === undefined) return [];
-  const get = async (path: string): Promise<unknown> =>
-    await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
-  const { group, version, resource } = SETTINGS;
-  const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
-  const sections = Object.keys(own?.spec ?? {}) as Section[];
-  const told = sections.map(async (section) => {
-    const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SECTIONS[section].name}`);
-    return whichCounts(section, { own, map: map as { data?: Record<string, string> } | undefined });
-  });
-  return (await Promise.all(told)).flat();
-}
-
-export function describeBackups(backups: Backups | undefined, nowMs: number): string[] {
-  if (backups === undefined) return [];
-  const { goodAt, place, bytes, error, trouble, triedAt, next, disk } = backups;
-  const age = (time: string): string => humanDuration(Math.max(0, nowMs - Date.parse(time)));
-  const then = next === undefined ? '' : `; the next at ${next}`;
-  return [
-    goodAt === undefined
-      ? `backup: there is no good one yet${then}`
-      : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
-    // Nothing else tells of it before somebody needs a backup.
-    ...(goodAt === undefined
-      ? []
-      : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),
-    ...(goodAt !== undefined && disk === 'data'
-      ? ['BACKUP lies on the disk of the data, and is lost with it: mount another disk or a share there, or use S3']
-      : []),
-    ...(error === undefined ? [] : [`BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`]),
-    ...volumesOf(backups),
-    ...uncoveredOf(backups),
-    ...rehearsalOf(backups, age),
-    ...(trouble === undefined ? [] : [`BACKUP older ones were not removed: ${trouble}`]),
-  ];
-}
-
-const mebibytes = (bytes = '0'): string => `${(Number(bytes) / 1024 ** 2).toFixed(1)} MiB`;
-
-function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string[] {
-  const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it had to be written`;
-  return [
-    ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
-    ...(missing === undefined ? [] : [`BACKUP without volumes, which are tried again: ${missing}`]),
-  ];
-}
-
-function uncoveredOf({ uncovered, uncoveredClaims = '' }: Backups): string[] {
-  if (uncovered === undefined) return [];
-  const more = Number(uncovered) - uncoveredClaims.split(', ').length;
-  return [
-    `BACKUP does not cover the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`,
-    'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup',
-  ];
-}
-
-function rehearsalOf(
-  { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError }: Backups,
-  age: (time: string) => string,
-): string[] {
-  if (rehearsedAt === undefined) return [];
-  const what = `the namespace ${rehearsed} was restored for a trial ${age(rehearsedAt)} ago`;
-  if (rehearsalError?.startsWith('not tried') === true) return [`backup: ${rehearsed} was ${rehearsalError}`];
-  if (rehearsalError !== undefined) return [`BACKUP not proven: ${what}, and not all was ready: ${rehearsalError}`];
-  return rehearsed === undefined ? [] : [`backup: ${what}, and all its Pods were ready after ${rehearsalSeconds} s`];
-}
-
-export interface View {
-  /** The report of each node that answers, by name. */
-  answers: Map<string, NodeStatus>;
-  /** By name in the shape: why a running node does not answer. */
-  troubles: Map<string, string>;
-  odd: ReadonlyMap<string, string>;
-  /** The leader's own status, if there is a leader. */
-  leader: NodeStatus | undefined;
-  /** The node whose view is shown: the leader, or without one the best informed node; undefined when no node answers. */
-  voice: NodeStatus | undefined;
-  /** Members that answered no node, with the reason. */
-  silent: Record<string, string>;
-  /** The nodes that run an older program. */
-  older: readonly string[];
-  /** The losses that the cluster survives now; null without a leader. */
-  survival: string | null;
-}
-
-/**
- * Collects what commands know about a cluster: the reports of the nodes that answer, and the leader's view of all members. One
- * node that answers is enough for that.
- */
-export async function viewOf(layout: Layout, shape: Shape): Promise<View> {
-  const asked = await askAll(layout, shape);
-  const answers = new Map([...asked.answers].map(([name, answer]) => [shape.partial ? answer.name : name, answer]));
-  const credentials = readCredentials(layout);
-  let overview: Overview | undefined;
-  // Asks the best informed nodes first, because an isolated node knows less than the others.
-  for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
-    const node = shape.nodes.find((one) => one.name === name);
-    const said = node && (await askNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
-    // An older program has no such route.
-    if (said === undefined) continue;
-    overview = said as Overview;
-    break;
-  }
-  for (const answer of overview?.nodes ?? []) if (!answers.has(answer.name)) answers.set(answer.name, answer);
-  const byTerm = [...answers.values()].toSorted(byKnowledge);
-  const leader = byTerm.find(({ replica }) => replica.role === 'leader');
-  const by = overview?.nodes.find(({ replica }) => replica.self === overview.by);
-  const isOfLeader = by !== undefined && by.replica.self === leader?.replica.self;
-  const survival = isOfLeader ? overview?.survival : leader?.survival;
-  const voice = leader ?? byTerm[0];
-  return {
-    answers,
-    troubles: asked.troubles,
-    odd: asked.odd,
-    leader,
-    voice,
-    silent: overview?.silent ?? {},
-    older: overview?.older ?? [],
-    survival: survival ?? null,
-  };
-}
-
-/** Sorts better informed nodes first: by a known leader, the term, membership, and the commit index. */
-function byKnowledge({ replica: a }: NodeStatus, { replica: b }: NodeStatus): number {
-  const isLed = ({ leader }: ReplicaStatus): number => Number(leader !== undefined);
-  const isMember = ({ self, voters, learners }: ReplicaStatus): number =>
-    Number(voters.includes(self) || learners.includes(self));
-  return isLed(b) - isLed(a) || b.term - a.term || isMember(b) - isMember(a) || b.commitIndex - a.commitIndex;
 }

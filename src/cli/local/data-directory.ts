@@ -17,7 +17,7 @@ import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { lockedKeys } from '#src/host/locked-keys.ts';
-import { endOf, type Leftover, type ReadLog } from '#src/node/recover.ts';
+import { endOf, type Leftover, type ReadLog } from '#src/node/leftover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';

@@ -5,15 +5,15 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { kubeconfigText } from '#src/cluster/access.ts';
-import { parseTimes, type NodeTimes } from '#src/node/config.ts';
-import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import { Fault } from '#src/base/fault.ts';
+import { kubeconfigText } from '#src/cluster/access.ts';
 import { isWritten } from '#src/host/cluster-files.ts';
-import type { Layout, Shape, ShapeNode } from './layout.ts';
 import { writeOutput } from '#src/host/output-file.ts';
+import type { NodeTimes } from '#src/node/config.ts';
+import type { TelemetrySettings } from '#src/telemetry/settings.ts';
+import type { Layout, Shape, ShapeNode } from './layout.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { hasData } from './rejoin.ts';
 
 /** Long enough for a small, busy machine. A node that fails is noticed at once. */
 export const READY_DEADLINE_MS = 180_000;
@@ -107,51 +107,4 @@ export async function writeMissingSettings(layout: Layout, shape: Shape, common:
     const token = readFileSync(tokenFile, 'utf8').trim();
     await writeSettings(layout, shape, node, common, { server: `https://127.0.0.1:${first.apiPort}`, token });
   }
-}
-
-interface Settings {
-  join?: { server: string; token: string };
-  times?: unknown;
-}
-
-const settingsOf = (layout: Layout, name: string): Settings => readSettings(layout.settings(name)) as Settings;
-
-/** The times in the settings of the leader, which judges the other nodes by them; of the first node if another machine leads. */
-export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null): NodeTimes {
-  const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as ShapeNode);
-  return parseTimes(settingsOf(layout, name).times);
-}
-
-/**
- * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:
- * with the settings of its first start it would begin another cluster at the same addresses.
- */
-export const hasData = (layout: Layout, { name }: ShapeNode): boolean =>
-  existsSync(`${layout.data(name)}/identity.json`);
-
-/** Does nothing for a node with data. Faults: CLI_EMPTY_NODE when no running node can admit it. */
-export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNode): Promise<void> {
-  const others = shape.nodes.filter((one) => one !== node);
-  // Only a cluster that has run before can have lost data.
-  if (others.length === 0 || !isWritten(layout.kubeconfig) || hasData(layout, node)) return;
-  if (!others.some((one) => hasData(layout, one))) {
-    throw new Fault(
-      'CLI_EMPTY_NODE',
-      `no node of the cluster in ${layout.directory} has its data any more; begin a new one with 'kontiki up --fresh'`,
-      'never',
-    );
-  }
-  const token = others.map(({ name }) => settingsOf(layout, name).join?.token).find((one) => one !== undefined);
-  const own = settingsOf(layout, node.name);
-  const through = others.find(({ name }) => runningPid(layout, name) !== undefined);
-  const known = token ?? own.join?.token;
-  if (through === undefined || known === undefined) {
-    throw new Fault(
-      'CLI_EMPTY_NODE',
-      `${node.name} has no data (${layout.data(node.name)}), and alone it would begin another cluster; start the other nodes first`,
-      'later',
-    );
-  }
-  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: known };
-  await writeOutput(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
 }

@@ -12,8 +12,9 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { AGENT_STATUS, API_ADDRESS, isThere, isWritten } from '#src/host/cluster-files.ts';
-import { serversIn, type Server } from '#src/host/output-file.ts';
+import { isThere, isWritten } from '#src/host/cluster-files.ts';
+import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
+import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
 import { START } from '../self.ts';
 
 /** A file in the data directory of each node that belongs to a cluster. */

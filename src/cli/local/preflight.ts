@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { createDocker, engineAddress } from '#src/drivers/docker/engine.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { troubleAt } from '#src/host/cluster-files.ts';
+import { troubleAt } from '#src/host/own-addresses.ts';
 
 export interface EngineFinding {
   /** `docker 20.10.24`, or why no engine was found. */

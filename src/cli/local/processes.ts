@@ -3,19 +3,16 @@
  * reused.
  */
 import { spawn } from 'node:child_process';
-import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync, statSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { makeSpaceToStart } from '#src/drivers/disk/lock.ts';
+import { fileURLToPath } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { makeSpaceToStart } from '#src/drivers/disk/start-room.ts';
+import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
-import { writeClusterFile, AGENT_STATUS } from '#src/host/cluster-files.ts';
 import type { Layout } from './layout.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
-import type { AgentStatus } from '#src/node/agent/agent.ts';
-import { problemText } from '#src/base/problems.ts';
 
 const POLL_MS = 30;
 /** A killed process that has a low priority on a busy machine needs a while to end. */
@@ -206,64 +203,4 @@ export async function endProcess(
   }
   rmSync(layout.pid(node), { force: true });
   return outcome;
-}
-
-// What the agent of a data directory says of itself: it has no right to ask the cluster for more.
-
-export interface WrittenStatus extends AgentStatus {
-  pid: number;
-}
-
-/** Undefined: no agent has run there. */
-export function agentStatusIn(directory: string): WrittenStatus | undefined {
-  const file = join(directory, AGENT_STATUS);
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as WrittenStatus) : undefined;
-}
-
-/** `kontiki status` on the machine of an agent. The exit code is 0 only while a server answers the agent. */
-export function tellAgentStatus(agent: WrittenStatus, isJson: boolean): number {
-  const isRunning = startTimeOf(agent.pid) !== undefined;
-  const { name, server, apis } = agent;
-  if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
-  else if (!isRunning) console.log(`${name} is an agent, and does not run`);
-  else {
-    const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
-    console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it asks ${server}`}`);
-    for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
-    const places = Object.entries(apis).map(([member, address]) => `${nodeOf(member)} at https://${address}`);
-    console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);
-  }
-  return isRunning && server !== undefined ? 0 : 1;
-}
-
-/** Each `down` writes this file. It is hidden, because it is no part of the cluster. */
-const NOTE = '.down';
-const LOOK_MS = 500;
-
-/** Tells an `up` in the foreground that `kontiki down` in another terminal has ended its cluster. */
-export async function noteDown({ directory }: Layout): Promise<void> {
-  try {
-    await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);
-  } catch {
-    // The disk is full or belongs to another user: the nodes end nevertheless.
-  }
-}
-
-/** A text that changes with each `down`, with `up --fresh`, and when the directory is removed. */
-function lifeOf({ directory, shapeFile }: Layout): string {
-  return [join(directory, NOTE), shapeFile]
-    .map((path) => statSync(path, { throwIfNoEntry: false }))
-    .map((found) => (found === undefined ? '-' : `${found.ino} ${found.mtimeMs}`))
-    .join(' ');
-}
-
-/** Resolves with true when the present cluster has ended, with false when `signal` comes first. */
-export async function untilEnded(layout: Layout, signal: AbortSignal): Promise<boolean> {
-  const life = lifeOf(layout);
-  while (!signal.aborted) {
-    if (lifeOf(layout) !== life) return true;
-    // An abort of the wait is no failure.
-    await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
-  }
-  return false;
 }

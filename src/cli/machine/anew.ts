@@ -5,18 +5,17 @@
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
-import type { Identity } from '#src/cluster/identity.ts';
-import { AGENT_STATUS, isThere } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Identity } from '#src/cluster/identity.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
 import { READY_DEADLINE_MS } from '../local/first-start.ts';
 import type { Layout } from '../local/layout.ts';
-import { waitFor, endProcess } from '../local/processes.ts';
+import { waitFor } from '../local/processes.ts';
 import { shellWord } from '../usage.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
-import { restartUnit, stopUnit, unitOf } from '#src/host/supervisor.ts';
-import { isMachine, layoutOfMachine, startMachine, STOP_GRACE_MS } from './machine.ts';
+import { nodeOfMachine, type RunningNode } from './node-of-machine.ts';
 
 export const IDENTITY = 'identity.json';
 /** What a data directory has of its membership. The identity goes last: until then a command can be repeated. */
@@ -104,43 +103,4 @@ async function nodeHere(directory: string): Promise<RunningNode> {
     const remedy = `start it, or by hand: stop it, remove all in ${directory} but runtime, volumes, kubelet and logs, and start it with the new join token`;
     throw new Fault(error.code, `${error.message.split(';')[0]}; ${remedy}`, 'never', error);
   }
-}
-
-// Where the settings of this machine's node are, and how it is stopped and started: by its unit of systemd, or by these commands.
-
-interface RunningNode {
-  /** Its file of settings. */
-  settings: string;
-  /** Ends the node; its containers go on. */
-  stop: () => Promise<void>;
-  start: () => Promise<void>;
-}
-
-/** Faults: CLI_NO_RESTART. */
-export async function nodeOfMachine(directory: string): Promise<RunningNode> {
-  const pid = await holderPidOf(directory);
-  const unit = pid === undefined ? undefined : await unitOf(pid);
-  if (pid !== undefined && unit !== undefined) {
-    const settings = settingsIn(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'));
-    if (settings !== undefined)
-      return { settings, stop: async () => await stopUnit(unit), start: async () => await restartUnit(unit) };
-    const message = `${unit.name} starts the node with flags instead of a file of settings`;
-    throw new Fault('CLI_NO_RESTART', `${message}; give it --config FILE, with what docs/settings.md tells`, 'never');
-  }
-  if (!isMachine(directory)) {
-    const message = `the node in ${directory} was started by hand, or does not run: no unit of systemd can start it again`;
-    throw new Fault('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
-  }
-  const layout = layoutOfMachine(directory);
-  return {
-    settings: layout.settings(''),
-    stop: async () => void (await endProcess(layout, '', STOP_GRACE_MS)),
-    start: async () => void (await startMachine(directory)),
-  };
-}
-
-/** The value of `--config` in a command line. */
-export function settingsIn(words: readonly string[]): string | undefined {
-  const at = words.indexOf('--config');
-  return at === -1 ? words.find((word) => word.startsWith('--config='))?.slice('--config='.length) : words[at + 1];
 }

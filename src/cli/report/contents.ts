@@ -19,8 +19,8 @@ import { readSettings } from '#src/host/user-files.ts';
 import { askAny } from '../local/admin.ts';
 import { readCluster, type Layout } from '../local/layout.ts';
 import { findEngine } from '../local/preflight.ts';
-import { settingsIn } from '../machine/anew.ts';
 import { layoutOfMachine } from '../machine/machine.ts';
+import { settingsIn } from '../machine/node-of-machine.ts';
 import { createRedactor, withoutSecretFields } from './redact.ts';
 import { keysIn, valuesOfSecrets } from './secret-values.ts';
 

@@ -9,8 +9,9 @@ import { messageOf } from '#src/base/fault.ts';
 import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
 import { search, searchAll, type Outcome, type Searched } from '#src/lab/sim/search/search.ts';
 import type { Case, Finding, World } from '#src/lab/sim/search/world.ts';
+import { outputFlags } from '../output-flags.ts';
 import { KONTIKI } from '../self.ts';
-import { choiceFlag, integerFlag, outputFlags, shellWord, textFlag, UsageError, type Flags } from '../usage.ts';
+import { choiceFlag, type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
 import { coreChoice } from './cores.ts';
 import { WORLDS, worldsFor, type Code } from './worlds.ts';
 

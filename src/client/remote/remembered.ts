@@ -7,7 +7,7 @@ import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { isWithoutServer, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '../client.ts';
-import { objectKey } from '../informer.ts';
+import { objectKey } from '../object-copy.ts';
 
 /** Changes of this time are written together. */
 const SAVE_MS = 10_000;

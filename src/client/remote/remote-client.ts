@@ -3,15 +3,14 @@
  * Owns: paths, queries, and what an answer means. Who is asked, and how, is decided by `ask`.
  */
 import { ApiError, type StatusDetails, type StatusReason } from '#src/api/api-error.ts';
+import type { TokenRequest } from '#src/api/endpoints.ts';
 import { findKind, KINDS } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
-import type { HttpAnswer, HttpHeaders } from '#src/base/ports/http.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { HttpAnswer, HttpHeaders } from '#src/base/ports/http.ts';
 import {
-  writingVerbs,
   type Client,
   type DeleteOptions,
   type Identity,
@@ -21,8 +20,9 @@ import {
   type WatchOptions,
   type Write,
   type WriteOptions,
-  type WatchEvent,
+  writingVerbs,
 } from '../client.ts';
+import { lean, readWatch } from './watch-reader.ts';
 
 export interface AskedRequest {
   method: string;
@@ -247,128 +247,4 @@ function refusalIn(status: number, value: unknown): ApiError {
     ...(details === undefined ? {} : { details }),
     ...(metadata?.continue === undefined ? {} : { listMeta: { continue: metadata.continue } }),
   });
-}
-
-const LINE_END = 0x0a;
-/** An object has at most 3 MB, and the event is a little more. */
-const LINE_BYTES_MAX = 8 * 1024 * 1024;
-const INITIAL_END = 'k8s.io/initial-events-end';
-
-interface Line {
-  type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
-  object: KubeObject & { code?: number };
-}
-
-/** Reads the events of a watch from an answer of the API: one JSON object in each line. */
-function readWatch<T extends KubeObject>(
-  answer: HttpAnswer,
-  {
-    refusalIn,
-    isLean,
-  }: {
-    refusalIn: (status: number, value: unknown) => ApiError;
-    isLean: boolean | undefined;
-  },
-): ObjectWatch<T> {
-  const lines = linesOf(answer);
-  let isCancelled = false;
-  return {
-    async next() {
-      let line: Uint8Array | undefined;
-      try {
-        line = await lines();
-      } catch (error) {
-        if (isCancelled) return undefined;
-        throw error;
-      }
-      if (line === undefined || isCancelled) return undefined;
-      const { type, object } = parseExactJson(line) as Line;
-      if (type === 'ERROR') {
-        answer.cancel();
-        throw refusalIn(object.code ?? 500, object);
-      }
-      return eventOf<T>(type, isLean ? lean(object) : object);
-    },
-    // Servers send one about once a minute. Only duties of the leader wait for more.
-    requestBookmark: () => undefined,
-    cancel() {
-      isCancelled = true;
-      answer.cancel();
-    },
-  };
-}
-
-/** The object without managedFields, which are half of it. */
-function lean<T extends KubeObject>(object: T): T {
-  if (object.metadata?.managedFields === undefined) return object;
-  const { managedFields: _theirs, ...metadata } = object.metadata;
-  return { ...object, metadata };
-}
-
-function eventOf<T extends KubeObject>(type: Exclude<Line['type'], 'ERROR'>, object: KubeObject): WatchEvent<T> {
-  if (type !== 'BOOKMARK') return { type, object: object as T };
-  const { resourceVersion = '', annotations } = object.metadata ?? {};
-  return { type, resourceVersion, initialEventsEnd: annotations?.[INITIAL_END] === 'true' };
-}
-
-/** Returns a function that gives the next line, without its end; undefined: the answer has ended. */
-function linesOf(answer: HttpAnswer): () => Promise<Uint8Array | undefined> {
-  let rest: Uint8Array = new Uint8Array();
-  return async () => {
-    let from = 0;
-    for (;;) {
-      const end = rest.indexOf(LINE_END, from);
-      if (end >= 0) {
-        const line = rest.subarray(0, end);
-        rest = rest.subarray(end + 1);
-        return line;
-      }
-      if (rest.length > LINE_BYTES_MAX)
-        throw new Fault('AGENT_WATCH', `an event of more than ${LINE_BYTES_MAX} bytes`, 'never');
-      from = rest.length;
-      const part = await answer.read();
-      if (part === undefined) return undefined;
-      rest = rest.length === 0 ? part : Buffer.concat([rest, part]);
-    }
-  };
-}
-
-// How an agent's requests to the API travel over a link between nodes, one stream for each (ports/transport.ts). The stream opens with
-// the request's head and carries its body; back come the head of the answer, as JSON with its length before it, and the body.
-
-/** The stream method by which agents ask servers. */
-export const AGENT_API = 'agent.api';
-
-/** The header of the stream. */
-export interface CarriedRequest {
-  method: string;
-  /** Path and query. */
-  url: string;
-  headers: HttpHeaders;
-}
-
-export interface CarriedHead {
-  status: number;
-  headers: HttpHeaders;
-}
-
-const LENGTH_BYTES = 4;
-/** More than the largest head that a server sends. */
-export const HEAD_BYTES_MAX = 64 * 1024;
-
-export function encodeHead(head: CarriedHead): Uint8Array {
-  const text = new TextEncoder().encode(JSON.stringify(head));
-  const bytes = new Uint8Array(LENGTH_BYTES + text.length);
-  new DataView(bytes.buffer).setUint32(0, text.length);
-  bytes.set(text, LENGTH_BYTES);
-  return bytes;
-}
-
-/** The head at the beginning of these bytes, and what follows it; undefined: more bytes are needed. */
-export function decodeHead(bytes: Uint8Array): { head: CarriedHead; rest: Uint8Array } | undefined {
-  if (bytes.length < LENGTH_BYTES) return undefined;
-  const end = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
-  if (bytes.length < end) return undefined;
-  const head = JSON.parse(new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, end))) as CarriedHead;
-  return { head, rest: bytes.subarray(end) };
 }

@@ -5,11 +5,11 @@
  */
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { ReplicaSettings } from './settings.ts';
 
 export interface Shared {

@@ -1,4 +1,5 @@
 /** Reads what a replica has on its disk, and makes log, state machine and consensus core of it. */
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import {
   bootstrapState,
@@ -19,7 +20,6 @@ import {
 import type { CommandRange } from '#src/consensus/store/codec.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { openWal, type Recovered, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { LEASE_OF_ELECTION, RESTING_HEARTBEATS, settingsFor, type ReplicaSettings } from './settings.ts';
 import { WAL_MUTATIONS, type WalMutation } from '#src/consensus/wal/safeguards.ts';
 import type { Consensus } from './consensus/consensus.ts';

@@ -8,19 +8,17 @@
 import { assert, unreachable, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
 import {
-  SEALED_KEY,
   type BatchItem,
   type Command,
   type Key,
   type LeaseId,
   type Outcome,
+  SEALED_KEY,
   type Transaction,
   type TransactionResult,
   type Value,
-  type RangeResult,
-  type StoreView,
-  type StoreWatch,
 } from '#src/base/store/command.ts';
+import type { RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { floorsThrough, isQuietSince } from './snapshot-records.ts';
 import { DeepHash, mixNumber, mixString, emptyState, type StoreMark, type StoreState } from './state.ts';
 import { eventBytes, versionAt, sealAgain, type Lease } from './version.ts';

@@ -4,7 +4,8 @@
  * object.
  */
 import { assert, Fault } from '#src/base/fault.ts';
-import type { Key, StoreEvent, StoreWatch } from '#src/base/store/command.ts';
+import type { Key, StoreEvent } from '#src/base/store/command.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import { isQuietSince } from './snapshot-records.ts';
 import type { StoreMark, StoreState } from './state.ts';
 import { eventBytes, type VersionEvent } from './version.ts';

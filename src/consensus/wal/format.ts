@@ -11,9 +11,9 @@
  * `previous` is the crc of the record before, so nothing can be missing between two records.
  * A batch never rewrites a sector that holds an acknowledged record.
  */
+import { crc32c } from '#src/base/crc32c.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { assert } from '#src/base/fault.ts';
-import { crc32c } from '#src/base/sha256.ts';
 
 export const formatVersion = 1;
 export const sectorBytes = 512;

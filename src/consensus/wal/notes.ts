@@ -3,8 +3,9 @@
  * checksum, written whole or not at all. A repair of the log leaves the notes where they are.
  * Imports: ports, std.
  */
-import { writeWhole, type Disk, type DiskFile } from '#src/base/ports/disk.ts';
-import { crc32c } from '#src/base/sha256.ts';
+import { crc32c } from '#src/base/crc32c.ts';
+import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';

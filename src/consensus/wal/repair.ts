@@ -5,8 +5,9 @@
  *
  *   new log in <directory>/repaired → note {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
  */
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Wal } from './interface.ts';
 import { damagedDirectory, isOfLog, repairedDirectory } from './names.ts';
 import { isNote, notePath, readNote, removeNote, writeNote } from './notes.ts';

@@ -4,8 +4,9 @@
  * log holds the length, the last crc and the SHA-256 of the whole.
  * Imports: ports, std.
  */
+import { crc32c, wrongByte } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { crc32c, wrongByte, createSha256, toHex } from '#src/base/sha256.ts';
+import { createSha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
 import { openWorn, type WornFile } from './notes.ts';

@@ -3,7 +3,7 @@ import type { Timer } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
 import type { BulkLink } from './bulk-link.ts';
 import type { PeerLink } from './peer-link.ts';
-import type { NodeName } from '#src/base/ports/transport.ts';
+import type { NodeName } from '#src/base/ports/peers.ts';
 
 const PEERS_MAX = 10_000;
 

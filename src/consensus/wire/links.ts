@@ -1,23 +1,15 @@
 /** The links of this node to others: taken in and dialed, one `peer` link for each pair and `bulk` links for streams. */
-import type { Link, LinkIdentity, LinkKind, NodeName, Peers, Transport } from '#src/base/ports/transport.ts';
+import type { NodeName, Peers } from '#src/base/ports/peers.ts';
+import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/transport.ts';
 import { Fault, messageOf, isFault } from '#src/base/fault.ts';
-import {
-  admitPeer,
-  callerOf,
-  refuseSecondProcess,
-  isAgent,
-  streamHandlerOf,
-  mayRequest,
-  isClient,
-  type Caller,
-  type ClientLinks,
-  type Refusal,
-  type Relative,
-} from './admission.ts';
+import { admitPeer, type Caller, callerOf, type Refusal, refuseSecondProcess, type Relative } from './admission.ts';
+import { isAgent, mayRequest, streamHandlerOf } from './agent-links.ts';
 import { createBulkLink, type BulkLink, type StreamHandler } from './bulk-link.ts';
+import { type ClientLinks, isClient } from './client-links.ts';
 import { FRAME_BYTES_MAX, type Hello } from './frames.ts';
+import { SILENT } from './heartbeat.ts';
 import { closeBulk, KnownPeers, type Peer } from './known-peers.ts';
-import { SILENT, createPeerLink, type PeerLink } from './peer-link.ts';
+import { createPeerLink, type PeerLink } from './peer-link.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 
 const CONNECT_TIMEOUT_MS = 1500;

@@ -5,14 +5,17 @@
  * Never: what the messages mean.
  * Read next: transport.ts (what others see), links.ts, admission.ts (who may come in), frames.ts (the format).
  */
-import type { Clock } from '#src/base/ports/clock.ts';
-import type { Guests, LinkIdentity, NodeName, Peers, PeerState, ByteStream } from '#src/base/ports/transport.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { callerOf, createClientLinks, type ClientHandler } from './admission.ts';
-import { FRAME_BYTES_MAX, PROTOCOL_VERSION, type Hello, type BulkMessage } from './frames.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
+import type { Guests, LinkIdentity } from '#src/base/ports/transport.ts';
+import { callerOf } from './admission.ts';
+import type { StreamHandler } from './bulk-link.ts';
+import { createStreamEnd } from './byte-stream.ts';
+import { type ClientHandler, createClientLinks } from './client-links.ts';
+import { type BulkMessage, FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
 import type { Peer } from './known-peers.ts';
-import { Handlers, Links, type LinkOptions } from './links.ts';
-import { createStreamEnd, type StreamHandler } from './bulk-link.ts';
+import { Handlers, type LinkOptions, Links } from './links.ts';
 
 export { COPY, type Caller, type Relative } from './admission.ts';
 export { LINKS_PER_PEER_MAX } from './links.ts';
@@ -170,9 +173,10 @@ function talkOf(options: {
   };
 }
 
-/** A stream from a node to itself: two ends in one process, each message a turn later, as over a link. */
-
-/** Resolves when the handler first uses its end; rejects when it fails before that. */
+/**
+ * A stream from a node to itself: two ends in one process, each message a turn later, as over a link.
+ * Resolves when the handler first uses its end; rejects when it fails before that.
+ */
 export function openToSelf(clock: Clock, handle: StreamHandler, header: unknown): Promise<ByteStream> {
   const later = (deliver: () => void): void => clock.soon(deliver);
   const near = createStreamEnd(

@@ -10,14 +10,16 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import { tableOf, type Table } from '#src/api/table.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Value, StoreView } from '#src/base/store/command.ts';
+import type { Value } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
 import { isSealed } from '#src/server/registry/sealing/keyring.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { foundRaw, objectOf } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
+import { momentOf } from '#src/telemetry/log-query.ts';
 import type {
   Between,
   BetweenAnswer,
@@ -26,7 +28,6 @@ import type {
   ThenAnswer,
   Was,
 } from '#src/telemetry/object-questions.ts';
-import { momentOf } from '#src/telemetry/log-questions.ts';
 import { askedListingOf, listingOf } from '../listing.ts';
 import { type ChangedObject, type ChangedThen, type ChangedField } from '../answers.ts';
 import { withoutValues } from './recorder.ts';

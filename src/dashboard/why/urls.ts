@@ -6,6 +6,7 @@
 import { isConditionTrue, formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service, EndpointSlice } from '#src/api/objects/service.ts';
+import { CLASS_NAME, classNameOf, isOurs } from '#src/network/ingress/classes.ts';
 import { createMatcher, createCertificateChooser, type Asked, type Pattern } from '#src/network/ingress/match.ts';
 import { createPlaces, type Place } from '#src/network/ingress/places.ts';
 import {
@@ -23,7 +24,6 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import { ACME_ANNOTATION, isAsking } from '#src/network/ingress/acme/wanted.ts';
-import { classNameOf, CLASS_NAME, isOurs } from '#src/network/ingress/stock.ts';
 import { spoiledIn, tableOf } from '#src/network/ingress/table.ts';
 import type { ActorSaid, Finding, Sources, Look } from './finding.ts';
 

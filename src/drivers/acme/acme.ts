@@ -4,11 +4,11 @@
  * Read next: requests.ts (how the library reaches an authority).
  */
 import type { Authorization, Client, Order } from 'acme-client';
-import type { Acme, AcmeAccount, AcmeProgress, AcmeSettings, AcmeRenewal } from '#src/base/ports/prober.ts';
-import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { adapter, detailOf, lastWaitMs, trustIn, trusting, type Trusting, retryAfterMs } from './requests.ts';
-import { elementsOf, isSame, SEQUENCE } from '#src/base/signing-request.ts';
+import type { Acme, AcmeAccount, AcmeProgress, AcmeSettings } from '#src/base/ports/acme.ts';
+import type { Http } from '#src/base/ports/http.ts';
+import { certificateId, createRenewals } from './renewal.ts';
+import { adapter, detailOf, lastWaitMs, trustIn, trusting, type Trusting } from './requests.ts';
 
 const CHALLENGE = 'http-01';
 
@@ -118,69 +118,4 @@ async function told<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     throw isFault(error) ? error : new Fault('ACME_REFUSED', messageOf(error), 'never', error);
   }
-}
-
-/** When an authority wants a certificate to be renewed (RFC 9773): it may revoke it earlier than it ends, or spread the work of many. */
-
-const TIMEOUT_MS = 30_000;
-const ANSWER_BYTES_MAX = 65_536;
-/** Authorities ask for six hours, mostly; they must be asked neither all the time nor only once. */
-const AGAIN_MS = { min: 60_000, usual: 6 * 3_600_000, max: 24 * 3_600_000 };
-const KNOWN_MAX = 10_000;
-const AUTHORITY_KEY = '551d23';
-
-/** Returns undefined if the certificate does not name the key of its authority. */
-function certificateId(certificatePem: string): string | undefined {
-  const [, body = ''] = /-----BEGIN CERTIFICATE-----([^-]+)-----END/.exec(certificatePem) ?? [];
-  try {
-    const [certificate] = elementsOf(Uint8Array.fromBase64(body.replaceAll(/\s/g, '')));
-    const parts = elementsOf(elementsOf(certificate!.content)[0]!.content);
-    // The version comes first where it is not the first one.
-    const serial = parts.find(({ tag }) => tag === 0x02);
-    const extensions = elementsOf(parts.find(({ tag }) => tag === 0xa3)!.content)[0];
-    const found = elementsOf(extensions!.content)
-      .map(({ content }) => elementsOf(content))
-      .find(([id]) => isSame(id!.content, AUTHORITY_KEY));
-    const [value] = elementsOf(found!.at(-1)!.content);
-    const key = value?.tag === SEQUENCE ? elementsOf(value.content).find(({ tag }) => tag === 0x80) : undefined;
-    if (serial === undefined || key === undefined) return undefined;
-    return [key, serial].map(({ content }) => Buffer.from(content).toString('base64url')).join('.');
-  } catch {
-    return undefined; // It is no certificate, or has no such extension.
-  }
-}
-
-export function createRenewals(
-  http: Http,
-  directory: string,
-  trust: Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'>,
-): (certificatePem: string) => Promise<AcmeRenewal | undefined> {
-  const get = (url: string) =>
-    http.fetch({ ...{ method: 'GET', url, timeoutMs: TIMEOUT_MS, bodyBytesMax: ANSWER_BYTES_MAX }, ...trust });
-  const read = (body: Uint8Array): Record<string, unknown> =>
-    JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
-  let place: string | null | undefined;
-  /** What was told of each certificate, until it is time to ask again: an order that goes on looks at it each second. */
-  const known = new Map<string, { told: AcmeRenewal; dueMs: number }>();
-
-  return async (certificatePem) => {
-    const id = certificateId(certificatePem);
-    const before = known.get(id ?? '');
-    if (before !== undefined && before.dueMs > Date.now()) return before.told;
-    if (place === undefined) {
-      const { renewalInfo } = read((await get(directory)).body);
-      place = typeof renewalInfo === 'string' ? renewalInfo : null;
-    }
-    if (place === null || id === undefined) return undefined;
-    const { status, headers, body } = await get(`${place.replace(/\/$/, '')}/${id}`);
-    if (status !== 200) return undefined;
-    const { start, end } = read(body)['suggestedWindow'] as { start: string; end: string };
-    const [fromMs, untilMs] = [Date.parse(start), Date.parse(end)];
-    if (!(fromMs < untilMs)) return undefined;
-    const againMs = retryAfterMs(headers) ?? AGAIN_MS.usual;
-    const told = { fromMs, untilMs, againMs: Math.min(Math.max(againMs, AGAIN_MS.min), AGAIN_MS.max) };
-    if (known.size >= KNOWN_MAX) known.clear();
-    known.set(id, { told, dueMs: Date.now() + told.againMs });
-    return told;
-  };
 }

@@ -11,29 +11,26 @@ import type { Log } from '#src/base/ports/clock.ts';
 import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
-import { overTls, dialSandbox } from '../engines/dial-inside.ts';
-import { hasSysResource } from '../engines/mounts.ts';
-import { createSubPaths, type SubPaths } from '../volumes/sub-path.ts';
+import { dialSandbox, overTls } from '../engines/dial.ts';
+import { hasSysResource } from '../engines/security.ts';
+import { diskSpace } from '../volumes/disk-space.ts';
+import { createSecretMemory } from '../volumes/secret-memory.ts';
+import { createSubPaths, type SubPaths } from '../volumes/sub-path-mounts.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { openLog } from '../engines/log-files.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import type { CriEngine } from './client.ts';
 import { createContainers } from './containers.ts';
-import { createCriImages, mountImage, unmountImages, type CriImages } from './images.ts';
-import { createSandboxes, type CriFacts, type CriSandboxes } from './prepare.ts';
-import {
-  createReadings,
-  listedState,
-  sandboxState,
-  type CriReadings,
-  type CriListed,
-  type CriSandbox,
-  type CriStatus,
-} from './states.ts';
+import { mountImage, unmountImages } from './image-volumes.ts';
+import { createCriImages, type CriImages } from './images.ts';
+import type { CriFacts } from './prepare.ts';
+import { createReadings, type CriReadings } from './readings.ts';
+import { createSandboxes, type CriSandboxes } from './sandboxes.ts';
+import { type CriListed, type CriSandbox, type CriStatus, listedState, sandboxState } from './states.ts';
 import { killCommand, openSession } from './sessions.ts';
 import { ownerLabels } from './specs.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { diskSpace, createMemoryVolumes, createSecretMemory } from '../volumes/tmpfs.ts';
+import { createMemoryVolumes } from '../volumes/tmpfs.ts';
 import { openHostPath } from '../volumes/host-path.ts';
 import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
 

@@ -1,19 +1,19 @@
 /** Images of containerd: pulled by policy; kontiki/pause and kontiki/demo are made here when it has none. */
 import { join } from 'node:path';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { EnsuredImage, ImageVerification, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
-import { referenceOf, demoEntries, demoVersion, isDemo, pauseImage, tarStream } from '../engines/demo-image.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { EnsuredImage, ImageVerification, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
+import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
+import { referenceOf } from '../engines/demo-image.ts';
+import { isDemo } from '../engines/demo-name.ts';
+import { createPulledImages, type PulledImages, UNUSED_MS } from '../engines/pulled-images.ts';
+import { createImageAccess } from '../image-access.ts';
+import { createImagePuller, type EnsureImage } from '../image-puller.ts';
 import { findProgram } from '../system/commands.ts';
-import { createImageAccess, createImagePuller, type EnsureImage } from '../image-puller.ts';
-import { createPulledImages, UNUSED_MS, exportImage, importImages, runCtr, type PulledImages } from '../engines/ctr.ts';
 import type { CriEngine } from './client.ts';
-import { createHash } from 'node:crypto';
-import { createWriteStream, mkdtempSync, rmSync, statSync, mkdirSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { pipeline } from 'node:stream/promises';
-import { mountsBelow } from '../volumes/tmpfs.ts';
+import { layersOfViews } from './image-volumes.ts';
+import { loadPause, makeDemo } from './own-images.ts';
 
 const PULL_MS = 30 * 60_000;
 
@@ -180,110 +180,4 @@ async function removeUnused(engine: CriEngine, pulled: PulledImages): Promise<st
     return image;
   }
   return undefined;
-}
-
-/** The images that are made here for containerd, without a registry: kontiki/demo, and the one that sandboxes are made of. */
-
-/** Makes the image kontiki/demo of the files of this program. */
-async function makeDemo(socketPath: string, log: Log): Promise<void> {
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-demo-'));
-  const layer = join(directory, 'layer.tar');
-  try {
-    const hash = createHash('sha256');
-    const hashed = async function* (source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-      for await (const chunk of source) {
-        hash.update(chunk);
-        yield chunk;
-      }
-    };
-    await pipeline(hashed(tarStream(demoEntries())), createWriteStream(layer));
-    await importImages(socketPath, demoArchive(layer, hash.digest('hex')));
-    log.info('made the image kontiki/demo', { bytes: statSync(layer).size });
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
-}
-
-/** Loads the image of sandboxes under the name that the engine wants. */
-async function loadPause(socketPath: string, name: string): Promise<void> {
-  const { archive } = await pauseImage(name);
-  await importImages(
-    socketPath,
-    (async function* () {
-      yield await Promise.resolve(archive);
-    })(),
-  );
-}
-
-async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffer> {
-  const config = Buffer.from(
-    JSON.stringify({
-      architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
-      os: 'linux',
-      config: {
-        Env: ['PATH=/usr/local/bin:/usr/bin:/bin'],
-        WorkingDir: '/',
-        Entrypoint: ['node', '/kontiki/demo-server.js'],
-        Labels: { 'kontiki.demo': demoVersion() },
-      },
-      rootfs: { type: 'layers', diff_ids: [`sha256:${diffId}`] },
-    }),
-  );
-  const manifest = [
-    { Config: 'config.json', RepoTags: [`docker.io/${referenceOf('kontiki/demo')}`], Layers: ['layer.tar'] },
-  ];
-  yield* tarStream([
-    { path: 'config.json', type: 'file', content: config, mode: 0o644 },
-    { path: 'manifest.json', type: 'file', content: Buffer.from(JSON.stringify(manifest)), mode: 0o644 },
-    { path: 'layer.tar', type: 'copy', source: layer, mode: 0o644 },
-  ]);
-}
-
-// The contents of an image as a volume (KEP-4639): a view of its layers, which containerd keeps and `ctr` mounts.
-
-/** The type of what is mounted at a path. */
-function typeAt(path: string): string | undefined {
-  const escaped = path.replaceAll(' ', '\\040');
-  const line = readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .find((one) => one.split(' ')[4] === escaped);
-  return line === undefined ? undefined : / - (\S+) /.exec(line)?.[1];
-}
-
-/** `ctr` keeps what it mounts for a day. With this label the layers stay as long as the view of them. */
-const keep = async (socketPath: string, target: string): Promise<unknown> =>
-  await runCtr(socketPath, ['snapshots', 'label', target, 'containerd.io/gc.root=volume']);
-
-/** `image`: its whole name; present. Idempotent. Faults: RUNTIME_VOLUME. */
-export async function mountImage(socketPath: string, image: string, target: string): Promise<void> {
-  if (mountsBelow(target).length > 0) {
-    await keep(socketPath, target).catch(() => undefined); // Its view has gone; what is mounted is there.
-    return;
-  }
-  mkdirSync(target, { recursive: true });
-  // After a power cut the snapshot exists and the mount does not.
-  await runCtr(socketPath, ['snapshots', 'rm', target]).catch(() => undefined);
-  try {
-    await runCtr(socketPath, ['images', 'mount', image, target]);
-    await keep(socketPath, target);
-  } catch (error) {
-    throw new Fault(
-      'RUNTIME_VOLUME',
-      `the image ${image} cannot be mounted: ${(error as Error).message}`,
-      'later',
-      error,
-    );
-  }
-}
-
-/** The topmost layers of what is mounted, by whichever node of this machine. `listing`: of `ctr snapshots ls`. Pure. */
-function layersOfViews(listing: string): Set<string> {
-  // The name of such a view is its path; that of a container's is a number.
-  return new Set([...listing.matchAll(/^\/.*\s(\S+)\s+View\s*$/gm)].map(([, parent = '']) => parent));
-}
-
-/** Unmounts images before the directory is removed: the mounted files are the engine's. */
-export async function unmountImages(socketPath: string, directory: string): Promise<void> {
-  for (const path of mountsBelow(directory).toReversed())
-    if (typeAt(path) !== 'tmpfs') await runCtr(socketPath, ['images', 'unmount', '--rm', path]);
 }

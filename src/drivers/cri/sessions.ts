@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { createSpdyConnection, type SpdyConnection, type SpdyStream } from '#src/base/spdy/spdy.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { isOfContainer, killOfContainer } from '../engines/cgroup.ts';
+import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
 
 const OPEN_MS = 30_000;
 const KILLED = 137;

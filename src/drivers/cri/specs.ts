@@ -1,6 +1,7 @@
 /** Makes the requests to containerd for sandboxes and containers. Pure. */
 import type { ContainerResources, ContainerSpec, SandboxSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
-import { seccompPath, LABEL, type BindMount } from '../engines/mounts.ts';
+import type { BindMount } from '../engines/mounts.ts';
+import { LABEL, seccompPath } from '../engines/security.ts';
 
 /** The numbers of the CRI for the owner of a namespace. */
 const NAMESPACE = { pod: 0, container: 1, node: 2, target: 3 } as const;

@@ -18,9 +18,9 @@ import {
 } from 'node:crypto';
 import { promisify } from 'node:util';
 
+import { pemsIn } from '#src/base/pem.ts';
 import type { CertificateFacts, Crypto, KeyPair, PublicKeyFacts } from '#src/base/ports/crypto.ts';
 import { assert, Fault, messageOf } from '#src/base/fault.ts';
-import { pemsIn } from '#src/base/signing-request.ts';
 
 const nonceBytes = 12;
 const tagBytes = 16;

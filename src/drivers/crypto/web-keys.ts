@@ -1,6 +1,6 @@
 /** The WebKeys port with Node's own cryptography. */
 import { constants, createPublicKey, verify, type JsonWebKeyInput } from 'node:crypto';
-import type { WebAlgorithm, WebKeys } from '#src/base/ports/http.ts';
+import type { WebAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
 
 const CURVES: Partial<Record<WebAlgorithm, string>> = { ES256: 'P-256', ES384: 'P-384', ES512: 'P-521' };
 

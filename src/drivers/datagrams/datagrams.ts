@@ -1,7 +1,7 @@
 /** The Datagrams port over the operating system's sockets. */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
-import type { Datagrams, DatagramServer } from '#src/base/ports/transport.ts';
+import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
 import { Fault } from '#src/base/fault.ts';
 import { serveBursts, type PacketServer, type PacketServerOptions } from './udp-bursts.ts';
 

@@ -6,7 +6,7 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4 } from 'node:net';
 import { endianness } from 'node:os';
-import type { DatagramClient } from '#src/base/ports/transport.ts';
+import type { DatagramClient } from '#src/base/ports/datagrams.ts';
 import { loadFfi, type ForeignFunction } from '../system/ffi.ts';
 
 const BURST = 64;

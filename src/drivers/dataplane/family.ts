@@ -1,6 +1,6 @@
 /** The differences between the tables of IPv4 and IPv6: nftables has no map that holds addresses of both. */
+import { ipv6Number } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { ipv6Number } from '#src/base/length-frames.ts';
 
 export interface Family {
   /** The name of the family in tables and in matches: `ip6 saddr`. */

@@ -5,7 +5,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { attempt, observe } from '#src/base/problems.ts';
 import { run } from '../system/commands.ts';
-import { firewallLimits, openForwarding } from './host-network.ts';
+import { firewallLimits, openForwarding } from './firewall.ts';
 
 const FIREWALL_UNREAD: ProblemKind = {
   part: 'firewall',

@@ -1,9 +1,9 @@
 /** The links of this node's Pods: makes them, removes them, and puts back what another program has undone on the host's side. */
 import { readFileSync, readlinkSync } from 'node:fs';
+import { createSequences } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { assert, Fault } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/loop.ts';
 import { run } from '../system/commands.ts';
 import { attach, hostSideOf } from './attach.ts';
 import { deviceOf } from './devices.ts';

@@ -11,7 +11,8 @@
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from './devices.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
-import { containersOf, affinityMap, drawingRules, needsAffinityMap } from './targets.ts';
+import { containersOf } from './service-elements.ts';
+import { affinityMap, drawingRules, needsAffinityMap } from './targets.ts';
 import { ServiceTable, type TableChange } from './service-table.ts';
 import { messageOf } from '#src/base/fault.ts';
 

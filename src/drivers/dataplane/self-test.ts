@@ -16,7 +16,7 @@ import type {
 } from '#src/base/ports/dataplane.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
-import { waitFairly } from '../system/pipes.ts';
+import { waitFairly } from '../system/fair-wait.ts';
 import { ipv4Number } from './family.ts';
 import { HIGH_PORT_OFFSET } from './service-listeners.ts';
 

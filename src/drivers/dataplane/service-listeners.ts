@@ -4,7 +4,8 @@ import type { ServicePort } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { inSlices, Slices } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
-import { ServiceAddress, listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
+import { ServiceAddress } from './service-address.ts';
+import { listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
 import { listenForPackets, type UdpListener } from './userspace-udp.ts';
 
 const CONNECT_TIMEOUT_MS = 2000;

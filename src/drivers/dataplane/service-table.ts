@@ -4,7 +4,7 @@
  */
 import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 import { atOnce } from '#src/base/slices.ts';
-import { claimsOf, type Claim, type Claims, type IsPod } from './targets.ts';
+import { type Claim, type Claims, claimsOf, type IsPod } from './service-elements.ts';
 
 export interface TableChange {
   /** Elements by their map or set. */

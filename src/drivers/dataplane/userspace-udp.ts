@@ -4,7 +4,7 @@
  */
 import { createSocket, type Socket } from 'node:dgram';
 import type { ServiceEndpoint } from '#src/base/ports/dataplane.ts';
-import type { ServiceAddress } from './userspace-tcp.ts';
+import type { ServiceAddress } from './service-address.ts';
 
 /** Listens for UDP. Its packets are not carried to other machines. */
 export function listenForPackets(address: ServiceAddress, port: number): Promise<UdpListener> {

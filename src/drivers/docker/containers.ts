@@ -5,17 +5,19 @@ import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import { refuseBelow } from '../engines/cgroup.ts';
+import { makeMessageFile } from '../engines/message-files.ts';
+import { hasSeLinux, hasSysResource, LABEL, securityOptions } from '../engines/security.ts';
+import { makeMountPoints } from '../volumes/mount-points.ts';
 import { call, engineFault, saidBy, statusOf } from './engine.ts';
-import { makeMountPoints } from '../volumes/sub-path.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import { filesOf, inspect, inspectKnown, type Host } from './host.ts';
 import { createLone, end, letIn } from './lone-containers.ts';
 import { factsOf } from './lone-pods.ts';
-import { makeMessageFile } from '../engines/log-files.ts';
-import { checkRecursion, containerBody, limitsOf, MEMORY_BYTES_MIN, sandboxFacts } from './specs.ts';
-import { hasSeLinux, hasSysResource, securityOptions, mountedFiles, LABEL } from '../engines/mounts.ts';
-import { usageOf } from './states.ts';
+import { checkRecursion } from './read-only-mounts.ts';
+import { containerBody, limitsOf, MEMORY_BYTES_MIN, sandboxFacts } from './specs.ts';
+import { mountedFiles } from '../engines/mounts.ts';
 import { hiddenVolume, mountedVolumes, mountinfoOf } from './hidden-mounts.ts';
+import { usageOf } from './usage.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const MOUNTS_HIDDEN: ExpiringProblemKind = {

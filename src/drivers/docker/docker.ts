@@ -7,40 +7,35 @@
  */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { ContainerState, ImageVerification, RuntimeInfo, SandboxState, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ContainerState, ImageVerification, Runtime, RuntimeInfo, SandboxState } from '#src/base/ports/runtime.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
-import { overTls, dialSandbox } from '../engines/dial-inside.ts';
-import { createHostPorts } from '../host-ports/host-ports.ts';
-import { trafficOf, isOfContainer } from '../engines/cgroup.ts';
+import { isOfContainer } from '../engines/container-processes.ts';
+import { dialSandbox, overTls } from '../engines/dial.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
+import { hasSysResource } from '../engines/security.ts';
+import { trafficOf } from '../engines/traffic.ts';
+import { createHostPorts } from '../host-ports/host-ports.ts';
+import { createSubPaths } from '../volumes/sub-path-mounts.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import { createContainer, remove, resizeContainer, signalContainer, startContainer } from './containers.ts';
-import { call, connectEngine, pingEngine, withDeadline, callOr, engineFault, statusOf, type Engine } from './engine.ts';
-import { createEvents, containerState, sandboxState, uncertainState, usageOf } from './states.ts';
-import {
-  inAll,
-  inspect,
-  inspectKnown,
-  inspectListed,
-  listKind,
-  ANSWER_TIMEOUT_MS,
-  createTerminationMessages,
-  readRemappedRoot,
-  type Host,
-} from './host.ts';
-import { createImages, onceOnEngine } from './images.ts';
+import { call, connectEngine, type Engine, pingEngine, withDeadline } from './engine.ts';
+import { createEvents } from './events.ts';
+import { ANSWER_TIMEOUT_MS, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
+import { readImageDirectory } from './image-directory.ts';
+import { createImages } from './images.ts';
 import { endRestarted, findMembers, gateOf, withStartFailure } from './lone-containers.ts';
 import { createLonePods, networkOf } from './lone-pods.ts';
+import { createNetworks, networkName } from './networks.ts';
 import { listSandboxes, removeSandbox, runSandbox, stopSandbox } from './sandboxes.ts';
-import { hasSysResource } from '../engines/mounts.ts';
-import { openLogs, startExec, attachTo, whatWasSaid } from './sessions.ts';
-import { createSubPaths } from '../volumes/sub-path.ts';
+import { attachTo, openLogs, startExec, whatWasSaid } from './sessions.ts';
+import { containerState, sandboxState, uncertainState } from './states.ts';
+import { createTerminationMessages } from './termination-messages.ts';
+import { usageOf } from './usage.ts';
+import { readRemappedRoot } from './user-namespace.ts';
 import { createDockerVolumes } from './volumes.ts';
-import { hostname } from 'node:os';
-import { runCtr } from '../engines/ctr.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_INSPECTED: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -305,94 +300,6 @@ function createAttachments(host: Host): Attachments {
       if (logs && !State.Running)
         return await whatWasSaid(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });
       return await attachTo(engine, id, { ...attachOptions, tty: info.Config.Tty, logs });
-    },
-  };
-}
-
-/** The parts of `docker info` that are used here. */
-interface EngineInfo {
-  /** The name of its machine. */
-  Name?: string;
-  DockerRootDir?: string;
-  /** The driver of its storage. */
-  Driver?: string;
-  DriverStatus?: [string, string][] | null;
-  /** The field exists from API 1.46 on. */
-  Containerd?: { Address?: string } | null;
-}
-
-/** Images that the engine leaves to containerd lie in a directory that only that knows. */
-type ImagePlace = { directory: string } | { containerd: string; snapshotter: string };
-
-/** The place of the images; undefined: its paths are not those of this machine, or unknown. */
-export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: string }): ImagePlace | undefined {
-  // A socket, too, may lead into a virtual machine or, forwarded, to another one.
-  if (!machine.where.startsWith('unix://') || info.Name !== machine.name) return undefined;
-  if (info.DriverStatus?.some(([key, value]) => key === 'driver-type' && value === 'io.containerd.snapshotter.v1')) {
-    const { Driver: snapshotter, Containerd } = info;
-    return snapshotter && Containerd?.Address ? { containerd: Containerd.Address, snapshotter } : undefined;
-  }
-  return info.DockerRootDir ? { directory: info.DockerRootDir } : undefined;
-}
-
-/** The directory of a snapshotter; undefined: unknown. Faults: of `ctr`. */
-export async function snapshotDirectory(containerd: string, snapshotter: string): Promise<string | undefined> {
-  const filter = `type==io.containerd.snapshotter.v1,id==${snapshotter}`;
-  const told = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);
-  return /^\s+root\s+(\/.*?)\s*$/m.exec(told)?.[1];
-}
-
-/** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
-async function readImageDirectory(engine: Engine): Promise<string | undefined> {
-  const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
-  const place = imagePlaceOf(info, { where: engine.where, name: hostname() });
-  if (!place || 'directory' in place) return place?.directory;
-  // Only root may use containerd's socket.
-  return process.getuid?.() === 0 ? await snapshotDirectory(place.containerd, place.snapshotter) : undefined;
-}
-
-/** The Docker network of a cluster, for nodes that may not make network devices themselves. */
-
-interface Networks {
-  ensure(): Promise<void>;
-  /** Removes the network with its last Pod: the engine has few ranges. */
-  removeWhenEmpty(): Promise<void>;
-}
-
-/** Nodes with the same label share the network of this name. */
-const networkName = (clusterLabel: string): string => `kontiki-${clusterLabel}`;
-
-function createNetworks(options: {
-  engine: Engine;
-  clusterLabel: string;
-  /** Any image that is present. */
-  image: () => Promise<string>;
-  log: Log;
-}): Networks {
-  const { engine, clusterLabel, image, log } = options;
-  const name = networkName(clusterLabel);
-  const wanted = { Name: name, Driver: 'bridge', CheckDuplicate: true, Labels: { 'kontiki.cluster': clusterLabel } };
-  const look = (): Promise<object | undefined> =>
-    callOr(engine, `network ${name}`, engine.calls.getNetwork(name).inspect() as Promise<object>, undefined);
-  return {
-    async ensure() {
-      await onceOnEngine(engine, log, {
-        name: `${name}-network`,
-        image,
-        done: look,
-        work: async () => void (await call(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
-      });
-    },
-    async removeWhenEmpty() {
-      const filters = { network: [name] };
-      const users = await call(engine, 'list', engine.calls.listContainers({ all: true, filters }));
-      if (users.length > 0) return;
-      try {
-        await engine.calls.getNetwork(name).remove();
-      } catch (error) {
-        // The network is gone, or a Pod came meanwhile.
-        if (statusOf(error) === undefined) throw engineFault(engine, error, `network ${name}`);
-      }
     },
   };
 }

@@ -1,19 +1,16 @@
 /** The state that the parts of the driver share: the engine, what is known of its objects, and how they are inspected. */
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
-import type { Log } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
-import { call, withDeadline, type Engine } from './engine.ts';
+import type { SubPaths } from '../volumes/sub-path-mounts.ts';
+import { call, type Engine, withDeadline } from './engine.ts';
 import type { Images } from './images.ts';
 import type { LonePod, LonePods } from './lone-pods.ts';
-import { LABEL } from '../engines/mounts.ts';
-import type { SubPaths } from '../volumes/sub-path.ts';
-import { lchownSync, lstatSync, readdirSync } from 'node:fs';
-import { referenceOf, DEMO_IMAGE } from '../engines/demo-image.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
-import { openLogs } from './sessions.ts';
-import { readMessageFile } from '../engines/log-files.ts';
+import type { TerminationMessages } from './termination-messages.ts';
+import type { RemappedRoot } from './user-namespace.ts';
 
 /** A container that cannot be inspected must not hold up a list (moby#44300), nor a list all Pods. */
 export const ANSWER_TIMEOUT_MS = 5000;
@@ -137,132 +134,3 @@ export async function inspectListed(host: Host, listed: ContainerInfo): Promise<
 /** The folder of one sandbox: its Pod's hosts, resolv.conf and termination messages. */
 export const filesOf = (host: Host, podUid: string, attempt: number): string =>
   join(host.files, `${podUid}-${attempt}`);
-
-// User namespaces: an engine that was started with `userns-remap` gives containers users of their own, whose root has no rights on
-// this machine. Pods get them with `hostUsers: false`; the others are as on any engine.
-
-/** The user of this machine that is root in containers. */
-interface RemappedRoot {
-  uid: number;
-  gid: number;
-}
-
-/** The root user of the engine's user namespace; undefined: the engine makes none. */
-export async function readRemappedRoot(engine: Engine): Promise<RemappedRoot | undefined> {
-  const info = (await call(engine, 'info', engine.calls.info())) as {
-    SecurityOptions?: string[];
-    DockerRootDir?: string;
-  };
-  if (!info.SecurityOptions?.includes('name=userns')) return undefined;
-  // The engine keeps what belongs to each range in a directory of its own.
-  const [, uid, gid] = /\/(\d+)\.(\d+)\/?$/.exec(info.DockerRootDir ?? '') ?? [];
-  return uid === undefined ? undefined : { uid: Number(uid), gid: Number(gid) };
-}
-
-/** Faults: RUNTIME_UNSUPPORTED. */
-export function requireRemapped(root: RemappedRoot | undefined): RemappedRoot {
-  if (root) return root;
-  throw new Fault(
-    'RUNTIME_UNSUPPORTED',
-    'spec.hostUsers: the engine of this node makes no user namespaces; start dockerd with userns-remap, or leave the field out',
-    'later',
-  );
-}
-
-/** Give what the node has written to the container's users: owner 0 becomes the remapped root, and so on. Idempotent. */
-export function shiftOwners(path: string, root: RemappedRoot): void {
-  const stats = lstatSync(path);
-  const { uid, gid } = stats;
-  if (uid < root.uid || gid < root.gid)
-    lchownSync(path, uid < root.uid ? uid + root.uid : uid, gid < root.gid ? gid + root.gid : gid);
-  if (stats.isDirectory()) for (const entry of readdirSync(path)) shiftOwners(join(path, entry), root);
-}
-
-const VOLUMES = '/volumes';
-
-/** The work of giveToGroup in src/drivers/volumes/volumes.ts, as a program of its own. */
-const GIVE = `const fs=require('fs'),[root,group,file]=process.argv.slice(1);const give=(path)=>{const s=fs.lstatSync(path);
-fs.lchownSync(path,s.uid,+group);if(s.isSymbolicLink())return;fs.chmodSync(path,s.mode&4095|+file|(s.isDirectory()?1096:0));
-if(s.isDirectory())for(const name of fs.readdirSync(path))give(path+'/'+name)};give(root)`;
-
-export interface RootHelper {
-  /** Remove a path below the directory of volumes. */
-  remove(path: string): Promise<void>;
-  giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
-}
-
-/** Work on a node's volumes that only root may do, for a node that is not: containers write there as root. */
-export function createRootHelper(options: { engine: Engine; images: Images; directory: string }): RootHelper {
-  const { engine, images, directory } = options;
-  async function run(command: string[]): Promise<void> {
-    await images.ensure(DEMO_IMAGE, 'IfNotPresent');
-    const helper = await call(
-      engine,
-      'create helper',
-      engine.calls.createContainer({
-        Image: referenceOf(DEMO_IMAGE),
-        Entrypoint: command,
-        User: '0',
-        HostConfig: { NetworkMode: 'none', Mounts: [{ Type: 'bind', Source: directory, Target: VOLUMES }] },
-      }),
-    );
-    try {
-      await call(engine, 'start helper', helper.start());
-      await call(engine, 'wait for helper', helper.wait());
-    } finally {
-      await call(engine, 'remove helper', helper.remove({ force: true, v: true }));
-    }
-  }
-  return {
-    remove: (path) => run(['rm', '-rf', `${VOLUMES}/${path}`]),
-    giveToGroup: (path, group, access) =>
-      run(['node', '-e', GIVE, `${VOLUMES}/${path}`, String(group), String(access === 'write' ? 0o660 : 0o440)]),
-  };
-}
-
-/** The limits of Kubernetes' kubelet. */
-const LOG_BYTES_MAX = 2048;
-const LOG_LINES_MAX = 80;
-/** Messages of ended containers that are kept, since each look asks for them. */
-const KEPT_MAX = 4096;
-
-interface TerminationMessages {
-  /** The state with its message, when it has ended and left one. */
-  add(info: ContainerInspectInfo, state: ContainerState): Promise<ContainerState>;
-}
-
-/**
- * The termination messages of containers: a file of the host that each finds at its own path, and the end of the log where the Pod
- * asks for that.
- */
-export function createTerminationMessages(engine: Engine): TerminationMessages {
-  const kept = new Map<string, string>();
-
-  async function endOfLog(info: ContainerInspectInfo): Promise<string> {
-    const options = { follow: false, timestamps: false, tailLines: LOG_LINES_MAX, tty: info.Config.Tty };
-    const output = await openLogs(engine, info.Id, options);
-    let text = '';
-    await output.pump((chunk) => void (text = (text + Buffer.from(chunk).toString('utf8')).slice(-LOG_BYTES_MAX)));
-    return text;
-  }
-
-  async function find(info: ContainerInspectInfo, exitCode: number): Promise<string> {
-    const file = info.Config.Labels[LABEL.message];
-    const said = file === undefined ? '' : readMessageFile(file);
-    const asksLog = info.Config.Labels[LABEL.messageOrLogs] === 'true';
-    return said === '' && asksLog && exitCode !== 0 ? await endOfLog(info).catch(() => '') : said; // Without a log there is no message.
-  }
-
-  return {
-    async add(info, state) {
-      if (state.state !== 'exited' || state.message !== undefined) return state;
-      let message = kept.get(state.id);
-      if (message === undefined) {
-        message = await find(info, state.exitCode ?? 0);
-        kept.set(state.id, message);
-        if (kept.size > KEPT_MAX) kept.delete(kept.keys().next().value ?? '');
-      }
-      return message === '' ? state : { ...state, message };
-    },
-  };
-}

@@ -1,18 +1,16 @@
 /** Containers of Pods that have no other one: made with the Pod's namespaces, connected once they run. */
-import type { ImageCommand } from './images.ts';
-import { existsSync, readFileSync, writeFileSync, chmodSync, mkdirSync, renameSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
-import type { ContainerSpec, ContainerState, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { ContainerSpec, ContainerState } from '#src/base/ports/runtime.ts';
+import { elsewhere, isOfContainer, killOfContainer } from '../engines/container-processes.ts';
+import { LABEL } from '../engines/security.ts';
 import { call, engineFault, withDeadline } from './engine.ts';
-import { type Coming, inAll, inspect, inspectKnown, inspectListed, listKind, type Host } from './host.ts';
-import { failureFile, holdNetwork, isLone, takePlace, type FoundMember, type LonePod } from './lone-pods.ts';
-import { elsewhere, isOfContainer, killOfContainer } from '../engines/cgroup.ts';
-import { LABEL } from '../engines/mounts.ts';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { run } from '../system/commands.ts';
-import { staticProgram } from '../engines/demo-image.ts';
+import { type Coming, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
+import { failureFile, type FoundMember, holdNetwork, isLone, type LonePod, takePlace } from './lone-pods.ts';
+import { commandOf, loneBody } from './lone-specs.ts';
+import { GATE_PATH, passGate, placeGate } from './start-gate.ts';
 
 /** The time limit for the end of a container that was killed. */
 const END_MS = 10_000;
@@ -180,133 +178,4 @@ export function withStartFailure({ files }: Host, state: ContainerState): Contai
   const path = failureFile(files, state.sandboxId, state.id);
   if (!existsSync(path)) return state;
   return { ...state, exitCode: 128, reason: 'StartError', message: readFileSync(path, 'utf8') };
-}
-
-// Makes the requests to the engine for a Pod that is one container. Pure.
-
-/** The program and its arguments, as the engine would put them together. */
-export function commandOf({ command = [], args = [] }: ContainerSpec, image: ImageCommand): string[] {
-  if (command.length > 0) return [...command, ...args];
-  // An empty name is how some images take back the one of their base.
-  const entrypoint = image.entrypoint.join('') === '' ? [] : image.entrypoint;
-  return [...entrypoint, ...(args.length > 0 ? args : image.cmd)];
-}
-
-/** `body`: that of a container in a sandbox. */
-function loneBody(
-  body: ContainerCreateOptions,
-  options: {
-    pod: SandboxSpec;
-    /** The container whose namespaces it joins; absent: it is the first, and has its own or those of the machine. */
-    mate?: { id: string; sharesMemory: boolean } | undefined;
-    /** The gate on this machine, and what it becomes; for one that has a network of its own. */
-    gate?: { path: string; command: string[] } | undefined;
-  },
-): ContainerCreateOptions {
-  const { pod, mate, gate } = options;
-  const { HostConfig = {} } = body;
-  const joined = mate && `container:${mate.id}`;
-  const hasNetwork = joined === undefined && !pod.hostNetwork;
-  return {
-    ...body,
-    // A container that joins another has the other's hostname, and one in the host's network has the host's.
-    ...(hasNetwork ? { Hostname: pod.hostname.slice(0, 64), NetworkDisabled: true } : {}),
-    ...(gate ? { Entrypoint: [GATE_PATH], Cmd: gate.command } : {}),
-    Labels: { ...body.Labels, ...(mate ? {} : { [LABEL.isFirst]: 'true' }) },
-    HostConfig: {
-      ...HostConfig,
-      NetworkMode: pod.hostNetwork ? 'host' : (joined ?? 'none'),
-      IpcMode: pod.hostIpc ? 'host' : mate?.sharesMemory ? `container:${mate.id}` : 'shareable',
-      Mounts: [
-        ...(gate ? [{ Type: 'bind' as const, Source: gate.path, Target: GATE_PATH, ReadOnly: true }] : []),
-        ...(HostConfig.Mounts ?? []),
-      ],
-    },
-  };
-}
-
-// Starts a container that has its network to itself. The engine starts the container's program before anybody can connect that
-// network; so it starts this one instead, which waits for the default route and then becomes the program. Its source, and how it is
-// compiled: start-gate.c.
-
-/** The path of the gate in a container: /dev is made for each, so that nothing is left in its image. */
-const GATE_PATH = '/dev/kontiki-start';
-
-const CODE = Buffer.from(
-  [
-    'SInnSIPk8OjbAgAAZXhlYyAAOiAACgB0aGUgbmV0d29yayBvZiB0aGlzIGNvbnRhaW5lciB3YXMgbm90IGNvbm5lY3RlZCB3aXRoaW4gdGVuIG',
-    '1pbnV0ZXMKAAJubyBzdWNoIGZpbGUgb3IgZGlyZWN0b3J5AAdhcmd1bWVudCBsaXN0IHRvbyBsb25nAAhleGVjIGZvcm1hdCBlcnJvcgANcGVy',
-    'bWlzc2lvbiBkZW5pZWQAGnRleHQgZmlsZSBidXN5AABpdCBjYW5ub3QgYmUgcnVuAEiJ/jHSgDwWAHQFSP/C6/W4AQAAAL8CAAAADwXDSYn5SY',
-    'nSQbjTAEAASQ++AITAdT+/hABAAOjF////TInP6L3///+/igBAAOiz////SY14Aeiq////v40AQADooP///zHSuDwAAABMiddIidYPBcNIOfB0',
-    'vEn/wEGAeP8AdfbrqEFXMdJJif9BVkFVQVRJifRVMe1TSIHsABAAAEyLN0GKBC6EwHQQPC8PlMBI/8UPtsBICcLr6EyJ4EiF0nRVuBUAAAC+AQ',
-    'AAADHSTIn3DwVIicNI99sPhSABAAC4OwAAAEyJ/kyJ4g8FSInDSPfbSIP48w+EAwEAALoBAAAASIne6Bf////p8QAAAIA7UHQRSIPACEiLGEiF',
-    '23Xv6dYAAACAewFBdemAewJUdeOAewNIdd2AewQ9dddIg8MFQb0AAAAAdT/prQAAAID6OnQXSD39DwAAfwaIFARI/8BI/8OKE4TSdeSA+gFIg9',
-    'v/SIXAdCBIjVQFAcYEBC9Igfr/DwAAfiKAOwB0bkiF7XRpMcDrzmbHBCQuL0iB/f0PAAB/47gBAAAASInnMdJIAfhBigwWiEwQAUj/wkg51X3w',
-    'uBUAAAC+AQAAAEyJ6g8FSIXAdbK4OwAAAEyJ/kyJ4g8FSIP483SfSPfYugEAAABIicboKP7//+uNuwIAAABIgcQAEAAASInYW11BXEFdQV5BX8',
-    'NBVkyNVxBBVUFUVVNIiftIg+wgSIsHTI1sxxBI/8h/DzHSuDwAAABIiddIidYPBTHJvwIAAAC+AgAIADHSSLgCAAAJwAACAUiJTCQISIkEJLgp',
-    'AAAADwVFMclIhcBJicBBvioAAABIjWwkEEmJ5HlU62dBgfkoIwAAD474AAAAv48AQADoZv3//zHSuDwAAAC/gAAAAEiJ1g8FuGQAAABIacBAQg',
-    '8AMdJIie9IiVQkEDHSSInWSIlEJBi4IwAAAA8FQf/BuhAAAABMifBMicdMieYPBUiFwHiZTInuTInX6Iz9//+5CgAAAEyLSxC/DwAAAEmJwEi4',
-    'c3RhcnQgZmFIiUQkEEi4aWxlZCAwMABIiUQkGEyJwEiZSPf5SInWSJlI9/mDxjC4nQAAAECIdCQeSInug8IwiFQkHTHSDwUxwEjHBCQKAAAATI',
-    'nnSInWSIlEJAi4IwAAAA8FuoAAAABMicZMic/oovz//0iDxCBbXUFcQV1BXsNBgfm3CwAAD48W////uAEAAADpEf///w==',
-  ].join(''),
-  'base64',
-);
-
-/** The kernel's names of the process before it is the gate, while it waits, and when it could not become the program. */
-const WAITING = /^(kontiki-start|runc:.*)$/;
-const FAILED = /^start failed (\d\d)$/;
-const LOOK_MS = 1;
-/** A program that is read from a slow disk is not started yet, and is not waited for any longer. */
-const LOOKS_MAX = 5000;
-
-/** Writes the gate, and returns its path on this machine; undefined: it cannot run here. */
-export async function placeGate(directory: string): Promise<string | undefined> {
-  if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
-  const path = join(directory, 'start-gate');
-  const program = staticProgram(CODE);
-  // A node that starts on a full disk has it already.
-  if (!existsSync(path) || !readFileSync(path).equals(program)) {
-    mkdirSync(directory, { recursive: true });
-    writeFileSync(`${path}.new`, program);
-    renameSync(`${path}.new`, path);
-  }
-  // The mode is set whatever the node's umask is: a container may have any user.
-  chmodSync(path, 0o755);
-  // A disk may be mounted so that nothing on it can be run; without a program to become it ends at once.
-  return await run(path, []).then(
-    () => path,
-    () => undefined,
-  );
-}
-
-const nameOf = (pid: number): string => {
-  try {
-    return readFileSync(`/proc/${pid}/comm`, 'utf8').trimEnd();
-  } catch {
-    return ''; // It has ended.
-  }
-};
-
-/**
- * Lets a container pass once its network is there. Resolves when the program runs or has run, with the error if it could not be
- * started.
- */
-export async function passGate(pid: number, program: string): Promise<string | undefined> {
-  for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
-    const name = nameOf(pid);
-    const failed = FAILED.exec(name)?.[1];
-    if (failed !== undefined) return sentence(program, Number(failed));
-    if (!WAITING.test(name)) return undefined;
-    await sleep(LOOK_MS);
-  }
-  return undefined;
-}
-
-/** The error in the words of the engine's own runtime. */
-function sentence(program: string, errno: number): string {
-  const start = `unable to start container process: exec: ${JSON.stringify(program)}:`;
-  if (!program.includes('/')) return `${start} executable file not found in $PATH`;
-  const said: Record<number, string> = { 2: 'no such file or directory', 20: 'not a directory' };
-  if (errno === 13) return `${start} permission denied`;
-  return `${start} stat ${program}: ${said[errno] ?? `error ${errno}`}`;
 }

@@ -9,9 +9,10 @@ import { join } from 'node:path';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { bootId, startTimeOf, readJson, writeJson } from '../system/process-identity.ts';
+import { isOfContainer } from '../engines/container-processes.ts';
+import { readJson, writeJson } from '../system/json-files.ts';
+import { bootId, startTimeOf } from '../system/process-identity.ts';
 import { withDeadline } from './engine.ts';
-import { isOfContainer } from '../engines/cgroup.ts';
 import type { SandboxFacts } from './specs.ts';
 
 /** The sandbox's file in the folder of the Pod's hosts file. */

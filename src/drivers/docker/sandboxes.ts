@@ -4,16 +4,17 @@ import { join } from 'node:path';
 import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
+import { elsewhere, isOfContainer } from '../engines/container-processes.ts';
 import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
+import { LABEL, seLinuxOptions } from '../engines/security.ts';
 import { remove, signalContainer, unique } from './containers.ts';
 import { call, callOr, saidBy } from './engine.ts';
-import { filesOf, inAll, inspect, inspectListed, listKind, requireRemapped, type Host } from './host.ts';
+import { filesOf, type Host, inAll, inspect, inspectListed, listKind } from './host.ts';
 import { canBeAlone } from './lone-containers.ts';
 import { isLone } from './lone-pods.ts';
-import { elsewhere, isOfContainer } from '../engines/cgroup.ts';
-import { seLinuxOptions, LABEL } from '../engines/mounts.ts';
 import { sandboxBody, sandboxFacts } from './specs.ts';
 import { sandboxState, uncertainSandbox } from './states.ts';
+import { requireRemapped } from './user-namespace.ts';
 
 function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';

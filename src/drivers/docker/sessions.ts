@@ -5,9 +5,9 @@ import type { Duplex } from 'node:stream';
 import type { Exec } from 'dockerode';
 import type { ExecSession, LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
+import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
 import { writeTo } from '../system/pipes.ts';
 import { call, engineFault, opened, type Engine } from './engine.ts';
-import { isOfContainer, killOfContainer } from '../engines/cgroup.ts';
 import { outputOf } from './streams.ts';
 
 const TAIL_LINES_MAX = 1_000_000;

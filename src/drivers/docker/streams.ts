@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream';
 import type { OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createFrameParser, type OutputHandler } from '../engines/log-files.ts';
+import { createFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 
 /**
  * Frames are `stream (1 = stdout, 2 = stderr), 0, 0, 0, length (32 bits, big-endian), payload`.

@@ -1,17 +1,18 @@
 /** The volumes of Pods whose containers run on a Docker engine. A node without root asks a container for what only root may do. */
-import { existsSync, readdirSync, rmSync, mkdirSync, renameSync } from 'node:fs';
-import { join, dirname } from 'node:path';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { isFault } from '#src/base/fault.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
-import { isFault, Fault } from '#src/base/fault.ts';
-import { diskSpace, createMemoryVolumes, createSecretMemory } from '../volumes/tmpfs.ts';
-import { openHostPath } from '../volumes/host-path.ts';
-import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
-import { createRootHelper, shiftOwners, type Host } from './host.ts';
 import { referenceOf } from '../engines/demo-image.ts';
-import { spawn } from 'node:child_process';
-import { pipeline } from 'node:stream/promises';
-import { findProgram } from '../system/commands.ts';
-import { call, opened, type Engine } from './engine.ts';
+import { diskSpace } from '../volumes/disk-space.ts';
+import { openHostPath } from '../volumes/host-path.ts';
+import { createSecretMemory } from '../volumes/secret-memory.ts';
+import { createMemoryVolumes } from '../volumes/tmpfs.ts';
+import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
+import type { Host } from './host.ts';
+import { copyImage } from './image-volumes.ts';
+import { createRootHelper } from './root-helper.ts';
+import { shiftOwners } from './user-namespace.ts';
 
 export function createDockerVolumes(host: Host): Volumes {
   const { engine, images, log } = host;
@@ -83,42 +84,4 @@ export function createDockerVolumes(host: Host): Volumes {
         if (name.startsWith(`${podUid}-`)) rmSync(join(host.files, name), { recursive: true, force: true });
     },
   };
-}
-
-/** The contents of an image as a volume (KEP-4639): a copy for each Pod, since the engine mounts images only from API 1.48 on. */
-
-const SAID_CHARACTERS_MAX = 1000;
-
-/** `image`: as the engine is asked for it; present. Faults: RUNTIME_VOLUME. */
-async function copyImage(engine: Engine, image: string, target: string): Promise<void> {
-  if (existsSync(target)) return;
-  const part = `${target}.part`;
-  rmSync(part, { recursive: true, force: true });
-  mkdirSync(part, { recursive: true });
-  // Never started: the engine shows an image's files only of a container.
-  const made = await call(engine, `volume of ${image}`, engine.calls.createContainer({ Image: image, Cmd: ['none'] }));
-  try {
-    await unpack(await opened(engine, `volume of ${image}`, engine.streams.getContainer(made.id).export()), part);
-    mkdirSync(dirname(target), { recursive: true });
-    renameSync(part, target);
-  } finally {
-    rmSync(part, { recursive: true, force: true });
-    await made.remove({ force: true });
-  }
-}
-
-/** GNU tar keeps links and `..` of the archive from leading out of the directory. */
-async function unpack(archive: NodeJS.ReadableStream, directory: string): Promise<void> {
-  const child = spawn(findProgram('tar') ?? 'tar', ['-x', '-C', directory, '--exclude=dev/*'], {
-    stdio: ['pipe', 'ignore', 'pipe'],
-  });
-  let said = '';
-  child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-SAID_CHARACTERS_MAX)));
-  const ended = new Promise<number | null>(
-    (resolve, reject) => void child.once('close', resolve).once('error', reject),
-  );
-  ended.catch(() => undefined); // Awaited below.
-  // A program that stops reading says why when it ends.
-  await pipeline(archive, child.stdin).catch(() => undefined);
-  if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${said.trim()}`, 'later');
 }

@@ -2,10 +2,9 @@
  * The resources that a container uses, from the files of its control group. They are much quicker to read than the engine's
  * statistics, which also lack containers in the network of another. Both versions of cgroups.
  */
-import { existsSync, readFileSync, writeFileSync, readlinkSync } from 'node:fs';
-import type { ContainerResources, ContainerUsage, DeviceTraffic, InterfaceTraffic } from '#src/base/ports/runtime.ts';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
-import { startTimeOf } from '../system/process-identity.ts';
+import type { ContainerResources, ContainerUsage, DeviceTraffic } from '#src/base/ports/runtime.ts';
 
 const ROOT = '/sys/fs/cgroup';
 
@@ -187,79 +186,4 @@ function unified(containerId: string, read: (file: string) => string, whole: Rea
     processes: Number(read('pids.current')),
     ...throttled(cpu, cpu.get('throttled_usec') ?? 0),
   };
-}
-
-// Tells whether a process id from the engine is one of this machine. It is not when the engine runs elsewhere (Docker Desktop), or
-// when Kontiki itself is in a container: there the number belongs to another process, which would get our signals or lend us its
-// network.
-
-function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return ''; // No such process, or not ours to look at: nothing is proven.
-  }
-}
-
-/**
- * Returns true if the process belongs to the container: its control group has the container's whole id, under every driver and
- * version of cgroups.
- */
-export function isOfContainer(pid: number, containerId: string): boolean {
-  return pid > 1 && containerId.length === 64 && read(`/proc/${pid}/cgroup`).includes(containerId);
-}
-
-/** The fault for an engine whose processes are elsewhere. `proof`: how that was seen. */
-export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
-  new Fault(
-    'RUNTIME_UNSUPPORTED',
-    `the engine at ${where} runs its processes elsewhere (${proof}); run Kontiki where the engine runs, or without root`,
-    'never',
-  );
-
-/**
- * Kill a process that is proven to be of this container; false: it is not, and nothing was done. The start time is read before and
- * after the proof, so that a reused process id never ends another process.
- */
-export function killOfContainer(pid: number, containerId: string): boolean {
-  const started = pid > 1 ? startTimeOf(pid) : undefined;
-  if (started === undefined || !isOfContainer(pid, containerId) || startTimeOf(pid) !== started) return false;
-  process.kill(pid, 'SIGKILL');
-  return true;
-}
-
-// Counts the traffic of the network interfaces that a process sees.
-
-/** Its columns are the same since Linux 2.2; the first eight are what came in. */
-const IN = { bytes: 0, packets: 1, errors: 2, dropped: 3 };
-const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
-
-/**
- * The traffic of a process's network; undefined: it has ended, or has no network of its own. `self`: the network of this
- * process.
- */
-export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined {
-  try {
-    const isOwn = pid === 'self' || readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net');
-    return isOwn ? parseTraffic(readFileSync(`/proc/${pid}/net/dev`, 'utf8')) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Pure. */
-export function parseTraffic(text: string): InterfaceTraffic[] {
-  return text.split('\n').flatMap((line) => {
-    const [, name = '', rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
-    // The host's ends of Pods' links are told by the Pods.
-    if (/^(?:$|lo$|veth|docker|kt[0-9a-f]{4})/.test(name)) return [];
-    const columns = rest.trim().split(/\s+/).map(Number);
-    const of = (places: typeof IN): InterfaceTraffic['received'] => ({
-      bytes: columns[places.bytes] ?? 0,
-      packets: columns[places.packets] ?? 0,
-      errors: columns[places.errors] ?? 0,
-      dropped: columns[places.dropped] ?? 0,
-    });
-    return [{ name, received: of(IN), sent: of(OUT) }];
-  });
 }

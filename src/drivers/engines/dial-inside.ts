@@ -2,15 +2,13 @@
  * TCP inside a Pod's network namespace, which Node cannot enter. A helper for each namespace, not for each connection: it
  * connects there and hands the connected socket over, so that no byte goes through it. It ends soon after its last use.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { statSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
-import type { DialedConnection, Runtime } from '#src/base/ports/runtime.ts';
+import type { Socket } from 'node:net';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
-import { Duplex } from 'node:stream';
-import { connect as connectTls } from 'node:tls';
-import { writeTo } from '../system/pipes.ts';
+import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
 
 /** A page is a burst of connections, and a helper takes 0.1 s to start and 40 MB. */
 const HELPER_IDLE_MS = 30_000;
@@ -135,118 +133,4 @@ export async function dialInside(netnsPath: string, hosts: string[], port: numbe
     throw new Fault('RUNTIME_DIAL', `the Pod's network cannot be entered: ${messageOf(error)}`, 'later', error);
   }
   return await helper.connect(port, hosts);
-}
-
-// TCP connections into Pods, as the Runtime port hands them out.
-
-// Programs import them from here.
-
-/** The error in the words of connect(2), as Kubernetes' clients know them. */
-function dialFailure(error: NodeJS.ErrnoException): string {
-  const known: Record<string, string> = {
-    ECONNREFUSED: 'connect: connection refused',
-    EHOSTUNREACH: 'connect: no route to host',
-    ENETUNREACH: 'connect: network is unreachable',
-    ETIMEDOUT: 'connect: connection timed out',
-  };
-  return known[error.code ?? ''] ?? error.message;
-}
-
-/** Faults: RUNTIME_DIAL. */
-export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ host, port, timeout: DIAL_TIMEOUT_MS, allowHalfOpen: true });
-    socket.once('timeout', () => socket.destroy(new Error('i/o timeout')));
-    socket.once('error', (error) =>
-      reject(new Fault('RUNTIME_DIAL', `dial tcp ${host}:${port}: ${dialFailure(error)}`, 'later', error)),
-    );
-    socket.once('connect', () => {
-      socket.setTimeout(0);
-      socket.removeAllListeners('timeout');
-      resolve(connectionOf(socket));
-    });
-  });
-}
-
-/** A server of a Pod may listen on the loopback address only, where Kubernetes' port-forward looks first. */
-export function dialSandbox(
-  target: { ip: string | undefined; netnsPath: string | undefined },
-  port: number,
-): ReturnType<Runtime['dial']> {
-  const { ip, netnsPath } = target;
-  if (netnsPath === undefined) return dialTcp(ip ?? '127.0.0.1', port);
-  return dialInside(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
-}
-
-/** A TLS session inside a connection. The certificate is not verified. Faults: RUNTIME_DIAL. */
-export function overTls(connection: DialedConnection): Promise<DialedConnection> {
-  let readMore: (() => void) | undefined;
-  const carrier = new Duplex({
-    read: () => readMore?.(),
-    write: (chunk: Buffer, _encoding, done) => void connection.write(chunk).then(() => done(), done),
-    final: (done) => {
-      connection.end();
-      done();
-    },
-  });
-  connection.output
-    .pump(async (chunk) => {
-      if (!carrier.push(chunk)) await new Promise<void>((resolve) => (readMore = resolve));
-    })
-    .then(
-      () => carrier.push(null),
-      (error: unknown) => carrier.destroy(error instanceof Error ? error : undefined),
-    );
-  const socket = connectTls({ socket: carrier, rejectUnauthorized: false });
-  const cancel = (): void => {
-    socket.destroy();
-    connection.output.cancel();
-    readMore?.();
-  };
-  return new Promise((resolve, reject) => {
-    const fail = (why: string): void => {
-      cancel();
-      reject(new Fault('RUNTIME_DIAL', `tls: ${why}`, 'later'));
-    };
-    const timer = setTimeout(() => fail('handshake timeout'), DIAL_TIMEOUT_MS);
-    socket.once('close', () => clearTimeout(timer));
-    socket.once('error', (error) => fail(error.message));
-    socket.once('close', () => fail('the connection was closed'));
-    socket.once('secureConnect', () => {
-      clearTimeout(timer);
-      socket.removeAllListeners('error');
-      socket.removeAllListeners('close');
-      socket.on('error', cancel);
-      resolve({
-        output: {
-          async pump(handle) {
-            for await (const chunk of socket.iterator({ destroyOnReturn: false }))
-              await handle(chunk as Buffer, 'stdout');
-          },
-          cancel,
-        },
-        write: (chunk) => writeTo(socket, chunk),
-        end: () => void socket.end(),
-      });
-    });
-  });
-}
-
-/** A connection of the Runtime port over a socket. */
-const DIAL_TIMEOUT_MS = 5000;
-
-/** Makes a connection of a socket; each of its directions ends by itself. */
-function connectionOf(socket: Socket): DialedConnection {
-  socket.on('error', () => socket.destroy());
-  return {
-    output: {
-      async pump(handle) {
-        // The server's end does not close our side: it may have sent everything and still listen.
-        for await (const chunk of socket.iterator({ destroyOnReturn: false })) await handle(chunk as Buffer, 'stdout');
-      },
-      cancel: () => void socket.destroy(),
-    },
-    write: (chunk) => writeTo(socket, chunk),
-    end: () => void socket.end(),
-  };
 }

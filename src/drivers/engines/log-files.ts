@@ -1,15 +1,5 @@
 /** Reading CRI log files: tail, since, timestamps, follow. Shared by drivers that write them. */
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  openSync,
-  readSync,
-  statSync,
-  watch,
-  chmodSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readSync, statSync, watch } from 'node:fs';
 import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 
 const CHUNK_BYTES = 64 * 1024;
@@ -172,70 +162,3 @@ const withNanos = (time: string): string =>
     /(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/,
     (_all, part: string = '', zone: string) => `.${part.padEnd(9, '0')}${zone}`,
   );
-
-/** Two outputs in one stream: frames of a head (which output, how long) and that many bytes, cut anywhere on their way. */
-export type OutputHandler = (chunk: Uint8Array, stream: 'stdout' | 'stderr') => void | Promise<void>;
-
-/** `isFirst`: a frame begins with this part. */
-type FrameHandler = (...part: [...Parameters<OutputHandler>, isFirst: boolean]) => void | Promise<void>;
-
-export interface FrameFormat {
-  headBytes: number;
-  /** The first byte of a frame of standard error; all others are of standard output. */
-  stderr: number;
-  /** The offset of the length in the head: four bytes, big endian. */
-  lengthAt: number;
-}
-
-/** Feed it chunk after chunk; nothing more is taken while the handler is busy. */
-export function createFrameParser(format: FrameFormat): (chunk: Buffer, handle: FrameHandler) => Promise<void> {
-  let head = Buffer.alloc(0);
-  let left = 0;
-  let isFirst = true;
-  let stream: 'stdout' | 'stderr' = 'stdout';
-  return async (chunk, handle) => {
-    let at = 0;
-    while (at < chunk.length) {
-      if (left > 0) {
-        const payload = chunk.subarray(at, at + left);
-        at += payload.length;
-        left -= payload.length;
-        const wasFirst = isFirst;
-        isFirst = false;
-        await handle(payload, stream, wasFirst);
-        continue;
-      }
-      const missing = chunk.subarray(at, at + format.headBytes - head.length);
-      head = Buffer.concat([head, missing]);
-      at += missing.length;
-      if (head.length < format.headBytes) return;
-      stream = head[0] === format.stderr ? 'stderr' : 'stdout';
-      left = head.readUInt32BE(format.lengthAt);
-      head = Buffer.alloc(0);
-      isFirst = true;
-    }
-  };
-}
-
-/** The limit of Kubernetes' kubelet. */
-const FILE_BYTES_MAX = 4096;
-
-/** Makes a file that all users may write to, since the program may run as any user. */
-export function makeMessageFile(path: string): void {
-  writeFileSync(path, '');
-  chmodSync(path, 0o666);
-}
-
-/** The termination message of a container: a file of the host that the container finds at a path of its own. */
-export function readMessageFile(path: string): string {
-  let file: number | undefined;
-  try {
-    file = openSync(path, 'r');
-    const buffer = Buffer.alloc(FILE_BYTES_MAX);
-    return buffer.toString('utf8', 0, readSync(file, buffer, 0, FILE_BYTES_MAX, 0));
-  } catch {
-    return ''; // Removed with its sandbox.
-  } finally {
-    if (file !== undefined) closeSync(file);
-  }
-}

@@ -1,8 +1,6 @@
 /** Mounts of containers, and the files that the node adds to the volumes of their Pod. */
-import type { ContainerMount, ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 
 /** `isOwn`: the source lies in the node's data directory. */
 export type BindMount = Omit<ContainerMount, 'volume'> & { isOwn?: boolean };
@@ -32,9 +30,10 @@ export function mountedFiles(
   );
 }
 
-// Mounts that are to be read-only with all that is mounted below them, where an engine cannot make them so.
-
-/** Faults: RUNTIME_UNSUPPORTED, in Kubernetes' words. */
+/**
+ * Mounts that are to be read-only with all that is mounted below them, where an engine cannot make them so.
+ * Faults: RUNTIME_UNSUPPORTED, in Kubernetes' words.
+ */
 export function refuseRecursion(mounts: readonly ContainerMount[], isSupported: boolean): void {
   const asking = mounts.find(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled');
   if (asking === undefined || isSupported) return;
@@ -43,115 +42,4 @@ export function refuseRecursion(mounts: readonly ContainerMount[], isSupported: 
     `volume "${asking.volume}" requested recursive read-only mode, but it is not supported by the runtime`,
     'never',
   );
-}
-
-// Security settings in the engine's words. A profile that the engine does not enforce is refused: it would be dropped in
-// silence. Labels of SELinux mean nothing to a machine without it, and are left out, as by Kubernetes.
-
-/** The directory of the seccomp profiles that Pods name, as for Kubernetes' kubelet. */
-const SECCOMP_DIRECTORY = '/var/lib/kubelet/seccomp';
-
-const CAP_SYS_RESOURCE = 24n;
-
-/** Returns true if this machine allows privileged containers, and containers that the kernel's OOM killer spares. */
-export function hasSysResource(): boolean {
-  if (process.platform !== 'linux') return true;
-  const bounding = /^CapBnd:\s*([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? 'f'.repeat(16);
-  return ((BigInt(`0x${bounding}`) >> CAP_SYS_RESOURCE) & 1n) === 1n;
-}
-
-type Confined = Pick<ContainerSpec, 'noNewPrivileges' | 'seccomp' | 'appArmor' | 'seLinux' | 'privileged'>;
-
-export const hasSeLinux = (enforced: readonly string[]): boolean =>
-  enforced.some((option) => option.split(',')[0] === 'name=selinux');
-
-/** `enforced`: the engine's own list, such as `name=seccomp,profile=default`. Faults: RUNTIME_UNSUPPORTED. */
-export function securityOptions(spec: Confined, enforced: readonly string[]): string[] {
-  return [
-    ...(spec.noNewPrivileges ? ['no-new-privileges:true'] : []),
-    ...profileOption('seccomp', spec.seccomp, enforced),
-    ...profileOption('apparmor', spec.appArmor, enforced),
-    ...seLinuxOptions(spec, enforced),
-  ];
-}
-
-export const seLinuxOptions = (
-  { seLinux = {} }: Pick<ContainerSpec, 'seLinux'>,
-  enforced: readonly string[],
-): string[] =>
-  hasSeLinux(enforced)
-    ? Object.entries(seLinux).flatMap(([part, value]) => (value === '' ? [] : [`label=${part}:${value}`]))
-    : [];
-
-function profileOption(
-  name: 'seccomp' | 'apparmor',
-  profile: SecurityProfile | undefined,
-  enforced: readonly string[],
-): string[] {
-  if (profile === undefined) return [];
-  if (profile.type === 'Unconfined') return [`${name}=unconfined`];
-  if (!enforced.some((option) => option.split(',')[0] === `name=${name}`))
-    throw new Fault(
-      'RUNTIME_UNSUPPORTED',
-      `the container engine of this node does not enforce ${name} profiles`,
-      'never',
-    );
-  if (profile.type === 'RuntimeDefault') return [];
-  const { profile: own } = profile as SecurityProfile & { type: 'Localhost' };
-  return [`${name}=${name === 'seccomp' ? seccompFile(own) : own}`];
-}
-
-/** Faults: RUNTIME_UNSUPPORTED. */
-export function seccompPath(name: string): string {
-  if (name.startsWith('/') || name.split('/').includes('..'))
-    throw new Fault(
-      'RUNTIME_UNSUPPORTED',
-      `seccomp profile '${name}' does not lie below ${SECCOMP_DIRECTORY}`,
-      'never',
-    );
-  return join(SECCOMP_DIRECTORY, name);
-}
-
-/** The engine takes the profile itself, not its name. */
-function seccompFile(name: string): string {
-  const path = seccompPath(name);
-  try {
-    return JSON.stringify(JSON.parse(readFileSync(path, 'utf8')));
-  } catch (error) {
-    throw new Fault('RUNTIME_UNSUPPORTED', `cannot load seccomp profile ${path}: ${messageOf(error)}`, 'later', error);
-  }
-}
-
-/** The labels by which drivers find their sandboxes and containers again after a restart of the node. */
-export const LABEL = {
-  node: 'kontiki.node',
-  directory: 'kontiki.directory',
-  kind: 'kontiki.kind',
-  podUid: 'kontiki.pod-uid',
-  podName: 'kontiki.pod-name',
-  attempt: 'kontiki.attempt',
-  ip: 'kontiki.ip',
-  hostNetwork: 'kontiki.host-network',
-  sharePids: 'kontiki.share-pids',
-  sandbox: 'kontiki.sandbox',
-  container: 'kontiki.container',
-  image: 'kontiki.image',
-  hostPid: 'kontiki.host-pid',
-  hostIpc: 'kontiki.host-ipc',
-  handler: 'kontiki.runtime-handler',
-  hostPorts: 'kontiki.host-ports',
-  userNamespace: 'kontiki.user-namespace',
-  message: 'kontiki.message',
-  messageOrLogs: 'kontiki.message-or-logs',
-  /** Marks a container that has joined no other one. */
-  isFirst: 'kontiki.is-first',
-} as const;
-
-/** Labels that the driver sets on every object, and that callers get back if they set them, too. */
-const SHARED = new Set<string>([LABEL.node]);
-const OWN = new Set<string>(Object.values(LABEL));
-
-/** The labels an object was made with. */
-export function callersLabels(labels: Record<string, string>): Record<string, string> {
-  return Object.fromEntries(Object.entries(labels).filter(([key]) => !OWN.has(key) || SHARED.has(key)));
 }

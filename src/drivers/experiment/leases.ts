@@ -4,9 +4,6 @@
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { Fault } from '#src/base/fault.ts';
 
 export const LEASES = 'experiment-faults.json';
 /** In the same place: the ids of those that the node has felt, a line each. */
@@ -86,43 +83,4 @@ function leasesIn(text: string): Lease[] {
   } catch {
     return [];
   }
-}
-
-const DISK_LOOK_MS = 20;
-
-/** A disk that is slow, hangs or is full while an experiment says so. */
-export function withFaultyDisk(disk: Disk, leases: Leases): Disk {
-  const open: Disk['open'] = async (path, options) => faulty(await disk.open(path, options), leases);
-  // Members of the driver beyond the port stay as they are: its methods need their own object.
-  return new Proxy(disk, {
-    get(target, name) {
-      if (name === 'open') return open;
-      const value: unknown = Reflect.get(target, name, target);
-      return typeof value === 'function' ? (value.bind(target) as unknown) : value;
-    },
-  });
-}
-
-function faulty(file: DiskFile, leases: Leases): DiskFile {
-  const refuseWhenFull = (): void => {
-    if (leases.find('full-disk') !== undefined)
-      throw new Fault('DISK_FULL', `${file.path}: no space is left, says the experiment`, 'later');
-  };
-  return {
-    path: file.path,
-    size: () => file.size(),
-    read: (offset, length) => file.read(offset, length),
-    truncate: (size) => file.truncate(size),
-    close: () => file.close(),
-    async write(offset, chunks) {
-      refuseWhenFull();
-      await file.write(offset, chunks);
-    },
-    async sync() {
-      while (leases.find('hung-disk') !== undefined) await sleep(DISK_LOOK_MS);
-      const slow = leases.find('slow-disk');
-      if (slow?.amount !== undefined) await sleep(slow.amount);
-      await file.sync();
-    },
-  };
 }

@@ -1,23 +1,16 @@
 /** The asking side of the Http port, over node:https: one request, one answer, whole within limits or in parts. */
 import { EventEmitter } from 'node:events';
-import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http';
+import { type ClientRequest, type IncomingMessage, request as httpRequest } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
+import type { LookupFunction } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import type {
-  HttpAnswer,
-  HttpFetchOptions,
-  HttpFetchResult,
-  HttpOpenOptions,
-  HttpWebSocket,
-  RawStream,
-} from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { HttpAnswer, HttpFetchOptions, HttpFetchResult, HttpOpenOptions } from '#src/base/ports/http.ts';
 import { namedAs, outsideOnly, trustIn } from '../trust.ts';
-import { headersOf } from './request.ts';
-import type { LookupFunction, Socket } from 'node:net';
-import type { WebSocket } from 'ws';
+import { headersOf } from './headers.ts';
+import { rawStreamOf } from './upgraded-connections.ts';
 
 type Identified = Omit<HttpOpenOptions, 'body'>;
 
@@ -204,80 +197,4 @@ function wayOf({ url, isOutside }: Identified): { lookup?: LookupFunction } {
   const refusal = (): Fault =>
     new Fault('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');
   return outsideOnly(new URL(url).hostname, refusal);
-}
-
-/** The time between our end of a raw stream and the cut of its socket. */
-const RAW_END_GRACE_MS = 10_000;
-/**
- * The time between the request to close a WebSocket and the cut of its socket: as long as ws itself waits for the other side.
- */
-const CLOSE_GRACE_MS = 30_000;
-
-/**
- * Each message leaves in TLS records of its own: the next one is handed to the socket when the one before has left.
- * Node puts writes that wait for one another into one record, and a client that waits for its socket to become readable
- * before it takes a frame (the Python client) never learns of what its TLS library has already read behind that frame.
- */
-export function webSocketOf(socket: WebSocket): HttpWebSocket {
-  const waiting: { send: (sent: () => void) => void; bytes: number }[] = [];
-  let waitingBytes = 0;
-  let isBusy = false;
-  const next = (): void => {
-    const message = waiting.shift();
-    isBusy = message !== undefined;
-    if (message === undefined) return;
-    waitingBytes -= message.bytes;
-    message.send(next);
-  };
-  const enqueue = (bytes: number, send: (sent: () => void) => void): void => {
-    waiting.push({ send, bytes });
-    waitingBytes += bytes;
-    if (!isBusy) next();
-  };
-  socket.on('error', () => socket.terminate());
-  return {
-    send: (message, options) =>
-      enqueue(message.length, (sent) => socket.send(message, { binary: !options?.text }, sent)),
-    bufferedBytes: () => waitingBytes + socket.bufferedAmount,
-    onMessage: (handle) => socket.on('message', (data: Buffer, isBinary) => handle(data, !isBinary)),
-    onClose: (handle) => socket.on('close', (code, reason) => handle(code, reason.toString())),
-    pause: () => socket.pause(),
-    resume: () => socket.resume(),
-    close(code, reason) {
-      enqueue(0, () => socket.close(code, reason));
-      // A client that does not read the rest would hold the connection for ever.
-      const timer = setTimeout(() => socket.terminate(), CLOSE_GRACE_MS);
-      socket.once('close', () => clearTimeout(timer));
-    },
-  };
-}
-
-/** Connections that have left HTTP: a WebSocket, or a raw stream of bytes. */
-export function rawStreamOf(socket: Socket): RawStream {
-  // The writes that wait share one listener: the streams of a connection may be many.
-  const waiting: (() => void)[] = [];
-  const wake = (): void => {
-    for (const resolve of waiting.splice(0)) resolve();
-  };
-  socket.on('error', () => socket.destroy());
-  socket.on('drain', wake);
-  socket.on('close', wake);
-  return {
-    write: (chunk) => (socket.destroyed || socket.writableEnded ? true : socket.write(chunk)),
-    drained: () =>
-      socket.destroyed || !socket.writableNeedDrain
-        ? Promise.resolve()
-        : new Promise((resolve) => waiting.push(resolve)),
-    onData: (handle) => socket.on('data', handle),
-    onEnd: (handle) => socket.on('end', handle),
-    onClose: (handle) => socket.on('close', handle),
-    pause: () => void socket.pause(),
-    resume: () => void socket.resume(),
-    end: () => {
-      socket.end();
-      // The other side has its time to read what is left, and no more.
-      const timer = setTimeout(() => socket.destroy(), RAW_END_GRACE_MS);
-      socket.once('close', () => clearTimeout(timer));
-    },
-  };
 }

@@ -4,35 +4,23 @@
  * Read next: request.ts, response.ts.
  * A client certificate is asked for and optional: one that does not verify counts as none.
  */
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer as createPlainServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import {
-  createSecureServer,
-  constants,
-  type Http2SecureServer,
-  type IncomingHttpHeaders,
-  type ServerHttp2Stream,
-  type Http2Session,
-  type ServerHttp2Session,
-} from 'node:http2';
-import { createServer as createTcpServer, type Server as TcpServer, type Socket, type Server } from 'node:net';
+import { createSecureServer, type Http2SecureServer } from 'node:http2';
+import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
-import type {
-  Http,
-  HttpServeOptions,
-  HttpServer,
-  HttpServerIdentity,
-  HttpHeaders,
-  HttpUpgrade,
-} from '#src/base/ports/http.ts';
-import { fetchOnce, openOnce, rawStreamOf, webSocketOf } from './client.ts';
-import { requestOf, fingerprintOf, requestOfStream, trustHelper } from './request.ts';
-import { Http1Response, ignored, Http2Response } from './response.ts';
+import { pemsIn } from '#src/base/pem.ts';
+import type { Http, HttpServeOptions, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
+import { fetchOnce, openOnce } from './client.ts';
+import { serveStreams } from './http2-streams.ts';
+import { endIdleConnections, IDLE_TIMES, type IdleTimes, TCP_KEEPALIVE_MS } from './idle-connections.ts';
+import { listenOn } from './listen.ts';
 import { listenForPassed } from './passage.ts';
-import { X509Certificate } from 'node:crypto';
-import { pemsIn } from '#src/base/signing-request.ts';
-import { Fault } from '#src/base/fault.ts';
+import { fingerprintOf, requestOf, trustHelper } from './request.ts';
+import { Http1Response, ignored } from './response.ts';
+import { plainAnswer, upgradeOf } from './upgrade.ts';
 
 /**
  * The most bytes of headers, as with Go's server, whatever their number: a person may be in hundreds of groups, each with a
@@ -259,172 +247,4 @@ function createClientConnections(server: Http2SecureServer): ClientConnections {
       }
     },
   };
-}
-
-/**
- * Requests of HTTP/2 as Node's streams have them. Node's objects that look like those of HTTP/1.1 would cost as much again, and end
- * each answer with a frame of its own, for trailers. A single client still pays 0.08 ms more for an answer than over HTTP/1.1, nearly all of
- * it in Node's own code.
- */
-
-const { HTTP2_HEADER_STATUS: STATUS, NGHTTP2_FLAG_END_STREAM: END_STREAM } = constants;
-
-/** `began` is called for each request, and the function that it returns at its end. Call this after the server listens to 'request'. */
-function serveStreams(server: Http2SecureServer, handle: HttpServeOptions['handle'], began: () => () => void): void {
-  // Node has a listener of its own from the moment that somebody listens to 'request', which also tells of HTTP/1.1.
-  server.removeAllListeners('stream');
-  server.on('stream', (stream: ServerHttp2Stream, headers, flags, rawHeaders) => {
-    stream.on('error', ignored); // The response's 'close' tells that the client is gone.
-    stream.on('close', began());
-    if (isRefused(stream, headers)) return;
-    const request = requestOfStream(stream, headers, rawHeaders);
-    const response = new Http2Response(request, stream);
-    // A body that nobody reads must not hold up the client, which sends all of it before it looks at the answer.
-    if ((flags & END_STREAM) === 0)
-      stream.once('finish', () => void (stream.readableFlowing === null && stream.resume()));
-    handle(request, response);
-  });
-}
-
-/** As Node does for HTTP/1.1: no tunnels, and an expectation is met or refused (RFC 9110 §10.1.1). */
-function isRefused(stream: ServerHttp2Stream, { ':method': method, expect }: IncomingHttpHeaders): boolean {
-  const status =
-    method === 'CONNECT'
-      ? constants.HTTP_STATUS_METHOD_NOT_ALLOWED
-      : expect !== undefined && expect.toLowerCase() !== '100-continue'
-        ? constants.HTTP_STATUS_EXPECTATION_FAILED
-        : undefined;
-  if (status !== undefined) stream.respond({ [STATUS]: status }, { endStream: true });
-  else if (expect !== undefined) stream.additionalHeaders({ [STATUS]: constants.HTTP_STATUS_CONTINUE });
-  return status !== undefined;
-}
-
-/** Upgrades of HTTP/1.1 connections: to a WebSocket, or to a stream of bytes. */
-function plainAnswer(status: number, headers: HttpHeaders, body: Uint8Array): Buffer {
-  const lines = [`HTTP/1.1 ${status} ${status === 101 ? 'Switching Protocols' : 'Refused'}`];
-  for (const [name, value] of Object.entries(headers)) lines.push(`${name}: ${value}`);
-  if (status !== 101) lines.push(`Content-Length: ${body.length}`, 'Connection: close');
-  return Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`), body]);
-}
-
-function upgradeOf(sockets: WebSocketServer, request: IncomingMessage, socket: Socket, head: Buffer): HttpUpgrade {
-  socket.on('error', () => socket.destroy());
-  return {
-    request: requestOf(request),
-    acceptWebSocket(protocol) {
-      return new Promise((resolve) => {
-        // ws answers with the first protocol of the request's header: leave only the chosen one.
-        if (protocol === undefined) delete request.headers['sec-websocket-protocol'];
-        else request.headers['sec-websocket-protocol'] = protocol;
-        sockets.handleUpgrade(request, socket, head, (webSocket) => resolve(webSocketOf(webSocket)));
-      });
-    },
-    acceptRaw(headers) {
-      // A stream may be silent for long; the code that relays it ends it when it is idle.
-      socket.setTimeout(0);
-      socket.write(plainAnswer(101, headers, new Uint8Array()));
-      if (head.length > 0) socket.unshift(head);
-      return rawStreamOf(socket);
-    },
-    refuse(status, headers, body) {
-      socket.end(plainAnswer(status, headers, body));
-    },
-  };
-}
-
-/** The time limits of idle connections, as kube-apiserver has them, in milliseconds. */
-export interface IdleTimes {
-  /**
-   * The time without a request; with HTTP/2 up to twice as long. Clients keep connections for later, and a new one costs them a
-   * TLS handshake.
-   */
-  idleMs: number;
-  /** The time limit for the answer to a ping; without one the client is gone. */
-  pingMs: number;
-}
-
-/**
- * Ends idle connections of clients. A connection without requests ends after a while; one with a quiet stream, like a watch or a
- * followed log, lives as long as its client, which is pinged now and then.
- */
-export const IDLE_TIMES: IdleTimes = { idleMs: 90_000, pingMs: 15_000 };
-/** The kernel asks a silent machine from then on, ten times within ten seconds. */
-const TCP_KEEPALIVE_MS = 30_000;
-
-function endIdleConnections(server: Http2SecureServer, times: IdleTimes): void {
-  server.setTimeout(times.idleMs);
-  // The limit between requests of HTTP/1.1; TypeScript knows the field of plain servers only.
-  (server as unknown as { keepAliveTimeout: number }).keepAliveTimeout = times.idleMs;
-  server.on('timeout', (connection?: Http2Session | Socket) => {
-    if (connection !== undefined && !('ping' in connection)) connection.destroy();
-  });
-  server.on('session', (session) => lookAfter(session, times));
-}
-
-/** A timer of ours: a session's own does not start again once it has fired (Node 26.10). */
-function lookAfter(session: ServerHttp2Session, { idleMs, pingMs }: IdleTimes): void {
-  let open = 0;
-  let wasUsed = false;
-  session.on('stream', (stream) => {
-    open += 1;
-    wasUsed = true;
-    stream.once('close', () => (open -= 1));
-  });
-  const timer = setInterval(() => {
-    if (open > 0) askWhetherThere(session, pingMs);
-    else if (!wasUsed) session.close();
-    wasUsed = false;
-  }, idleMs);
-  session.once('close', () => clearInterval(timer));
-}
-
-function askWhetherThere(session: ServerHttp2Session, pingMs: number): void {
-  const gone = (): void => session.destroy();
-  const timer = setTimeout(gone, pingMs);
-  const isSent = session.ping((error) => {
-    clearTimeout(timer);
-    if (error !== null) gone();
-  });
-  if (!isSent) gone();
-}
-
-// One listener for connections, with faults that say what is in the way.
-
-/** Resolves with the port. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE, HTTP_PERMISSION. */
-export function listenOn(server: Server, address: HttpServeOptions['listen'][number]): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const failed = (error: NodeJS.ErrnoException): void => {
-      const where = `${address.host}:${address.port}`;
-      if (error.code === 'EADDRINUSE')
-        reject(
-          new Fault(
-            'HTTP_ADDRESS_IN_USE',
-            `${where} is in use by another process; stop it, or choose another port (--port)`,
-            'never',
-            error,
-          ),
-        );
-      else if (error.code === 'EADDRNOTAVAIL')
-        reject(new Fault('HTTP_ADDRESS_UNAVAILABLE', `${where}: this machine has no such address`, 'never', error));
-      else if (error.code === 'EACCES')
-        reject(
-          new Fault(
-            'HTTP_PERMISSION',
-            `${where} needs privileges; choose a port from 1024 on (--port)`,
-            'never',
-            error,
-          ),
-        );
-      else reject(error);
-    };
-    server.once('error', failed);
-    server.listen(
-      { host: address.host, port: address.port, reusePort: address.shared === true, exclusive: true },
-      () => {
-        server.off('error', failed);
-        const bound = server.address();
-        resolve(typeof bound === 'object' && bound ? bound.port : address.port);
-      },
-    );
-  });
 }

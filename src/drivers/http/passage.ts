@@ -23,8 +23,8 @@ import {
   type Passage,
   type RawStream,
 } from '#src/base/ports/http.ts';
-import { rawStreamOf } from './client.ts';
 import { passedFor } from './request.ts';
+import { rawStreamOf } from './upgraded-connections.ts';
 
 const NAME = 'node.sock';
 /** A body up to this size is sent in one piece with its head. */

@@ -3,8 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { REPEATED, type HttpClientIdentity, type HttpHeaders, type HttpRequest } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
+import { headersOf } from './headers.ts';
 
 type Body = IncomingMessage | ServerHttp2Stream;
 
@@ -166,77 +167,4 @@ export function requestOfStream(
   const { session } = stream;
   const peer = peerOf(session, () => session?.socket as TLSSocket);
   return made({ method, url, headers: headersOf({ headers, rawHeaders }), httpVersion: '2' }, peer, stream);
-}
-
-// Headers of node:http and node:http2 as the port has them: one text a name, no pseudo-headers.
-
-/**
- * An object that inherits nothing. V8 keeps the fields of one that a constructor makes in place, and those of `Object.create(null)`
- * in a hash table.
- */
-const Headers = function () {} as unknown as new () => HttpHeaders;
-Headers.prototype = Object.create(null) as HttpHeaders;
-
-/** A message of node:http, or what node:http2 tells of a stream. */
-interface Received {
-  headers: IncomingHttpHeaders;
-  rawHeaders: string[];
-}
-
-/** Names as clients write them, and in lower case. Clients send the same few again and again. */
-const lowered = new Map<string, string>();
-/** The most names that are kept, and the longest. */
-const LOWERED_MAX = 256;
-const LOWERED_CHARACTERS_MAX = 64;
-
-function lowerCase(name: string): string {
-  let found = lowered.get(name);
-  if (found !== undefined) return found;
-  found = name.toLowerCase();
-  // Names that somebody invents must not keep the usual ones out.
-  if (lowered.size >= LOWERED_MAX) lowered.clear();
-  if (name.length <= LOWERED_CHARACTERS_MAX) lowered.set(name, found);
-  return found;
-}
-
-/** Node's own object of headers costs more, and is made only where its rules for repeated names are needed. */
-export function headersOf(request: Received): HttpHeaders {
-  const { rawHeaders } = request;
-  const headers = new Headers();
-  let authority: string | undefined;
-  for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
-    const name = lowerCase(rawHeaders[at]!);
-    const value = rawHeaders[at + 1]!;
-    if (name === ':authority') authority = value;
-    if (name.startsWith(':')) continue;
-    if (headers[name] !== undefined) return joinedHeadersOf(request);
-    headers[name] = value;
-  }
-  if (authority !== undefined && headers['host'] === undefined) headers['host'] = authority;
-  return headers;
-}
-
-function joinedHeadersOf(request: Received): HttpHeaders {
-  const headers = new Headers();
-  for (const [name, value] of Object.entries(request.headers)) {
-    if (name.startsWith(':') || value === undefined) continue;
-    headers[name] = Array.isArray(value) ? value.join(', ') : value;
-  }
-  for (const [name, values] of repeatedOf(request)) headers[name] = values.join(REPEATED);
-  const authority = request.headers[':authority'];
-  if (headers['host'] === undefined && typeof authority === 'string') headers['host'] = authority;
-  return headers;
-}
-
-/** Names of users and groups may have commas in them, which node joins repeated headers with. */
-function repeatedOf({ rawHeaders }: Received): Map<string, string[]> {
-  const found = new Map<string, string[]>();
-  for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
-    const name = rawHeaders[i]?.toLowerCase() ?? '';
-    if (!name.startsWith('impersonate-')) continue;
-    const values = found.get(name) ?? [];
-    values.push(rawHeaders[i + 1] ?? '');
-    found.set(name, values);
-  }
-  return found;
 }

@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http';
 import { constants as http2Constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { constants, createGzip, type Gzip } from 'node:zlib';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { gather } from '../system/pipes.ts';
+import { gather } from '../system/buffers.ts';
 
 const HIGH_WATER_BYTES = 256 * 1024;
 /** Bodies up to this leave as a text with a character for each byte. */

@@ -1,13 +1,10 @@
 /** The folder that a node shares with its plug-ins: mounts for Pods, and notes of them. */
-import { chmod, lchown, mkdir, readdir, readFile, rename, rm, rmdir, stat, writeFile, open } from 'node:fs/promises';
-import { dirname, join, basename } from 'node:path';
+import { chmod, lchown, mkdir, readdir, readFile, rename, rm, rmdir, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { PluginFolder, PluginInfo } from '#src/base/ports/plugins.ts';
 import { findProgram, run } from '../system/commands.ts';
-import { createFileSystems } from './file-systems.ts';
 import { mountsBelow } from '../volumes/tmpfs.ts';
-import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
-import type { Log } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { createFileSystems } from './file-systems.ts';
 
 /** The kubelet's folder in the manifests of drivers. A Pod that mounts this path of the host gets the node's own folder. */
 export const KUBELET_FOLDER = '/var/lib/kubelet';
@@ -102,57 +99,3 @@ async function giveAway(path: string, gid: number): Promise<void> {
   await lchown(path, -1, gid);
   await chmod(path, ((await stat(path)).mode & 0o7777) | 0o770 | SET_GROUP);
 }
-
-const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources', 'pods'];
-
-/** The target of a link; undefined: there is no link. */
-const linkText = (path: string): string | undefined =>
-  lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
-
-/**
- * The only node of a machine can also be found where programs of the machine look for a kubelet: each folder that they use is
- * linked to that of the node. An existing folder stays, as it may belong to a kubelet.
- */
-export function linkFromHost(options: { directory: string; log: Log; hostFolder?: string }): void {
-  const { directory, log, hostFolder = KUBELET_FOLDER } = options;
-  const taken: string[] = [];
-  try {
-    for (const name of SHARED) {
-      const [at, own] = [join(hostFolder, name), join(directory, name)];
-      mkdirSync(own, { recursive: true, mode: 0o755 });
-      if (linkText(at) === own) continue;
-      // The link belongs to a node whose data was deleted.
-      if (linkText(at)?.endsWith(`/kubelet/${name}`) && !existsSync(at)) rmSync(at);
-      if (lstatSync(at, { throwIfNoEntry: false }) !== undefined) {
-        taken.push(at);
-        continue;
-      }
-      mkdirSync(hostFolder, { recursive: true, mode: 0o755 });
-      symlinkSync(own, at);
-    }
-    if (taken.length > 0)
-      log.info(`programs outside of the cluster find this node in ${directory}: others have ${taken.join(', ')}`);
-  } catch (error) {
-    log.info(`programs outside of the cluster find this node in ${directory} alone`, { error: messageOf(error) });
-  }
-}
-
-/** The node is gone for good. */
-export function unlinkFromHost(directory: string, hostFolder = KUBELET_FOLDER): void {
-  for (const name of SHARED)
-    if (linkText(join(hostFolder, name)) === join(directory, name)) rmSync(join(hostFolder, name), { force: true });
-}
-
-// The address of a Unix socket has room for a short path only.
-
-const SOCKET_PATH_MAX = 100;
-
-/** A long path is reached through its open folder, which stays open as long as the process. */
-export async function shortPath(path: string): Promise<string> {
-  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
-  const folder = dirname(path);
-  const handle = folders.get(folder) ?? open(folder);
-  folders.set(folder, handle);
-  return `/proc/self/fd/${(await handle).fd}/${basename(path)}`;
-}
-const folders = new Map<string, ReturnType<typeof open>>();

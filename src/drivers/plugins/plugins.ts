@@ -3,25 +3,17 @@
  * `plugins_registry`; it says what it is, and is told whether it was taken.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { readdir, stat, chmod, mkdir, rm } from 'node:fs/promises';
-import { basename, join, relative, dirname } from 'node:path';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { PluginInfo, Plugins, PluginAnswers } from '#src/base/ports/plugins.ts';
+import { readdir, stat } from 'node:fs/promises';
+import { basename, join, relative } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
-import { createPluginFolder, KUBELET_FOLDER, shortPath } from './folder.ts';
-import type { PluginCalls } from './answers.ts';
-import { createServer, type Socket } from 'node:net';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-
-const NOT_SERVED: ExpiringProblemKind = {
-  part: 'plugins',
-  effect: 'Device plug-ins cannot register on this node.',
-  remedy: 'Remove the cause and restart the node.',
-  afterMs: 0,
-  expiresMs: Infinity,
-};
+import { quietClock } from '#src/drivers/clock.ts';
+import type { PluginCalls } from './calls.ts';
+import { createPluginFolder, KUBELET_FOLDER } from './folder.ts';
+import { listenAt } from './listen.ts';
 
 const NOT_REGISTERED: ExpiringProblemKind = {
   part: 'plugins',
@@ -58,7 +50,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
     endpoint.startsWith(`${KUBELET_FOLDER}/`) ? join(directory, relative(KUBELET_FOLDER, endpoint)) : endpoint;
 
   const callsOf = (): Promise<PluginCalls> =>
-    (calls ??= import('./answers.ts').then(({ createPluginCalls }) => createPluginCalls()));
+    (calls ??= import('./calls.ts').then(({ createPluginCalls }) => createPluginCalls()));
   const callAt = async (path: string, method: string, request: object, timeoutMs: number): Promise<object> => {
     return await (await callsOf()).call(path, method, request, timeoutMs);
   };
@@ -175,54 +167,4 @@ async function socketsIn(folder: string): Promise<Map<string, string>> {
     if (stats !== undefined) found.set(path, `${stats.ino} ${stats.ctimeMs}`);
   }
   return found;
-}
-
-/** Sockets of this node in the folder that it shares with its plug-ins. */
-
-/** Connections at once; more are no plug-ins. */
-const CONNECTIONS_MAX = 256;
-
-/**
- * Listen until the returned function is called. When a socket cannot be opened the log says so, and the node goes on without it.
- */
-function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log: Log }): () => void {
-  const open = new Set<Socket>();
-  /** The gRPC module is loaded only when needed: that takes time, and most hosts have no plug-in. */
-  let take: Promise<(socket: Socket) => void> | undefined;
-  let isStopped = false;
-  const server = createServer((socket) => {
-    open.add(socket);
-    socket.on('close', () => open.delete(socket));
-    socket.on('error', () => socket.destroy());
-    take ??= import('./answers.ts').then(({ createAnswers }) => createAnswers(answers));
-    take.then(
-      (accept) => accept(socket),
-      (error: unknown) => {
-        log.error('plug-ins are not answered', { error: messageOf(error) }, NOT_SERVED);
-        socket.destroy();
-      },
-    );
-  });
-  server.maxConnections = CONNECTIONS_MAX;
-  server.unref();
-
-  const begin = async (): Promise<void> => {
-    const folder = dirname(path);
-    await mkdir(folder, { recursive: true, mode: 0o755 });
-    // Plug-ins wait for this socket to be made anew, or for their own to go: then they register again.
-    const entries = await readdir(folder, { withFileTypes: true });
-    for (const entry of entries) if (entry.isSocket()) await rm(join(folder, entry.name), { force: true });
-    const address = await shortPath(path);
-    if (isStopped) return;
-    await new Promise<void>((resolve, reject) => server.once('error', reject).listen(address, resolve));
-    await chmod(path, 0o600);
-  };
-  const begun = begin().catch((error: unknown) =>
-    log.warn('no plug-in of devices finds this node', { socket: path, error: messageOf(error) }, NOT_SERVED),
-  );
-  return () => {
-    isStopped = true;
-    for (const socket of open) socket.destroy();
-    void begun.then(() => server.close());
-  };
 }

@@ -7,8 +7,8 @@ import { stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
-import type { Policies } from '#src/base/ports/plugins.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { Policies } from '#src/base/ports/policies.ts';
 
 /** The memory of one policy with its copy of the cluster. */
 const MEMORY_MB_MAX = 1_024;

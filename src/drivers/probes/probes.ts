@@ -1,12 +1,11 @@
 /** Probes as the kubelet sends them. The sentences of failures are Kubernetes' own. */
 import { request as httpRequest } from 'node:http';
-import { connect as connectHttp2 } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
 import { connect, isIPv6 } from 'node:net';
-import type { ProbeAnswer, Prober, ProbeTarget } from '#src/base/ports/prober.ts';
 import { Fault } from '#src/base/fault.ts';
-import { ProtobufWriter } from '#src/base/protobuf.ts';
-import { waitFairly } from '../system/pipes.ts';
+import type { ProbeAnswer, Prober, ProbeTarget } from '#src/base/ports/prober.ts';
+import { waitFairly } from '../system/fair-wait.ts';
+import { probeGrpc } from './grpc.ts';
 
 const BODY_BYTES_MAX = 10 * 1024;
 const REDIRECTS_MAX = 10;
@@ -97,73 +96,5 @@ function get(
       failed(error.code === 'ECONNREFUSED' ? `dial tcp ${url.host}: connect: connection refused` : error.message);
     });
     sent.end();
-  });
-}
-
-// A health check as grpc.health.v1 has it: one call over HTTP/2, without a library for two small messages.
-
-const ANSWER_BYTES_MAX = 4096;
-/** HealthCheckResponse.ServingStatus. */
-const STATUSES = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
-/** The bytes before a message: not compressed, then its length. */
-const PREFIX_BYTES = 5;
-const UNIMPLEMENTED = '12';
-
-/** HealthCheckRequest{service}, with the frame that gRPC puts around it. */
-function requestOf(service: string): Buffer {
-  const message = service === '' ? Buffer.alloc(0) : new ProtobufWriter().text(1, service).done();
-  const prefix = Buffer.alloc(PREFIX_BYTES);
-  prefix.writeUInt32BE(message.length, 1);
-  return Buffer.concat([prefix, message]);
-}
-
-/** HealthCheckResponse.status; 0 is left out. */
-function statusOf(answer: Buffer): string {
-  const message = answer.subarray(PREFIX_BYTES);
-  return STATUSES[message[0] === 0x08 ? (message[1] ?? 0) : 0] ?? 'UNKNOWN';
-}
-
-function probeGrpc(target: ProbeTarget & { type: 'grpc' }, timeoutMs: number): Promise<Record<string, never>> {
-  const { host, port, service } = target;
-  return new Promise((resolve, reject) => {
-    const session = connectHttp2(`http://${host}:${port}`);
-    const end = (why?: string): void => {
-      clearTimeout(timer);
-      session.destroy();
-      if (why === undefined) resolve({});
-      else reject(new Fault('RUNTIME_PROBE', why, 'later'));
-    };
-    const timer = setTimeout(() => end(`timeout: health rpc did not complete within ${timeoutMs / 1000}s`), timeoutMs);
-    session.on('error', (error) =>
-      end(`timeout: failed to connect service "${host}:${port}" within ${timeoutMs / 1000}s: ${error.message}`),
-    );
-    const call = session.request({
-      ':method': 'POST',
-      ':path': '/grpc.health.v1.Health/Check',
-      'content-type': 'application/grpc',
-      te: 'trailers',
-      'user-agent': 'kube-probe/1.36',
-    });
-    let answer = Buffer.alloc(0);
-    let grpcStatus = '';
-    let grpcMessage = '';
-    const note = (headers: Record<string, unknown>): void => {
-      grpcStatus = String((headers['grpc-status'] as string | undefined) ?? grpcStatus);
-      grpcMessage = String((headers['grpc-message'] as string | undefined) ?? grpcMessage);
-    };
-    call.on('response', note);
-    call.on('trailers', note);
-    call.on('data', (chunk: Buffer) => {
-      if (answer.length < ANSWER_BYTES_MAX) answer = Buffer.concat([answer, chunk]);
-    });
-    call.on('error', (error) => end(`error: health rpc failed: ${error.message}`));
-    call.on('end', () => {
-      if (grpcStatus === UNIMPLEMENTED)
-        end(`error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${grpcMessage}`);
-      else if (grpcStatus !== '0') end(`error: health rpc failed: ${grpcMessage || `code ${grpcStatus}`}`);
-      else if (statusOf(answer) === 'SERVING') end();
-      else end(`service unhealthy (responded with "${statusOf(answer)}")`);
-    });
-    call.end(requestOf(service));
   });
 }

@@ -4,8 +4,9 @@ import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync
 import { connect, type Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
+import { createFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 import { findProgram } from '../system/commands.ts';
-import { createFrameParser, openLog, type OutputHandler } from '../engines/log-files.ts';
+import { openLog } from '../engines/log-files.ts';
 import { writeTo } from '../system/pipes.ts';
 import { isThere } from './files.ts';
 

@@ -1,29 +1,25 @@
 /** Starts a container of the process runtime: writes what it is to run, and starts the shim that runs it. */
-import type { HostPortRules } from '#src/drivers/dataplane/host-port-rules.ts';
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Log } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
-import { readJson, writeJson, isSame } from '../system/process-identity.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { HostPortRules } from '#src/drivers/dataplane/host-port-rules.ts';
+import { readJson, writeJson } from '../system/json-files.ts';
 import {
-  ownNames,
-  isThere,
-  listNames,
   type ContainerFile,
   type ExitFile,
+  isThere,
   type RuntimeFiles,
   type SandboxFile,
   type StateFile,
-  type Records,
 } from './files.ts';
-import { commandOf, environmentOf, LIBRARIES, privilegesOf, startHolder, refuseSandbox } from './launch.ts';
+import { commandOf, environmentOf, LIBRARIES } from './launch.ts';
+import { privilegesOf } from './privileges.ts';
+import { ownNames } from './resolv-conf.ts';
 import { terminalCommand } from './sessions.ts';
 import { makeMessageFile, sandboxState } from './state.ts';
-import { randomBytes } from 'node:crypto';
-import type { Runtime } from '#src/base/ports/runtime.ts';
-import { createHostPorts } from '../host-ports/host-ports.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NO_SHIM: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -115,59 +111,4 @@ export interface ProcessRuntimeOptions {
   unshare?: string;
   /** The rules of the data plane that connects these Pods. */
   hostPorts?: HostPortRules | undefined;
-}
-
-const SANDBOXES_MAX = 2000;
-
-export const newId = (): string => randomBytes(8).toString('hex');
-
-/** The sandboxes of the process runtime: with privileges a network namespace, and host ports in any case. */
-export function createSandboxes(
-  options: ProcessRuntimeOptions,
-  records: Records,
-): Pick<Runtime, 'runSandbox' | 'stopSandbox' | 'listSandboxes'> {
-  const { files } = records;
-  const hostPorts = createHostPorts(options.log, options.hostPorts);
-
-  async function openPorts(file: SandboxFile): Promise<string[]> {
-    const { ip, state } = sandboxState(file);
-    if (ip === undefined || state !== 'ready') return [];
-    // Without a namespace a Pod listens on an address of the loopback: all addresses together would be its port, too.
-    const isAmongAll = file.holder === undefined && options.hostPorts === undefined;
-    const ports = (file.spec.hostPorts ?? []).map((port) =>
-      isAmongAll && port.hostIp === '' ? { ...port, hostIp: '127.0.0.1' } : port,
-    );
-    return await hostPorts.open(file.id, { ip, ports });
-  }
-
-  return {
-    async runSandbox(spec) {
-      if (listNames(files.sandboxes).length >= SANDBOXES_MAX) {
-        const why = `${SANDBOXES_MAX} sandboxes are the limit of the process runtime`;
-        throw new Fault('RUNTIME_UNAVAILABLE', why, 'later');
-      }
-      refuseSandbox(spec);
-      const holder = options.namespaces && !spec.hostNetwork ? await startHolder(options) : undefined;
-      const created = { id: newId(), spec, createdAtMs: Date.now(), stopped: false };
-      const file: SandboxFile = { ...created, ...(holder ? { holder } : {}) };
-      writeJson(files.sandbox(file.id), file);
-      const notes = await openPorts(file);
-      return { ...sandboxState(file), ...(notes.length > 0 ? { notes } : {}) };
-    },
-    stopSandbox(id) {
-      hostPorts.close(id);
-      const file = readJson<SandboxFile>(files.sandbox(id));
-      if (!file) return Promise.resolve();
-      for (const container of records.containers()) if (container.sandboxId === id) records.kill(container.id);
-      writeJson(files.sandbox(id), { ...file, stopped: true });
-      if (file.holder && isSame(file.holder)) process.kill(file.holder.pid, 'SIGKILL');
-      return Promise.resolve();
-    },
-    async listSandboxes() {
-      const all = records.sandboxes();
-      hostPorts.keepOnly(new Set(all.map(({ id }) => id)));
-      for (const file of all) if (file.spec.hostPorts) await openPorts(file);
-      return all.map(sandboxState);
-    },
-  };
 }

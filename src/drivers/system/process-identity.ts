@@ -1,5 +1,6 @@
 /** Identifies a process beyond its pid, since the kernel gives the pid of an ended process to another. */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { throwUnlessGone } from './json-files.ts';
 
 /** Field 22 of /proc/<pid>/stat; a zombie counts as dead. */
 export function startTimeOf(pid: number): string | undefined {
@@ -21,27 +22,4 @@ export const bootId = (): string => (ownBoot ??= readFileSync('/proc/sys/kernel/
 /** The same process as then: same boot, same start time; pids are used again. */
 export function isSame(process: { pid: number; started: string; bootId: string } | undefined): boolean {
   return process !== undefined && process.bootId === bootId() && startTimeOf(process.pid) === process.started;
-}
-
-// Small files of JSON that appear whole: readers never see half of one.
-
-export function readJson<T>(path: string): T | undefined {
-  try {
-    return JSON.parse(readFileSync(path, 'utf8')) as T;
-  } catch (error) {
-    throwUnlessGone(error);
-    return undefined; // The file is not written yet; files appear whole by rename.
-  }
-}
-
-export function writeJson(path: string, value: unknown): void {
-  // The environment of a container may have Secrets in it.
-  writeFileSync(`${path}.new`, JSON.stringify(value), { mode: 0o600 });
-  renameSync(`${path}.new`, path);
-}
-
-/** Without a free file descriptor a node knows nothing of a container, least of all that it has ended. */
-export function throwUnlessGone(error: unknown): void {
-  const { code } = error as NodeJS.ErrnoException;
-  if (code === 'EMFILE' || code === 'ENFILE') throw error;
 }

@@ -20,8 +20,8 @@ import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { LeftVolume, VolumeFile } from '#src/base/ports/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
-import { secretFolderOf } from './tmpfs.ts';
-import { showFiles } from './host-path.ts';
+import { secretFolderOf } from './secret-memory.ts';
+import { showFiles } from './visible-files.ts';
 
 export interface VolumeFiles {
   /** `memory`: where a volume that is new lies; absent: on the disk. */

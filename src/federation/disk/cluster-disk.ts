@@ -9,9 +9,10 @@
  *
  * A sync is there whole or not at all, unless it is larger than SYNC_BYTES_MAX.
  */
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import type { Proposer, Reader, Condition, Operation, StoreView } from '#src/base/store/command.ts';
+import type { Condition, Operation, Proposer } from '#src/base/store/command.ts';
 import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { DELETE_RANGE_KEYS_MAX } from '#src/consensus/store/transaction.ts';
 

@@ -6,17 +6,16 @@
  *
  * Owns: sockets. Read next: dialer.ts (the way out, the first bytes between relays), datagrams.ts (UDP), services/exports.ts.
  */
-import { randomBytes, randomUUID } from 'node:crypto';
-import { createServer as createTcpServer, connect as connectTcp, type Server, type Socket } from 'node:net';
+import { randomBytes } from 'node:crypto';
+import { connect as connectTcp, createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import type { Outlet, RelayTable, ToRelay, FromRelay } from '#src/federation/services/exports.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { FromRelay, Outlet, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
 import { DatagramOutlet, serveDatagrams } from './datagrams.ts';
-import { Dialer, ACCEPTED, readHead, REFUSED } from './dialer.ts';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
+import { Dialer } from './dialer.ts';
+import { ACCEPTED, readHead, REFUSED } from './head.ts';
 
 /** Connections of all outlets and other clusters together. */
 const CONNECTIONS_MAX = 10_000;
@@ -257,45 +256,4 @@ async function listening(server: Server, port: number, host: string): Promise<bo
   } catch {
     return false;
   }
-}
-
-const LOOK_MS = 100;
-/** The time for which a relay waits for the next start of its node. */
-const ALONE_MS_MAX = 60_000;
-/** Connections that are older end with the relay. */
-const LAST_MS_MAX = 24 * 3_600_000;
-
-function holder(): string | undefined {
-  try {
-    return readFileSync(HOLDER_FILE, 'utf8');
-  } catch {
-    return undefined; // The node's data is gone, or there was no relay before.
-  }
-}
-
-/**
- * Connections outlive a restart of the node. A relay whose node has ended goes on until the relay of the restarted node takes its place; then it
- * takes no new connections, and ends with its last one. They find each other by a file in the folder in which both run: it names the newest
- * relay. `kontiki down` removes the file, and with it the relay.
- */
-export interface Succession {
-  /** The node has ended. Resolves when the relay is needed no more. */
-  outlive: (relay: Relay) => Promise<void>;
-}
-
-/** Takes the place of an earlier relay, which gives its ports back before this resolves. */
-export async function succeed(): Promise<Succession> {
-  const self = randomUUID();
-  const isFirst = holder() === undefined;
-  writeFileSync(HOLDER_FILE, self, { mode: 0o600 });
-  if (!isFirst) await sleep(2 * LOOK_MS);
-  return {
-    async outlive(relay) {
-      const endMs = performance.now() + ALONE_MS_MAX;
-      while (holder() === self && performance.now() < endMs) await sleep(LOOK_MS);
-      relay.close();
-      const lastMs = performance.now() + LAST_MS_MAX;
-      while (relay.connections > 0 && holder() !== undefined && performance.now() < lastMs) await sleep(LOOK_MS);
-    },
-  };
 }

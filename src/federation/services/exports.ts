@@ -4,12 +4,9 @@
  *
  *   exports/CLUSTER/NAMESPACE/NAME   an exported Service, by its cluster
  */
-import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import { deepEqual } from '#src/api/object.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
-import { records } from '#src/federation/workloads/records.ts';
-import { isCount, isListOf, isOneOf, isShaped, isText, optional, type Check } from '#src/base/shape.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { Service, ServicePort } from '#src/api/objects/service.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 
 export const EXPORTS = 'exports/';
 
@@ -146,100 +143,3 @@ function clustersWith(port: ImportedPort, exports: Map<ClusterName, ExportRecord
     .map(([cluster]) => cluster)
     .toSorted();
 }
-
-// The exports that clusters have told, each of them checked: a malformed one must not hold up the Services of the others. Pure.
-
-const PORTS_MAX = 1_000;
-const HOSTS_MAX = 1_000;
-const SERVICE = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?\/[a-z0-9]([-a-z0-9]*[a-z0-9])?$/;
-const HOST = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
-
-const isPortNumber: Check = (value) => isCount(value) && Number(value) > 0 && Number(value) <= 65_535;
-const isHost: Check = (value) => typeof value === 'string' && HOST.test(value);
-const isPorts = isListOf(
-  isShaped({
-    name: optional(isText(63)),
-    protocol: isOneOf('TCP', 'UDP', 'SCTP'),
-    port: isPortNumber,
-    appProtocol: optional(isText(253)),
-  }),
-  PORTS_MAX,
-);
-const isExport = isShaped({
-  createdAt: isText(64),
-  type: isOneOf('ClusterSetIP', 'Headless'),
-  ports: isPorts,
-  ready: isCount,
-  endpoints: optional(isListOf(isShaped({ ports: isPorts, hosts: isListOf(isHost, HOSTS_MAX) }), HOSTS_MAX)),
-});
-
-/** By the name of the Service. */
-export function exportsIn(
-  view: StoreView,
-  members: ReadonlySet<ClusterName>,
-): Map<ServiceKey, Map<ClusterName, ExportRecord>> {
-  const found = new Map<ServiceKey, Map<ClusterName, ExportRecord>>();
-  for (const [key, record] of records<ExportRecord>(view, EXPORTS)) {
-    const cluster = key.split('/', 1)[0]!;
-    const service = key.slice(cluster.length + 1);
-    if (!members.has(cluster) || !SERVICE.test(service) || !isExport(record)) continue;
-    const exports = found.get(service) ?? new Map<ClusterName, ExportRecord>();
-    found.set(service, exports.set(cluster, record));
-  }
-  return found;
-}
-
-// What the relay of a node is told: the process that carries connections to Services of other clusters.
-
-export interface RelayPeer {
-  /** The authority of this cluster's certificates. */
-  authorityPem: string;
-  /** HOST:PORT of its relays. */
-  addresses: string[];
-}
-
-/** A port of this node at which its Pods reach a port of an imported Service. */
-export interface Outlet {
-  port: number;
-  /** Absent: TCP. */
-  protocol?: 'UDP';
-  /** Or `NAMESPACE/NAME/HOST`: one endpoint of a headless Service. */
-  service: ServiceKey;
-  servicePort: number;
-  /** The clusters that have ready endpoints behind it. */
-  clusters: ClusterName[];
-}
-
-export interface ExportedAddress {
-  ip: string;
-  /** Of TCP. */
-  ports: number[];
-  udpPorts?: number[];
-}
-
-export interface RelayTable {
-  peers: Record<ClusterName, RelayPeer>;
-  outlets: Outlet[];
-  /** The addresses of the Services that other clusters may reach, and of the endpoints of headless ones, with their ports. */
-  exported: Record<ServiceKey, ExportedAddress>;
-}
-
-export type ToRelay =
-  | {
-      type: 'listen';
-      host: string;
-      port: number;
-      /** The address of the outlets. */
-      podSide: string;
-      /** The one address at which Pods reach this node: answers to datagrams must come from it. */
-      datagramSide: string;
-      certificatePem: string;
-      privateKeyPem: string;
-    }
-  | { type: 'table'; table: RelayTable }
-  /** The cluster needs no relay any more. Without this word a relay goes on when its node ends. */
-  | { type: 'end' };
-
-export type FromRelay =
-  /** The port at which it takes connections of other clusters. */
-  { type: 'listening'; port: number } | { type: 'log'; message: string };

@@ -5,16 +5,16 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 import {
-  portKey,
   type ExportedEndpoints,
   type ExportRecord,
   type ImportedPort,
   type MergedExport,
+  portKey,
   type ServiceKey,
-  type RelayTable,
 } from './exports.ts';
+import type { RelayTable } from './relay-table.ts';
 
 /** Endpoints of one Service that a cluster tells the others; DNS may give a part of them. */
 const ENDPOINTS_MAX = 100;

@@ -1,16 +1,12 @@
 /** What a cluster has of a Service that clusters export: a ServiceImport, and a Service with its endpoints that leads there. Pure. */
+import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
-import { SERVICE_NAME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
-import { portKey, type ImportedPort, type MergedExport, type Outlet, type ServiceKey } from './exports.ts';
+import { SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
+import { type ImportedPort, type MergedExport, portKey } from './exports.ts';
 import type { FarEndpoint } from './headless.ts';
-import { isApiError } from '#src/api/api-error.ts';
-import { ENDPOINT_SLICES, SERVICES, type ResourceRef } from '#src/api/resources.ts';
-import type { Client } from '#src/client/client.ts';
-import type { LocalObjects } from '#src/federation/workloads/local-objects.ts';
-import type { Troubles } from '#src/federation/workloads/round.ts';
+import type { Outlet } from './relay-table.ts';
 
 const MANAGED_BY = { 'endpointslice.kubernetes.io/managed-by': 'kontiki-federation' };
 /** On the Service: the port of the nodes for each of its ports. */
@@ -222,115 +218,4 @@ export function serviceImportOf(name: string, namespace: string, merged: MergedE
       conditions: [{ type: 'Ready', status: 'True', reason: 'Ready', message: '', lastTransitionTime: merged.since }],
     },
   } as KubeObject;
-}
-
-// Writes what a cluster has of the exports of others, only where it differs from what was written last, and removes what is left of them.
-
-export const IMPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceImport';
-const MANAGER = 'kontiki-federation';
-
-export const keyOf = ({ metadata }: KubeObject): ServiceKey => `${metadata?.namespace}/${metadata?.name}`;
-
-/** The exported name that a Service was made for; undefined: it is an ordinary one. */
-export function derivedFrom({ metadata }: KubeObject): string | undefined {
-  const name = metadata?.labels?.[SERVICE_LABEL];
-  return name !== undefined && metadata?.name === importedName(name) ? name : undefined;
-}
-
-interface Applying {
-  term: number;
-  isThere: boolean;
-}
-
-interface Leftovers {
-  /** The exports that there are. */
-  wanted: ReadonlyMap<ServiceKey, unknown>;
-  services: ReadonlyMap<ServiceKey, Service>;
-  slicesOf: (service: ServiceKey) => readonly EndpointSlice[];
-}
-
-export class ImportWrites {
-  readonly #client: Client;
-  readonly #local: LocalObjects;
-  readonly #troubles: Troubles;
-  /** What was last written, so that it is written only when it changes. */
-  readonly #written = new Map<string, string>();
-
-  constructor(client: Client, local: LocalObjects, troubles: Troubles) {
-    this.#client = client;
-    this.#local = local;
-    this.#troubles = troubles;
-  }
-
-  /** Nothing was written since `forget`. */
-  get isEmpty(): boolean {
-    return this.#written.size === 0;
-  }
-
-  forget(): void {
-    this.#written.clear();
-  }
-
-  async apply(resource: ResourceRef, object: KubeObject, { term, isThere }: Applying): Promise<void> {
-    const { name = '', namespace = '' } = object.metadata ?? {};
-    const [key, text] = [`${resource.resource}/${namespace}/${name}`, JSON.stringify(object)];
-    // Somebody may have deleted it.
-    if (isThere && this.#written.get(key) === text) return;
-    const options = { namespace, term, fieldManager: MANAGER, force: true };
-    await this.#troubles.attempt(() => this.#client.patch(resource, name, { type: 'apply', body: object }, options));
-    this.#written.set(key, text);
-  }
-
-  async showImport(object: KubeObject, how: Applying): Promise<void> {
-    const resource = this.#local.resourceOf(IMPORT_TYPE);
-    const { status, ...fields } = object as KubeObject & { status?: object };
-    const key = `status/${keyOf(object)}`;
-    const text = JSON.stringify(object);
-    if (resource === undefined || (how.isThere && this.#written.get(key) === text)) return;
-    await this.apply(resource, fields, how);
-    const { name = '', namespace = '' } = object.metadata ?? {};
-    const options = { namespace, subresource: 'status', term: how.term };
-    await this.#client.patch(resource, name, { type: 'merge', body: { status } }, options);
-    this.#written.set(key, text);
-  }
-
-  async removeSlices(known: readonly EndpointSlice[], wanted: readonly EndpointSlice[], term: number): Promise<void> {
-    const names = new Set(wanted.map(({ metadata }) => metadata.name));
-    for (const { metadata } of known) {
-      if (!names.has(metadata.name)) await this.#delete(ENDPOINT_SLICES, { metadata }, term);
-    }
-  }
-
-  /** The last export of a name is gone, and with it all that was made for it. Returns true when there was nothing to do. */
-  async removeImports({ wanted, services, slicesOf }: Leftovers, term: number): Promise<boolean> {
-    let isAllGone = true;
-    const resource = this.#local.resourceOf(IMPORT_TYPE);
-    for (const one of this.#local.of(IMPORT_TYPE)) {
-      if (resource === undefined || wanted.has(keyOf(one))) continue;
-      isAllGone = false;
-      await this.#troubles.apart('import', keyOf(one), () => this.#delete(resource, one, term));
-    }
-    // By the Service the next leader sees that there is something left.
-    for (const service of services.values()) {
-      const name = derivedFrom(service);
-      if (name === undefined || wanted.has(`${service.metadata.namespace}/${name}`)) continue;
-      isAllGone = false;
-      await this.#troubles.apart('import', keyOf(service), async () => {
-        await this.removeSlices(slicesOf(keyOf(service)), [], term);
-        await this.#delete(SERVICES, service, term);
-      });
-    }
-    return isAllGone;
-  }
-
-  async #delete(resource: ResourceRef, { metadata = {} }: KubeObject, term: number): Promise<void> {
-    const { name = '', namespace = '' } = metadata;
-    for (const key of [`${resource.resource}/${namespace}/${name}`, `status/${namespace}/${name}`])
-      this.#written.delete(key);
-    try {
-      await this.#troubles.attempt(() => this.#client.delete(resource, name, { namespace, term }));
-    } catch (error) {
-      if (!isApiError(error, 'NotFound')) throw error;
-    }
-  }
 }

@@ -3,9 +3,9 @@ import { keepCompanion, createLoop, type KeptCompanion, type Loop } from '#src/b
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { LinkCredentials } from '#src/federation/links/connect.ts';
-import type { FromRelay, RelayTable, ToRelay } from './exports.ts';
+import type { FromRelay, RelayTable, ToRelay } from './relay-table.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { LinkCredentials } from '#src/federation/links/credentials.ts';
 
 const RELAY_FAILS: ExpiringProblemKind = {
   part: 'federation-relay',

@@ -9,27 +9,28 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
-import { endOf, memberRecords, type ClusterName } from '#src/federation/own-records.ts';
+import { type ClusterName, endOf, memberRecords } from '#src/federation/shared-records.ts';
 import { Acceptance, acceptCommand, JUDGED_BY } from '#src/federation/workloads/acceptance.ts';
+import { SILENT_MS } from '#src/federation/workloads/members.ts';
+import { Pace } from '#src/federation/workloads/pace.ts';
 import { objectRecords, shareRecords } from '#src/federation/workloads/records.ts';
 import { LocalObjects } from '#src/federation/workloads/local-objects.ts';
-import { SILENT_MS } from '#src/federation/workloads/cluster-labels.ts';
-import { Pace } from '#src/federation/workloads/rounds.ts';
-import { SharedWrites, Troubles, type WorkloadsOptions } from '#src/federation/workloads/round.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { WorkloadsOptions } from '#src/federation/workloads/round.ts';
+import { SharedWrites } from '#src/federation/workloads/shared-writes.ts';
+import { Troubles } from '#src/federation/workloads/troubles.ts';
+import { exportsIn } from './checked-exports.ts';
 import {
-  exportsIn,
   exportOf,
+  type ExportRecord,
   EXPORTS,
   invalidExport,
-  mergeExports,
-  type ExportRecord,
   type MergedExport,
+  mergeExports,
   type ServiceKey,
-  type RelayTable,
 } from './exports.ts';
 import {
   addressIn,
@@ -39,17 +40,10 @@ import {
   toldEndpoints,
   type FarEndpoint,
 } from './headless.ts';
-import {
-  derivedFrom,
-  IMPORT_TYPE,
-  ImportWrites,
-  keyOf,
-  numbersOf,
-  planImport,
-  serviceImportOf,
-  type RelayPlace,
-} from './imports.ts';
+import { derivedFrom, IMPORT_TYPE, ImportWrites, keyOf } from './import-writes.ts';
+import { numbersOf, planImport, type RelayPlace, serviceImportOf } from './imports.ts';
 import { RELAY_ANNOTATION } from './relay-keeper.ts';
+import type { RelayTable } from './relay-table.ts';
 
 const EXPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceExport';
 /** They are watched only while some cluster exports something. */

@@ -10,32 +10,32 @@
  * from one cluster alone is therefore confirmed by that cluster, over its own link.
  */
 import { isApiError } from '#src/api/api-error.ts';
+import { mayTravel } from '#src/api/claims.ts';
+import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding, SubjectAccessReview } from '#src/api/objects/access.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Kind } from '#src/api/kinds.ts';
-import { mayTravel } from '#src/api/claims.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { HOME_LABEL, NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
+import { HOME_LABEL } from '#src/api/well-known.ts';
+import { messageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { groupOf, homeGroupOf, newNamespacesGroupOf, userOf, type Sender } from '#src/federation/identities.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { dependenciesOf, podTemplateOf } from '../placement/dependencies.ts';
+import { groupOf, homeGroupOf, newNamespacesGroupOf, type Sender, userOf } from '#src/federation/identities.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
+import { dependenciesOf } from '../placement/dependencies.ts';
 import type { LocalObjects } from './local-objects.ts';
 import { CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS } from './openings.ts';
 import {
   keyOfObject,
-  typeOf,
   type ObjectKey,
   type ObjectRecord,
-  type TypeName,
   Remembered,
   sameItems,
   Steady,
+  type TypeName,
+  typeOf,
 } from './records.ts';
-import { violationsOf } from '#src/api/pod-security.ts';
+import { beyond, type Need, needsOf, type Surroundings } from './required-rights.ts';
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
 /** Bindings give rights, and copies are told from the cluster's own by their objects. */
@@ -380,81 +380,3 @@ export function acceptCommand({
 /** An answer to `Confirmation`. */
 export const isConfirmed = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
   mine !== undefined && deepEqual(JSON.parse(JSON.stringify(confirmationOf(mine))), asked);
-
-// The rights that a cluster must have in another one for what it sends there: to write the object, and for what the object does beyond that.
-// A role names the latter like subresources, which no ordinary role has. Pure.
-//
-//   pods/privileged        Pods that reach their machine: host paths, host network, privileged containers, places of the control plane
-//   pods/account           Pods as a ServiceAccount, by its name, that has rights here
-//   services/externalips   Services that take addresses which are not their own
-
-interface Need {
-  verb: string;
-  group: string;
-  resource: string;
-  subresource?: string;
-  namespace?: string;
-  name?: string;
-  /** What the right is for, when it is not the object itself. */
-  why?: string;
-}
-
-/** What an object meets in the cluster that gets it. */
-interface Surroundings {
-  /** Whether roles here give something to a ServiceAccount that this cluster has not sent. */
-  hasRights(account: { namespace: string; name: string }): boolean;
-  /** The object of this name that is there now. */
-  stored: KubeObject | undefined;
-  home: string;
-}
-
-type Placed = Pick<Kind, 'group' | 'resource'>;
-
-function needsOf(object: KubeObject, { group, resource }: Placed, here: Surroundings): Need[] {
-  const { name = '', namespace } = object.metadata ?? {};
-  const place = namespace === undefined ? {} : { namespace };
-  if (object.kind === 'Namespace' && isPlain(object, here)) return [];
-  const write: Need = { verb: 'create', group, resource, name, ...place };
-  return [write, ...beyond(object, namespace ?? '', here)];
-}
-
-/** Of what the object does, without the right to write it. */
-function beyond(object: KubeObject, namespace: string, here: Surroundings): Need[] {
-  const needs: Need[] = [];
-  const add = (resource: string, subresource: string, why: string, name = object.metadata?.name ?? ''): void =>
-    void needs.push({ verb: 'create', group: '', resource, subresource, namespace, name, why });
-  const template = podTemplateOf(object);
-  if (template?.spec !== undefined) {
-    const dangers = dangersOf(template as Pod);
-    if (dangers.length > 0) add('pods', 'privileged', `its Pods reach their machine (${dangers.join(', ')})`);
-    const { serviceAccountName: account = 'default' } = template.spec;
-    if (here.hasRights({ namespace, name: account }))
-      add('pods', 'account', `its Pods run as the ServiceAccount ${account}, which has rights here`, account);
-  }
-  if (object.kind === 'ServiceAccount' && here.hasRights({ namespace, name: object.metadata?.name ?? '' }))
-    add('pods', 'account', 'a ServiceAccount of this name has rights here');
-  const { externalIPs = [] } = (object as { spec?: { externalIPs?: string[] } }).spec ?? {};
-  if (object.kind === 'Service' && externalIPs.length > 0)
-    add('services', 'externalips', `it takes the addresses ${externalIPs.join(', ')}`);
-  return needs;
-}
-
-/** Labels of a namespace give rights: by Pod Security, NetworkPolicies and webhooks. */
-function isPlain({ metadata = {} }: KubeObject, { stored, home }: Surroundings): boolean {
-  const labels = Object.keys(metadata.labels ?? {}).filter((one) => one !== HOME_LABEL && one !== NAMESPACE_NAME_LABEL);
-  return labels.length === 0 && (stored === undefined || stored.metadata?.labels?.[HOME_LABEL] === home);
-}
-
-const CONTROL_PLANE = /^node-role\.kubernetes\.io\/(control-plane|master)$/u;
-const CRITICAL = /^system-(cluster|node)-critical$/u;
-
-/** By which a Pod gets more of its machine than containers have: what Pod Security calls baseline, and the places of the control plane. */
-function dangersOf(pod: Pod): string[] {
-  const { nodeName, priorityClassName = '', tolerations = [] } = pod.spec ?? {};
-  return [
-    ...violationsOf('baseline', Number.POSITIVE_INFINITY, pod).map(({ reason }) => reason),
-    ...(nodeName === undefined || nodeName === '' ? [] : [`node ${nodeName}`]),
-    ...(CRITICAL.test(priorityClassName) ? [`priority ${priorityClassName}`] : []),
-    ...(tolerations.some(({ key = '' }) => CONTROL_PLANE.test(key)) ? ['nodes of the control plane'] : []),
-  ];
-}

@@ -3,8 +3,10 @@
  * placement, which the leading cluster writes, can only choose among them. Pure.
  */
 import type { Author } from '#src/federation/identities.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
-import { matchesCluster, type Member, type PropagationSpec } from '../placement/member.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
+import { matchesCluster } from '../placement/affinity.ts';
+import type { Member } from '../placement/member.ts';
+import type { PropagationSpec } from '../placement/policy.ts';
 import { isHere } from './copies.ts';
 import type { ObjectKey, ObjectRecord, PlacementRecord } from './records.ts';
 

@@ -1,40 +1,28 @@
 /** What a cluster does for the placements that concern it: copies to write and to delete, and what it tells of them. Pure. */
-import { changesOf, isSuspendedIn, asHere, nothingOfSpec } from '#src/api/claims.ts';
+import { asHere, changesOf, isSuspendedIn, nothingOfSpec } from '#src/api/claims.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { CHANGES_ANNOTATION, HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
-import type { Refusal } from './acceptance.ts';
 import { isFault } from '#src/base/fault.ts';
-import { healthOf, type Member } from '../placement/member.ts';
-import {
-  copyFor,
-  hereFor,
-  isHere,
-  KEEP_ANNOTATION,
-  keptReplicas,
-  replicasOf,
-  FORMER_HOME_ANNOTATION,
-} from './copies.ts';
-import { hasSummedStatus } from './home-status.ts';
-import { editOfChanges, unreported } from './edit-log.ts';
 import type { Author } from '#src/federation/identities.ts';
-import { FORM_ANNOTATION, type Step, type Edit } from './edits.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
+import { healthOf } from '../placement/health.ts';
+import type { Member } from '../placement/member.ts';
+import type { Refusal } from './acceptance.ts';
+import { copyFor, hereFor, isHere, KEEP_ANNOTATION } from './copies.ts';
+import { editOfChanges, unreported } from './edit-log.ts';
+import { type Edit, FORM_ANNOTATION, type Step } from './edits.ts';
+import { hasSummedStatus } from './home-status.ts';
 import {
   keyOfObject,
-  typeOf,
   type ObjectKey,
   type ObjectRecord,
   type PlacementRecord,
-  type ShareRecord,
-  type ShareWarning,
   type Remembered,
+  type ShareRecord,
+  typeOf,
 } from './records.ts';
-import type { Event } from '#src/api/objects/event.ts';
-import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { EVENTS, PODS } from '#src/api/resources.ts';
-import { formatLabelSelector } from '#src/api/selectors.ts';
-import type { Client } from '#src/client/client.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
+import { keptReplicas, replicasOf } from './replicas.ts';
+import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
 export interface CarryInput {
   self: Member;
@@ -342,84 +330,16 @@ function leftOver(key: ObjectKey, object: KubeObject, input: CarryInput): Step |
   return { type: isKept ? 'release' : 'delete', key, copy: object };
 }
 
-/** How often the Events of a copy are looked through while it does not work. */
-const LOOK_MS = 10_000;
-/** Copies that are looked at in one round; the others wait for the next one. */
-const LOOKS_MAX = 10;
-/** The newest ones of a copy. */
-const WARNINGS_MAX = 3;
-
-interface Look {
-  atMs: number;
-  warnings: ShareWarning[];
-}
-
-type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
-
-/** What goes wrong with the copies in this cluster, for their home: the warnings about a copy that does not work, and about its Pods. */
-export class Warnings {
-  readonly #client: Client;
-  readonly #clock: Clock;
-  readonly #looks = new Map<ObjectKey, Look>();
-
-  constructor({ client, clock }: { client: Client; clock: Clock }) {
-    this.#client = client;
-    this.#clock = clock;
-  }
-
-  /** `copies`: those that do not work now. Returns the warnings of each that has any. */
-  async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
-    const nowMs = this.#clock.monotonicMs();
-    for (const key of this.#looks.keys()) if (!copies.has(key)) this.#looks.delete(key);
-    const due = [...copies].filter(([key]) => nowMs - (this.#looks.get(key)?.atMs ?? -Infinity) >= LOOK_MS);
-    for (const [key, copy] of due.slice(0, LOOKS_MAX)) {
-      this.#looks.set(key, { atMs: nowMs, warnings: await this.#warningsOf(copy) });
-    }
-    return new Map([...this.#looks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])));
-  }
-
-  async #warningsOf({ metadata = {}, spec }: Selecting): Promise<ShareWarning[]> {
-    const { namespace, uid = '' } = metadata;
-    if (namespace === undefined) return [];
-    const about = new Set([uid]);
-    if (spec?.selector !== undefined) {
-      const labelSelector = formatLabelSelector(spec.selector);
-      const { items } = await this.#client.list(PODS, { namespace, labelSelector, isLean: true });
-      for (const pod of items) {
-        about.add(pod.metadata?.uid ?? '');
-        for (const owner of pod.metadata?.ownerReferences ?? []) about.add(owner.uid);
-      }
-    }
-    const { items } = await this.#client.list<Event>(EVENTS, {
-      namespace,
-      fieldSelector: 'type=Warning',
-      isLean: true,
-    });
-    const found = items
-      .filter(({ involvedObject }) => about.has(involvedObject?.uid ?? ''))
-      .toSorted((a, b) => timeOf(b).localeCompare(timeOf(a)))
-      .map(({ involvedObject, reason = '', message = '' }): [string, ShareWarning] => [
-        reason,
-        { reason, message: `${involvedObject?.kind} ${involvedObject?.name}: ${message}` },
-      ]);
-    // One of each reason, in an order that does not change with every repetition.
-    const newest = [...new Map(found.toReversed()).values()].toReversed().slice(0, WARNINGS_MAX);
-    return newest.toSorted((a, b) => (a.reason < b.reason ? -1 : 1));
-  }
-}
-
-const timeOf = ({ lastTimestamp, eventTime, metadata }: Event): string =>
-  lastTimestamp ?? eventTime ?? metadata.creationTimestamp ?? '';
-
-// What a copy has to tell of the changes that were noted on it, also when it is about to go. Pure.
-
 interface Noted {
   key: ObjectKey;
   copy: KubeObject;
   object: KubeObject;
 }
 
-/** What the other clusters do not know yet of the changes that are noted on a copy. */
+/**
+ * What a copy has to tell of the changes that were noted on it, also when it is about to go.
+ * What the other clusters do not know yet of the changes that are noted on a copy.
+ */
 function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CarryInput): Edit | undefined {
   const changes = unreported(object, record, input.author);
   const last = changes.at(-1);

@@ -12,15 +12,10 @@ import {
 } from '#src/api/well-known.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { isFields } from '#src/api/patch/merge-patch.ts';
-import { performStep } from './local-objects.ts';
-import {
-  SHARED_LABELS_ANNOTATION,
-  SHARED_TAINTS_ANNOTATION,
-  PROVIDER_LABEL,
-  SILENT_MS,
-  type ShownLabels,
-  type ShownTaints,
-} from './cluster-labels.ts';
+import { SHARED_TAINTS_ANNOTATION, type ShownTaints } from './cluster-taints.ts';
+import { SHARED_LABELS_ANNOTATION, type ShownLabels } from './cluster-labels.ts';
+import { performStep } from './local-writes.ts';
+import { PROVIDER_LABEL, SILENT_MS } from './members.ts';
 import { typeOf } from './records.ts';
 import { importedName, nothingOfSpec } from '#src/api/claims.ts';
 import type { Kind } from '#src/api/kinds.ts';

@@ -16,8 +16,8 @@ import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { TAKEN_ANNOTATION } from '#src/api/well-known.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
-import { asSent } from './copies.ts';
 import type { ObjectRecord } from './records.ts';
+import { asSent } from './sent-form.ts';
 
 /** Who made an edit. Edits of earlier releases have none. */
 export interface Stamp {

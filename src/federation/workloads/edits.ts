@@ -6,7 +6,7 @@ import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch, differenceOf } from '#src/api/patch/merge-patch.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { ObjectKey } from './records.ts';
-import { asSent } from './copies.ts';
+import { asSent } from './sent-form.ts';
 
 /** What people have changed in a copy since it was given this form: a merge patch; undefined: nothing. */
 export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {

@@ -1,24 +1,24 @@
 /** The part of a home cluster: it tells the others of its objects, and gives these the changes that were made to copies. */
 import { isApiError } from '#src/api/api-error.ts';
-import { decidingPolicy, isSuspendedIn, mayTravel, selects, EDITABLE } from '#src/api/claims.ts';
+import { decidingPolicy, EDITABLE, isSuspendedIn } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
-import { OBJECTS, type ClusterName } from '#src/federation/own-records.ts';
+import { HERE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { inSlices } from '#src/base/slices.ts';
+import { type ClusterName, OBJECTS } from '#src/federation/shared-records.ts';
 import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
-import { audienceOf, type Audience } from './audience.ts';
-import { changeAtHome, patchOf, takingOf, untaken, type Untaken } from './edit-log.ts';
-import { CLUSTER_TYPE, performStep, writeEdit } from './local-objects.ts';
-import { mayRunAlone } from './placements.ts';
-import { keyOfObject, typeOf, type ObjectKey, type ObjectRecord } from './records.ts';
-import { slicesOf, type Desk, type Shared, type SharedWrites } from './round.ts';
-import { asSent, FORMER_HOME_ANNOTATION } from './copies.ts';
-import { dependenciesOf } from '../placement/dependencies.ts';
-import type { OverridePolicy } from '../placement/overrides.ts';
-import type { PropagationPolicy } from '../placement/member.ts';
+import { type Audience, audienceOf } from './audience.ts';
+import { changeAtHome, patchOf, takingOf, type Untaken } from './edit-log.ts';
+import { CLUSTER_TYPE } from './local-objects.ts';
+import { performStep, writeEdit } from './local-writes.ts';
 import type { LocalWriter } from './openings.ts';
+import { mayRunAlone } from './placements.ts';
+import { type Behind, planPublication, type Publication } from './publication.ts';
+import { keyOfObject, type ObjectKey, type ObjectRecord, typeOf } from './records.ts';
+import { type Desk, type Shared, slicesOf } from './round.ts';
+import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
+import type { SharedWrites } from './shared-writes.ts';
 
 /** A new object waits so long for its placement. After that it begins at home, if its policy lets it run there. */
 export const PLACEMENT_WAIT_MS = 15_000;
@@ -233,191 +233,5 @@ export class Publishing {
   async #begin(writer: LocalWriter, key: ObjectKey, object: KubeObject): Promise<void> {
     const resource = this.#desk.local.resourceOf(typeOf(object));
     if (resource !== undefined) await performStep(writer, resource, { type: 'mark', key, object, here: undefined });
-  }
-}
-
-/** What the home cluster of an object tells the others: the objects that its policies select. Pure. */
-
-interface Published {
-  self: ClusterName;
-  /** All objects of the kinds that policies and records name, by their keys. */
-  objects: Map<ObjectKey, KubeObject>;
-  policies: PropagationPolicy[];
-  overrides: OverridePolicy[];
-  records: Map<ObjectKey, ObjectRecord>;
-  /** Records whose author is not proven. Those in this cluster's name are replaced or removed. */
-  unproven: ReadonlyMap<ObjectKey, { home: ClusterName }>;
-  /** All clusters of the federation. */
-  members?: ReadonlySet<ClusterName>;
-}
-
-interface Behind {
-  object: KubeObject;
-  edits: Untaken[];
-  /** The record of the object without them. */
-  without: ObjectRecord;
-}
-
-interface Publication {
-  put: Map<ObjectKey, ObjectRecord>;
-  remove: ObjectKey[];
-  /** Objects that lack changes which were made to their copies. */
-  behind: Map<ObjectKey, Behind>;
-  /** Objects that another cluster spreads already, with its name. */
-  taken: Map<ObjectKey, ClusterName>;
-  /** Everything that is spread from here, or is to be. */
-  selected: Map<ObjectKey, ObjectRecord>;
-  /**
-   * Objects that policies select, and that were copies before this cluster was restored or has left for a while, with their home. That has
-   * them no more, so they were deleted, and must not come back everywhere.
-   */
-  former: Map<ObjectKey, ClusterName>;
-  /** Objects whose policy waits for an override that is not there yet. */
-  held: Set<ObjectKey>;
-}
-
-/** Yields after each object. */
-function* planPublication(input: Published): Generator<undefined, Publication> {
-  const { self, records } = input;
-  const wanted = new Map<ObjectKey, ObjectRecord>();
-  const taken = new Map<ObjectKey, ClusterName>();
-  const held = new Set<ObjectKey>();
-  const former = new Map<ObjectKey, ClusterName>();
-  for (const [key, object] of input.objects) {
-    const known = records.get(key);
-    yield;
-    const record = recordFor(object, input, known);
-    if (record === undefined) continue;
-    const { home = self } = known ?? input.unproven.get(key) ?? {};
-    if (home !== self) taken.set(key, home);
-    else if (known === undefined && isFormerCopy(object, input)) former.set(key, formerHomeOf(object));
-    else if (record === 'held') held.add(key);
-    else wanted.set(key, record);
-  }
-  for (const [key, record] of [...wanted])
-    if (record.policy?.spec.propagateDeps === true) addNeeds(key, record, input, wanted);
-  const own = [...records].filter(([, record]) => record.home === self);
-  const behind = lackingEdits(own, input.objects, wanted);
-  return {
-    behind,
-    put: new Map([...wanted].filter(([key, record]) => !behind.has(key) && !isSame(record, records.get(key)))),
-    remove: [...records, ...input.unproven].flatMap(([key, { home }]) =>
-      home === self && !wanted.has(key) ? [key] : [],
-    ),
-    ...{ taken, selected: wanted, held, former },
-  };
-}
-
-function lackingEdits(
-  own: [ObjectKey, ObjectRecord][],
-  objects: Published['objects'],
-  wanted: Map<ObjectKey, ObjectRecord>,
-): Publication['behind'] {
-  const behind: Publication['behind'] = new Map();
-  for (const [key, record] of own) {
-    const object = record.edits === undefined ? undefined : objects.get(key);
-    const without = wanted.get(key);
-    if (object === undefined || without?.uid !== record.uid) continue;
-    const edits = untaken(record, object);
-    if (edits.length > 0) behind.set(key, { object, edits, without });
-  }
-  return behind;
-}
-
-const isPresent = ({ metadata }: KubeObject): boolean =>
-  metadata?.deletionTimestamp === undefined && metadata?.labels?.[HOME_LABEL] === undefined;
-
-const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annotations?.[FORMER_HOME_ANNOTATION] ?? '';
-
-/** Where its home has left the federation, it belongs to this cluster. */
-const isFormerCopy = (object: KubeObject, { self, members }: Published): boolean =>
-  formerHomeOf(object) !== self && members?.has(formerHomeOf(object)) === true;
-
-const compared = new WeakMap<ObjectRecord, ObjectRecord>();
-
-/** A record is compared once with the one that is there. */
-function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean {
-  if (known === undefined) return false;
-  if (compared.get(record) === known) return true;
-  const same = deepEqual(record, known);
-  if (same) compared.set(record, known);
-  return same;
-}
-
-type Told = ObjectRecord | 'held' | undefined;
-
-const made = new WeakMap<KubeObject, { from: unknown[]; record: Told }>();
-
-/** It is worked out once for each version of the object, of the policies and overrides, and of what the others know. */
-function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Told {
-  const from = [input.self, input.policies, input.overrides, known];
-  const before = made.get(object);
-  if (before?.from.every((one, i) => one === from[i]) === true) return before.record;
-  const record = isPresent(object) ? newRecordFor(object, input, known) : undefined;
-  made.set(object, { from, record });
-  return record;
-}
-
-/** Undefined: no policy has ever selected it. When its policy goes, the object stays where it is. */
-function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Told {
-  // The record of an earlier object of this name does not spread a new one.
-  const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
-  const found = decidingPolicy(object, input.policies, own?.policy?.uid);
-  if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';
-  const generation = object.metadata?.generation ?? 0;
-  const isLater = found?.spec.activationPreference === 'Lazy' && own?.generation === generation;
-  const policy = found === undefined || isLater ? own?.policy : policyOf(found);
-  const refused = own?.generation === generation ? own.refused : undefined;
-  return policy && { ...recordOf(object, input, own), policy, ...(refused && { refused }) };
-}
-
-/** A policy may name overrides without which nothing is to run anywhere. */
-const hasOverrides = ({ metadata, spec }: PropagationPolicy, overrides: OverridePolicy[]): boolean =>
-  (spec.dependentOverrides ?? []).every((name) =>
-    overrides.some((one) => one.metadata?.name === name && one.metadata.namespace === metadata?.namespace),
-  );
-
-function beganOf(object: KubeObject, own: ObjectRecord | undefined): Pick<ObjectRecord, 'began'> {
-  const { availableReplicas = 0 } = (object as { status?: { availableReplicas?: number } }).status ?? {};
-  const began = own === undefined ? availableReplicas : own.began;
-  return began === undefined || began === 0 ? {} : { began };
-}
-
-const recordOf = (object: KubeObject, { self, overrides }: Published, own: ObjectRecord | undefined): ObjectRecord => ({
-  home: self,
-  ...(own?.heard && { heard: own.heard }),
-  ...beganOf(object, own),
-  object: asSent(object),
-  uid: object.metadata?.uid ?? '',
-  generation: object.metadata?.generation ?? 0,
-  overrides: overrides.filter((one) => concerns(one, object)).map(overrideOf),
-});
-
-function policyOf({ metadata = {}, spec }: PropagationPolicy): NonNullable<ObjectRecord['policy']> {
-  const { uid = '', name = '', namespace } = metadata;
-  return { uid, name, ...(namespace === undefined ? {} : { namespace }), spec };
-}
-
-const concerns = ({ metadata, spec }: OverridePolicy, object: KubeObject): boolean =>
-  (metadata?.namespace === undefined || metadata.namespace === object.metadata?.namespace) &&
-  (spec.resourceSelectors === undefined || selects(spec.resourceSelectors, object) > 0);
-
-function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
-  const { name = '', namespace } = metadata;
-  return { metadata: { name, ...(namespace === undefined ? {} : { namespace }) }, spec };
-}
-
-/** What an object needs goes where it goes. What a policy selects by itself keeps its own policy, and goes there, too. */
-function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted: Map<ObjectKey, ObjectRecord>): void {
-  const { namespace = '' } = record.object.metadata ?? {};
-  for (const { kind, name } of dependenciesOf(record.object)) {
-    const needed = keyOfObject({ apiVersion: 'v1', kind, metadata: { namespace, name } });
-    const object = input.objects.get(needed);
-    const held = input.records.get(needed);
-    if (object === undefined || !isPresent(object) || !mayTravel(object)) continue;
-    if (held === undefined && isFormerCopy(object, input)) continue;
-    if (((held ?? input.unproven.get(needed))?.home ?? input.self) !== input.self) continue;
-    const known = wanted.get(needed) ?? recordOf(object, input, held);
-    wanted.set(needed, { ...known, neededBy: [...(known.neededBy ?? []), key].toSorted() });
   }
 }

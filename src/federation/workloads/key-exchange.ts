@@ -3,7 +3,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
-import { OBJECTS, PLACEMENTS, type ClusterName } from '#src/federation/own-records.ts';
+import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
 import { isHere } from './copies.ts';
 import type { LocalWriter } from './openings.ts';
 import type { ObjectKey, PlacementRecord, StoredRecord } from './records.ts';

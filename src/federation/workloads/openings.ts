@@ -19,7 +19,7 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER, HOME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
   anyVisitorOf,
@@ -29,9 +29,9 @@ import {
   visitorOf,
   visitorsGroupOf,
 } from '#src/federation/identities.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { objectRecords, shareRecords } from './records.ts';
 import type { Client } from '#src/client/client.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const access = (resource: string): ResourceRef => ({ group: RBAC, version: 'v1', resource });

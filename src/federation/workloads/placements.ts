@@ -1,6 +1,20 @@
 /** Where objects run: what their policies ask for, and how to get there without a moment of too few replicas. */
-import { deepEqual, type KubeObject, formatTime } from '#src/api/object.ts';
-import { OBJECTS, PLACEMENTS, type ClusterName } from '#src/federation/own-records.ts';
+import { deepEqual, formatTime } from '#src/api/object.ts';
+import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
+import type { Shares } from '../placement/division.ts';
+import type { Member } from '../placement/member.ts';
+import { place } from '../placement/place.ts';
+import type { PropagationSpec } from '../placement/policy.ts';
+import { isSilent, mustLeaveAtMs } from '../placement/taints.ts';
+import {
+  afterwards,
+  type Failures,
+  isTakenOver,
+  knownFailures,
+  mustWait,
+  newFailures,
+  preservedLabels,
+} from './failover.ts';
 import {
   type ObjectKey,
   type ObjectRecord,
@@ -8,19 +22,10 @@ import {
   Remembered,
   type Share,
   type ShareRecord,
-  type Failure,
 } from './records.ts';
-import { slicesOf, toldOf, type Desk, type Shared, type SharedWrites } from './round.ts';
-import { place, type Shares } from '../placement/place.ts';
-import {
-  isSilent,
-  mustLeaveAtMs,
-  type Member,
-  type PropagationSpec,
-  type ApplicationFailover,
-} from '../placement/member.ts';
-import { isDivided, keptReplicas, replicasOf, requestOf } from './copies.ts';
-import { sha256, toHex } from '#src/base/sha256.ts';
+import { isDivided, keptReplicas, replicasOf, requestOf } from './replicas.ts';
+import { type Desk, type Shared, slicesOf, toldOf } from './round.ts';
+import type { SharedWrites } from './shared-writes.ts';
 
 /** The part of the cluster that leads the federation: it decides where objects run, fenced by its term. */
 export class Placing {
@@ -279,103 +284,4 @@ function ordinalsFor(
     ordinals[name] ??= Math.max(...Object.values(ordinals)) + ORDINALS_EACH;
   }
   return { ordinals };
-}
-
-/**
- * Failover of applications: an object that has been unhealthy in a cluster for too long moves to others, when its policy says so. Pure.
- * It stays away from that cluster until its template changes, since nothing else makes it likely that it works there.
- */
-
-const TOLERATION_SECONDS = 300;
-const GRACE_PERIOD_SECONDS = 600;
-const DIGEST_DIGITS = 16;
-
-type Failures = Record<ClusterName, Failure>;
-
-interface FailoverInput {
-  record: ObjectRecord;
-  previous: PlacementRecord | undefined;
-  told: ReadonlyMap<ClusterName, ShareRecord>;
-  nowMs: number;
-}
-
-const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
-
-/** Of all that decides whether it can run: the number of replicas does not. */
-function formOf({ object }: ObjectRecord): string {
-  const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
-  return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
-}
-
-/** Clusters that it has left before, and still has to stay away from. */
-function knownFailures({ record, previous }: FailoverInput): Failures {
-  if (previous?.failed === undefined || previous.uid !== record.uid || rulesOf(record) === undefined) return {};
-  const form = formOf(record);
-  return Object.fromEntries(Object.entries(previous.failed).filter(([, failure]) => failure.form === form));
-}
-
-/** Clusters where it has been unhealthy for too long. */
-function newFailures(input: FailoverInput, known: Failures): Failures {
-  const { record, previous, told, nowMs } = input;
-  const rules = rulesOf(record);
-  if (rules === undefined || previous?.uid !== record.uid) return {};
-  const toleratedMs = (rules.decisionConditions?.tolerationSeconds ?? TOLERATION_SECONDS) * 1000;
-  const isOver = (name: ClusterName): boolean => {
-    const { health, unhealthySince, uid } = told.get(name) ?? {};
-    if (health !== 'Unhealthy' || unhealthySince === undefined || uid !== record.uid) return false;
-    return nowMs - Date.parse(unhealthySince) >= toleratedMs;
-  };
-  const over = Object.entries(previous.shares).filter(([name]) => known[name] === undefined && isOver(name));
-  const failure = { at: formatTime(nowMs), form: formOf(record) };
-  return Object.fromEntries(over.map(([name, { replicas }]) => [name, { ...failure, replicas, isKept: true }]));
-}
-
-/** Returns true if another cluster takes over: to leave a cluster for nothing helps nobody. */
-const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefined): boolean =>
-  [...wanted].some(
-    ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
-  );
-
-/** Decides about the old copies: each goes when its policy says so. */
-function afterwards(failures: Failures, wanted: Shares, { record, told, nowMs }: FailoverInput): Failures {
-  const { purgeMode = 'Gracefully', gracePeriodSeconds = GRACE_PERIOD_SECONDS } = rulesOf(record) ?? {};
-  const isReplaced = [...wanted.keys()].every((name) => {
-    const share = told.get(name);
-    return share?.health === 'Healthy' && share.uid === record.uid && share.available >= (wanted.get(name) ?? 0);
-  });
-  const isKept = ({ at, isKept: wasKept }: Failure): boolean => {
-    if (!wasKept || purgeMode === 'Directly' || purgeMode === 'Immediately') return false;
-    return purgeMode !== 'Never' && !isReplaced && nowMs - Date.parse(at) < gracePeriodSeconds * 1000;
-  };
-  const released = purgeMode === 'Never' ? ({ isReleased: true } as const) : {};
-  return Object.fromEntries(
-    Object.entries(failures).map(([name, one]) => [name, { ...one, isKept: isKept(one), ...released }]),
-  );
-}
-
-/** With `Directly` nothing begins elsewhere before the old copy is gone. */
-function mustWait(failures: Failures, { record, told }: FailoverInput): boolean {
-  const mode = rulesOf(record)?.purgeMode;
-  if (mode !== 'Directly' && mode !== 'Immediately') return false;
-  return Object.keys(failures).some((name) => told.has(name));
-}
-
-/** Labels for the copies that take over, with values from the status of the old one. */
-function preservedLabels(failures: Failures, { record, told }: FailoverInput): Record<string, string> {
-  const rules = rulesOf(record)?.statePreservation?.rules ?? [];
-  const [name] = Object.keys(failures);
-  const status = name === undefined ? undefined : told.get(name)?.status;
-  const values = rules.map(({ aliasLabelName, jsonPath }) => [aliasLabelName, valueAt(status, jsonPath)] as const);
-  return Object.fromEntries(values.filter((entry): entry is [string, string] => entry[1] !== undefined));
-}
-
-/** A path such as `{.jobStatus.ids[0]}`. Undefined: there is no plain value. */
-function valueAt(status: unknown, path: string): string | undefined {
-  const steps = path.match(/[^.[\]{}\s'"]+/gu) ?? [];
-  let found = status;
-  for (const step of steps) {
-    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, step)) return undefined;
-    found = (found as Record<string, unknown>)[step];
-  }
-  return ['string', 'number', 'boolean'].includes(typeof found) ? String(found as string) : undefined;
 }

@@ -8,12 +8,13 @@
  * KEY is KIND.GROUP/NAMESPACE/NAME, with `-` for no namespace.
  */
 import type { KubeObject } from '#src/api/object.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
-import type { StoreView } from '#src/base/store/command.ts';
-import type { Health, PropagationSpec } from '../placement/member.ts';
+import type { Health } from '../placement/health.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
+import type { PropagationSpec } from '../placement/policy.ts';
 import type { Author } from '#src/federation/identities.ts';
-import { endOf, OBJECTS, PLACEMENTS, SHARES, type ClusterName } from '#src/federation/own-records.ts';
+import { type ClusterName, endOf, OBJECTS, PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
 
 export type ObjectKey = string;
 /** `apiVersion/kind` */

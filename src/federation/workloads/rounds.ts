@@ -1,55 +1,42 @@
 /** The rounds in which the leader of a cluster works for the objects that run in several clusters. Each begins from what is stored. */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
 import { asHere } from '#src/api/claims.ts';
+import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
-import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
-import { DEADLINE_MS } from '#src/cluster/record-data.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { inSlices } from '#src/base/slices.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
+import { DEADLINE_MS } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { groupOf } from '#src/federation/identities.ts';
-import { OBJECTS, SHARES } from '#src/federation/own-records.ts';
-import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
-import { planCarrying, refusedShare, Warnings, type Carried, type Result } from './carried-out.ts';
-import { copyFor, isHere } from './copies.ts';
-import {
-  TAINTS,
-  sharedTaints,
-  taintsOf,
-  LABELS,
-  labelChanges,
-  labelsOf,
-  type ShownTaints,
-  type ShownLabels,
-} from './cluster-labels.ts';
-import { admits } from './audience.ts';
-import { unreported } from './edit-log.ts';
-import { editOf, withAdded, type Step } from './edits.ts';
-import { Envelope } from './envelope.ts';
-import { giveKinds, nameCluster, showClusters } from './cluster-objects.ts';
-import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES, makeExact, performStep } from './local-objects.ts';
-import { beginNamespaces, CLUSTER_ROLE_BINDINGS, openAtFirst, ROLES, type LocalWriter } from './openings.ts';
-import { Publishing } from './home-objects.ts';
-import { Placing } from './placements.ts';
-import { typeOf, type ObjectKey, type ObjectRecord, type ShareRecord, type TypeName, Remembered } from './records.ts';
-import {
-  SharedReader,
-  slicesOf,
-  SharedWrites,
-  Troubles,
-  type Desk,
-  type Shared,
-  type WorkloadsOptions,
-} from './round.ts';
-import { Showing } from './home-status.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { OBJECTS, SHARES } from '#src/federation/shared-records.ts';
 import type { Member } from '../placement/member.ts';
+import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
+import { admits } from './audience.ts';
+import { type Carried, planCarrying, refusedShare, type Result } from './carried-out.ts';
+import { labelChanges, LABELS, labelsOf, type ShownLabels } from './cluster-labels.ts';
+import { giveKinds, nameCluster, showClusters } from './cluster-objects.ts';
+import { sharedTaints, type ShownTaints, TAINTS, taintsOf } from './cluster-taints.ts';
+import { copyFor, isHere } from './copies.ts';
+import { unreported } from './edit-log.ts';
+import { editOf, type Step, withAdded } from './edits.ts';
+import { Envelope } from './envelope.ts';
+import { Publishing } from './home-objects.ts';
+import { Showing } from './home-status.ts';
+import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES } from './local-objects.ts';
+import { makeExact, performStep } from './local-writes.ts';
+import { beginNamespaces, CLUSTER_ROLE_BINDINGS, type LocalWriter, openAtFirst, ROLES } from './openings.ts';
+import { Pace } from './pace.ts';
+import { Placing } from './placements.ts';
+import { type ObjectKey, type ObjectRecord, Remembered, type ShareRecord, type TypeName, typeOf } from './records.ts';
+import { type Desk, type Shared, SharedReader, slicesOf, type WorkloadsOptions } from './round.ts';
+import { SharedWrites } from './shared-writes.ts';
+import { Troubles } from './troubles.ts';
+import { Warnings } from './warnings.ts';
 
 /** Kinds that travel along with a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
@@ -454,68 +441,3 @@ function runsNothing(object: KubeObject | undefined, record: ObjectRecord | unde
 /** Kinds without a generation change only by what people write. */
 const versionOf = ({ metadata = {} }: KubeObject): string =>
   `${metadata.uid} ${metadata.generation ?? metadata.resourceVersion}`;
-
-/** Changes are looked for this often, and collected meanwhile. */
-const ROUND_MS = 250;
-/** Without a change, time alone may ask for something. */
-const IDLE_ROUND_MS = 5_000;
-/** A round that has failed is repeated after this time, also without a change. */
-const RETRY_ROUND_MS = 1_000;
-
-export interface PaceOptions {
-  clock: Clock;
-  log: Log;
-  /** A number that changes with the shared state. */
-  revision: () => number;
-  round: () => Promise<void>;
-  /** What waits when a round fails, for the log. */
-  what: string;
-}
-
-/** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
-export class Pace {
-  readonly #options: PaceOptions;
-  readonly #loop: Loop;
-  #isChanged = true;
-  #seen = -1;
-  #dueMs = 0;
-
-  constructor(options: PaceOptions) {
-    this.#options = options;
-    const { clock, log, what } = options;
-    this.#loop = createLoop({
-      ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
-      failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
-      log,
-      problem: {
-        part: 'federation',
-        effect: 'Changes of federated objects do not take effect in this cluster.',
-        remedy: "See 'kontiki federation status'.",
-        needsLeader: true,
-        afterMs: 30_000,
-      },
-    });
-    this.#loop.start();
-  }
-
-  /** There is something to do, or a round could not finish. */
-  readonly changed = (): void => {
-    this.#isChanged = true;
-  };
-
-  stop(): void {
-    this.#loop.stop();
-  }
-
-  async #look(): Promise<void> {
-    const { clock, revision, round } = this.#options;
-    const nowMs = clock.monotonicMs();
-    const now = revision();
-    if (!this.#isChanged && now === this.#seen && nowMs < this.#dueMs) return;
-    this.#isChanged = false;
-    this.#seen = now;
-    this.#dueMs = nowMs;
-    await round();
-    this.#dueMs = nowMs + IDLE_ROUND_MS;
-  }
-}

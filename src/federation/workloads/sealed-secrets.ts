@@ -12,7 +12,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { KeyHolders } from './audience.ts';
 import type { Access, ObjectKey, ObjectRecord } from './records.ts';
 import type { Signatures, Statement } from './signatures.ts';

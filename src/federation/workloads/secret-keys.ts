@@ -6,7 +6,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { LocalWriter } from './openings.ts';
 import { bytesOf, objectOfKeyId, type SecretKey } from './sealed-secrets.ts';
 

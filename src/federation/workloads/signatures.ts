@@ -6,7 +6,7 @@ import { assert, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { authorOf, type Author } from '#src/federation/identities.ts';
-import type { ClusterName } from '#src/federation/own-records.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
 
 /** Values of JSON. The first says what kind of statement it is, so that none can pass for another. */
 export type Statement = readonly [kind: string, ...content: unknown[]];

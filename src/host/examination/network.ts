@@ -1,11 +1,11 @@
 /** What the network of Pods needs here, and whether this machine reaches the other members. */
-import { connect } from 'node:net';
 import { readFileSync } from 'node:fs';
-import { isPoorLink, type Finding, type Neighbour, type LinkFacts } from '#src/cluster/findings.ts';
-import { createPaths } from '#src/drivers/dataplane/routes.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
-import { waitFairly } from '#src/drivers/system/pipes.ts';
-import { networkInterfaces } from 'node:os';
+import { connect } from 'node:net';
+import type { Finding, Neighbour } from '#src/cluster/findings.ts';
+import { createPaths } from '#src/drivers/dataplane/paths.ts';
+import { findProgram } from '#src/drivers/system/commands.ts';
+import { waitFairly } from '#src/drivers/system/fair-wait.ts';
+import { PING } from './link.ts';
 
 export const CONNECT_MS = 1500;
 
@@ -131,76 +131,4 @@ export function packetFinding(
     effect: 'connections may stand still as soon as they carry much; those of Pods heed the limit',
     remedy: `ip link set dev ${device} mtu ${mtu}, and the same in the settings of the network`,
   };
-}
-
-// How good the link to another machine is: what it loses, and how long the way there and back takes.
-
-const PACKETS = 40;
-const INTERVAL_S = 0.025;
-/** One packet may be lost by chance. */
-const LOST_MAX = 1;
-/** The election timeout of 300 ms has room for ten round trips of 30 ms; beyond this it is stretched a lot. */
-const ROUND_TRIP_MS_MAX = 100;
-
-/** Undefined for a member that shares this machine, and where nothing comes back: its ports tell more. */
-export async function linkFinding({ name, peer, link = {} }: Neighbour): Promise<Finding | undefined> {
-  const ping = findProgram('ping');
-  const host = peer.slice(0, peer.lastIndexOf(':'));
-  const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
-  if (isHere) return undefined;
-  const known = knownLink(name, link);
-  // Packets that are lost now and then may all have come through in this second.
-  if (ping === undefined || known.level === 'warning') return known;
-  const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
-  const said = await run(ping, args).catch(() => undefined);
-  return said === undefined ? undefined : judgeLink(name, said);
-}
-
-const LOSS = {
-  effect: 'what is lost is sent again: writes are slow now and then, and leaders may change',
-  remedy: `look at the cable, the switch or the radio link; 'ip -s link' counts errors on both machines`,
-};
-
-/** What the nodes know of their link from a ping each second over it. */
-export function knownLink(name: string, link: LinkFacts): Finding {
-  const check = `link to ${name}`;
-  const { answers = 0, late = 0, rttMs = 0 } = link;
-  const isPoor = isPoorLink(link);
-  if (isPoor === undefined)
-    return {
-      check,
-      level: 'unknown',
-      measured: 'not measured: the program ping is missing, and the nodes are linked for less than half a minute',
-      remedy: PING,
-    };
-  const measured = `${late} of the last ${answers} answers came late, the round trip takes ${rttMs.toFixed(1)} ms`;
-  return isPoor ? { check, level: 'warning', measured, ...LOSS } : { check, level: 'ok', measured };
-}
-
-const PING = 'apt install iputils-ping';
-
-/** `said` is the summary of ping. */
-export function judgeLink(name: string, said: string): Finding | undefined {
-  const [, sent, received] = /(\d+) packets transmitted, (\d+)(?: packets)? received/.exec(said) ?? [];
-  const [, average] = /= [\d.]+\/([\d.]+)\//.exec(said) ?? [];
-  if (sent === undefined || received === undefined || average === undefined) return undefined;
-  const lost = Number(sent) - Number(received);
-  const check = `link to ${name}`;
-  const measured = `${lost} of ${sent} packets lost, the round trip takes ${Number(average).toFixed(1)} ms`;
-  if (lost > LOST_MAX)
-    return {
-      check,
-      level: 'warning',
-      measured,
-      ...LOSS,
-    };
-  if (Number(average) > ROUND_TRIP_MS_MAX)
-    return {
-      check,
-      level: 'warning',
-      measured,
-      effect: 'a write waits for the answers of a majority of the voters, and a lost leader is noticed later',
-      remedy: `where ${name} is far away, make it no voter ('kontiki member demote ${name}'); else look for what fills the link`,
-    };
-  return { check, level: 'ok', measured };
 }

@@ -3,21 +3,16 @@
  * where no program in the cluster does it.
  * Read next: drivers.ts, volumes.ts, actors/controllers/csi/ for the leader's side.
  */
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Plugins } from '#src/base/ports/plugins.ts';
-import type { Client } from '#src/client/client.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Plugins } from '#src/base/ports/plugins.ts';
 import { isText, misfit } from '#src/base/shape.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import type { Client } from '#src/client/client.ts';
 import type { DeviceDrivers } from '../devices.ts';
 import { createDrivers } from './drivers.ts';
-import { CALL_MS, createCsiVolumes, type CsiVolumes, type CsiVolume, type GrownVolume } from './volumes.ts';
-import { attachmentName, capabilityOf, type VolumeCapability } from '#src/api/volume-binding.ts';
-import type { Secret } from '#src/api/objects/namespace.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
-import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } from '#src/api/objects/storage.ts';
-import type { Volume } from '#src/api/objects/volume.ts';
-import { sha256, toHex } from '#src/base/sha256.ts';
+import { CALL_MS } from './mount-calls.ts';
+import { createCsiVolumes, type CsiVolumes } from './volumes.ts';
 
 const NAME_LENGTH_MAX = 256;
 const CALL = { driver: isText(NAME_LENGTH_MAX), method: isText(NAME_LENGTH_MAX) };
@@ -82,131 +77,4 @@ export function createCsi(options: {
       drivers.stop();
     },
   };
-}
-
-// The description of a volume for its driver, from the PersistentVolume or from the Pod itself.
-
-const INFO = 'csi.storage.k8s.io';
-
-export interface CsiReferences {
-  csiDriver(name: string): Promise<CSIDriver | undefined>;
-  attachment(name: string): Promise<VolumeAttachment | undefined>;
-  secretIn(namespace: string, name: string): Promise<Secret | undefined>;
-}
-
-/** Faults: KUBELET_VOLUME while it is not attached, or a Secret is missing. */
-export async function csiVolumeOf(
-  volume: PersistentVolume,
-  { pod, node, isReadOnly, references }: { pod: Pod; node: string; isReadOnly: boolean; references: CsiReferences },
-): Promise<CsiVolume> {
-  const { csi } = volume.spec ?? {};
-  const name = volume.metadata.name ?? '';
-  if (csi === undefined) throw new Fault('KUBELET_VOLUME', `persistentvolume "${name}" is of no CSI driver`, 'never');
-  const driver = await references.csiDriver(csi.driver);
-  let publishContext: Record<string, string> = {};
-  if (driver?.spec.attachRequired !== false) {
-    const { metadata, status } =
-      (await references.attachment(attachmentName({ driver: csi.driver, handle: csi.volumeHandle, node }))) ?? {};
-    // An attachment that is being deleted says that it is attached until the very end.
-    if (status?.attached !== true || metadata?.deletionTimestamp !== undefined) {
-      const why = status?.attachError?.message;
-      throw new Fault(
-        'KUBELET_VOLUME',
-        `persistentvolume "${name}" is not attached to this node yet${why === undefined ? '' : `: ${why}`}`,
-        'later',
-      );
-    }
-    publishContext = status.attachmentMetadata ?? {};
-  }
-  const secretOf = (ref: SecretReference | undefined) => secretData(references, ref);
-  const capability = capabilityOf(volume);
-  return {
-    podUid: pod.metadata.uid ?? '',
-    name,
-    driver: csi.driver,
-    handle: csi.volumeHandle,
-    context: { ...csi.volumeAttributes, ...podInfo(pod, driver, false) },
-    publishContext,
-    capability,
-    isReadOnly: isReadOnly || csi.readOnly === true,
-    isInline: false,
-    secrets: { stage: await secretOf(csi.nodeStageSecretRef), publish: await secretOf(csi.nodePublishSecretRef) },
-    fsGroup: isForGroup(driver, volume) ? pod.spec?.securityContext?.fsGroup : undefined,
-  };
-}
-
-/** Describes a volume that has grown, whose file system must follow. Faults: KUBELET_VOLUME when its Secret is missing. */
-export async function grownVolumeOf(
-  volume: PersistentVolume,
-  pod: Pod,
-  references: CsiReferences,
-): Promise<GrownVolume> {
-  return {
-    podUid: pod.metadata.uid ?? '',
-    name: volume.metadata.name ?? '',
-    capability: capabilityOf(volume),
-    secrets: await secretData(references, volume.spec?.csi?.nodeExpandSecretRef),
-  };
-}
-
-export async function inlineVolumeOf(
-  volume: Volume,
-  pod: Pod,
-  references: CsiReferences,
-): Promise<CsiVolume | undefined> {
-  const { csi, name } = volume;
-  if (csi === undefined) return undefined;
-  const driver = await references.csiDriver(csi.driver);
-  if (driver?.spec.volumeLifecycleModes?.includes('Ephemeral') !== true)
-    throw new Fault('KUBELET_VOLUME', `volume mode "Ephemeral" not supported by driver ${csi.driver}`, 'later');
-  const { uid = '', namespace = '' } = pod.metadata;
-  const ref = csi.nodePublishSecretRef?.name;
-  const capability: VolumeCapability = { mount: { fsType: csi.fsType ?? '', mountFlags: [] }, accessMode: { mode: 1 } };
-  return {
-    podUid: uid,
-    name,
-    driver: csi.driver,
-    handle: `csi-${toHex(sha256(new TextEncoder().encode(`${uid} ${name}`)))}`,
-    context: { ...csi.volumeAttributes, ...podInfo(pod, driver, true) },
-    publishContext: {},
-    capability,
-    isReadOnly: csi.readOnly === true,
-    isInline: true,
-    secrets: {
-      stage: {},
-      publish: await secretData(references, ref === undefined ? undefined : { namespace, name: ref }),
-    },
-    fsGroup: driver.spec.fsGroupPolicy === 'File' ? pod.spec?.securityContext?.fsGroup : undefined,
-  };
-}
-
-function podInfo({ metadata, spec }: Pod, driver: CSIDriver | undefined, isEphemeral: boolean): Record<string, string> {
-  if (driver?.spec.podInfoOnMount !== true) return {};
-  return {
-    [`${INFO}/pod.name`]: metadata.name ?? '',
-    [`${INFO}/pod.namespace`]: metadata.namespace ?? '',
-    [`${INFO}/pod.uid`]: metadata.uid ?? '',
-    [`${INFO}/serviceAccount.name`]: spec?.serviceAccountName ?? 'default',
-    [`${INFO}/ephemeral`]: String(isEphemeral),
-  };
-}
-
-/** KEP-1682. By default where one node writes to a file system that has a type. */
-function isForGroup(driver: CSIDriver | undefined, { spec }: PersistentVolume): boolean {
-  const policy = driver?.spec.fsGroupPolicy ?? 'ReadWriteOnceWithFSType';
-  if (policy !== 'ReadWriteOnceWithFSType') return policy === 'File';
-  const isOne = (spec?.accessModes ?? []).some((mode) => mode === 'ReadWriteOnce' || mode === 'ReadWriteOncePod');
-  return isOne && (spec?.csi?.fsType ?? '') !== '';
-}
-
-async function secretData(
-  references: CsiReferences,
-  ref: SecretReference | undefined,
-): Promise<Record<string, string>> {
-  if (ref?.name === undefined) return {};
-  const secret = await references.secretIn(ref.namespace ?? '', ref.name);
-  if (secret === undefined)
-    throw new Fault('KUBELET_VOLUME', `secret "${ref.namespace}/${ref.name}" of the volume not found`, 'later');
-  const text = (value: string): string => new TextDecoder().decode(Uint8Array.fromBase64(value));
-  return Object.fromEntries(Object.entries(secret.data ?? {}).map(([key, value]) => [key, text(value)]));
 }

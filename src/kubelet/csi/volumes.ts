@@ -2,15 +2,26 @@
  * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is noted first, in a file beside the mounts: the next
  * process of the node goes on with it, and unmounts what belongs to no Pod any more.
  */
-import { isForOnePod, REPLICATED, volumeInUse, toldTo, type VolumeCapability } from '#src/api/volume-binding.ts';
+import { isForOnePod, REPLICATED, volumeInUse } from '#src/api/volume-binding.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { createSequences } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { createSweeper } from '../devices.ts';
-import type { Drivers, Driver } from './drivers.ts';
-import { sha256, toHex } from '#src/base/sha256.ts';
-import { createSequences } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { createSweeper } from '../devices.ts';
+import type { Drivers } from './drivers.ts';
+import {
+  ALIVE_MS,
+  type CsiVolume,
+  expand,
+  type GrownVolume,
+  type MountNote,
+  noteOf,
+  publish,
+  stage,
+  unpublish,
+  unstage,
+} from './mount-calls.ts';
 
 const MOUNTS_UNKNOWN: ExpiringProblemKind = {
   part: 'csi-volumes',
@@ -19,28 +30,6 @@ const MOUNTS_UNKNOWN: ExpiringProblemKind = {
   afterMs: 0,
   expiresMs: Infinity,
 };
-
-export interface CsiVolume {
-  podUid: string;
-  /** The name of the PersistentVolume, or of the volume in the Pod. */
-  name: string;
-  driver: string;
-  handle: string;
-  context: Record<string, string>;
-  /** The publish context of the attachment. */
-  publishContext: Record<string, string>;
-  capability: VolumeCapability;
-  isReadOnly: boolean;
-  /** The volume is defined in the Pod itself, so that the mount is all there is. */
-  isInline: boolean;
-  secrets: { stage: Record<string, string>; publish: Record<string, string> };
-  /** The group that gets the files. */
-  fsGroup?: number | undefined;
-}
-
-export interface GrownVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capability'> {
-  secrets: Record<string, string>;
-}
 
 export interface CsiVolumes {
   /** Reads what an earlier process of this node had mounted. */
@@ -214,120 +203,4 @@ export function createCsiVolumes(options: {
       return [...new Set([...notes.values()].map(({ driver, handle }) => volumeInUse(driver, handle)))].toSorted();
     },
   };
-}
-
-// The calls to a CSI driver that mount a volume on this node and unmount it (CSI: NodeStageVolume to NodeUnstageVolume).
-
-/** The time that Kubernetes, too, waits for one call. A driver that hangs holds up the Pods that use it for so long at a time. */
-export const CALL_MS = 120_000;
-const ALIVE_MS = 10_000;
-
-/** A mount as the file beside the mounts keeps it. */
-interface MountNote {
-  /** The two together name it. */
-  podUid: string;
-  name: string;
-  driver: string;
-  handle: string;
-  /** The mount point, below the folder that is shared with the drivers. */
-  target: string;
-  /** '': it has none. */
-  staging: string;
-  /** The driver has confirmed the mount. */
-  isMounted: boolean;
-  /** What was mounted there when a container was started last; absent: the driver mounts nothing. */
-  fileSystem?: string | undefined;
-}
-
-/** One mount with what is needed to call its driver. */
-export interface Mount {
-  note: MountNote;
-  driver: Driver;
-  folder: PluginFolder;
-}
-
-function noteOf(volume: CsiVolume, driver: Driver, nodeName: string): MountNote {
-  const { podUid, name, handle } = volume;
-  // Nodes that share a host, and its driver, stage each for itself.
-  const hash = toHex(sha256(new TextEncoder().encode(`${nodeName} ${handle}`)));
-  const staging =
-    driver.stages && !volume.isInline ? `plugins/kubernetes.io/csi/${volume.driver}/${hash}/globalmount` : '';
-  const target =
-    volume.capability.block === undefined
-      ? `pods/${podUid}/volumes/kubernetes.io~csi/${name}/mount`
-      : // The driver puts the device itself there.
-        `plugins/kubernetes.io/csi/volumeDevices/publish/${name}/${podUid}`;
-  return { podUid, name, driver: volume.driver, handle, target, staging, isMounted: false };
-}
-
-const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
-
-/** The group that gets the files of the volume; undefined: they stay as they are. */
-const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undefined =>
-  capability.mount !== undefined && !isReadOnly ? fsGroup : undefined;
-
-/** The part that the requests to stage and to publish have in common. */
-function requestOf({ note, driver, folder }: Mount, volume: CsiVolume): object {
-  const group = groupOf(volume);
-  const capability = toldTo(volume.capability, driver.tellsOnePod);
-  const volumeCapability =
-    group !== undefined && driver.takesGroup
-      ? { ...capability, mount: { ...capability.mount, volumeMountGroup: String(group) } }
-      : capability;
-  return {
-    volumeId: note.handle,
-    publishContext: volume.publishContext,
-    volumeCapability,
-    volumeContext: volume.context,
-    ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
-  };
-}
-
-async function stage(mount: Mount, volume: CsiVolume): Promise<void> {
-  await mount.folder.make(mount.note.staging);
-  const request = { ...requestOf(mount, volume), secrets: volume.secrets.stage };
-  await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CALL_MS);
-}
-
-async function publish(mount: Mount, volume: CsiVolume): Promise<void> {
-  const { note, driver, folder } = mount;
-  await folder.make(parentOf(note.target));
-  const request = {
-    ...requestOf(mount, volume),
-    targetPath: folder.pathFor(driver.plugin, note.target),
-    readonly: volume.isReadOnly,
-    secrets: volume.secrets.publish,
-  };
-  await driver.call('csi.v1.Node/NodePublishVolume', request, CALL_MS);
-  const group = groupOf(volume);
-  if (group !== undefined && !driver.takesGroup) await folder.giveToGroup(note.target, group);
-}
-
-async function unpublish({ note, driver, folder }: Mount): Promise<void> {
-  const targetPath = folder.pathFor(driver.plugin, note.target);
-  await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: note.handle, targetPath }, CALL_MS);
-  await folder.removeEmpty(note.target);
-  await folder.removeEmpty(parentOf(note.target));
-}
-
-async function unstage({ note, driver, folder }: Mount): Promise<void> {
-  const stagingTargetPath = folder.pathFor(driver.plugin, note.staging);
-  await driver.call('csi.v1.Node/NodeUnstageVolume', { volumeId: note.handle, stagingTargetPath }, CALL_MS);
-  await folder.removeEmpty(note.staging);
-}
-
-async function expand(
-  { note, driver, folder }: Mount,
-  { capability, secrets }: GrownVolume,
-  bytes: number,
-): Promise<void> {
-  const request = {
-    volumeId: note.handle,
-    volumePath: folder.pathFor(driver.plugin, note.target),
-    capacityRange: { requiredBytes: bytes },
-    volumeCapability: toldTo(capability, driver.tellsOnePod),
-    secrets,
-    ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
-  };
-  await driver.call('csi.v1.Node/NodeExpandVolume', request, CALL_MS);
 }

@@ -3,11 +3,8 @@
  * are read only on request are in node-text.ts.
  * Source: Kubernetes 1.36 pkg/kubelet/metrics, pkg/volume/util/metrics.go.
  */
-import type { Clock } from '#src/base/ports/clock.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
-import type { EnsuredImage, Runtime } from '#src/base/ports/runtime.ts';
-import type { Volume } from '#src/api/objects/volume.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 const START_SECONDS = [
@@ -158,112 +155,3 @@ export function createKubeletMetrics(clock: Clock): KubeletMetrics {
     },
   };
 }
-
-export interface PodStarts {
-  /** A Pod that this node sees for the first time. */
-  begin(podUid: string): void;
-  /** A status that goes to the API. */
-  look(pod: Pod): void;
-  forget(podUid: string): void;
-}
-
-/** Measures the time that Pods take until they run, from their status. */
-export function watchStarts(clock: Clock, metrics: Pick<KubeletMetrics, 'podStarted'>): PodStarts {
-  const seenAtMs = new Map<string, number>();
-  return {
-    begin: (podUid) => void seenAtMs.set(podUid, clock.monotonicMs()),
-    look({ metadata, status }) {
-      const { uid = '', creationTimestamp = '' } = metadata;
-      const fromMs = seenAtMs.get(uid);
-      if (fromMs === undefined || status?.phase === 'Pending') return;
-      seenAtMs.delete(uid);
-      if (status?.phase !== 'Running') return;
-      metrics.podStarted({
-        sinceSeen: (clock.monotonicMs() - fromMs) / 1000,
-        // Whole seconds, by the clock of another machine.
-        sinceCreated: Math.max(0, (clock.wallMs() - Date.parse(creationTimestamp)) / 1000) || 0,
-      });
-    },
-    forget: (podUid) => void seenAtMs.delete(podUid),
-  };
-}
-
-/** The calls of the Container Runtime Interface, and those of images. */
-const OPERATIONS = {
-  info: 'version',
-  ping: 'status',
-  runSandbox: 'run_podsandbox',
-  stopSandbox: 'stop_podsandbox',
-  removeSandbox: 'remove_podsandbox',
-  listSandboxes: 'list_podsandbox',
-  createContainer: 'create_container',
-  startContainer: 'start_container',
-  resizeContainer: 'update_container',
-  signalContainer: 'stop_container',
-  removeContainer: 'remove_container',
-  listContainers: 'list_containers',
-  inspectContainer: 'container_status',
-  usage: 'list_container_stats',
-  exec: 'exec',
-  attach: 'attach',
-  dial: 'port_forward',
-  ensureImage: 'pull_image',
-  listImages: 'list_images',
-  removeUnusedImage: 'remove_image',
-} as const satisfies Partial<Record<keyof Runtime, string>>;
-
-type Call = (...given: unknown[]) => Promise<unknown>;
-
-/** The engine as the kubelet uses it, with each call counted by the name that Kubernetes has for it. */
-export function countedRuntime(
-  runtime: Runtime,
-  options: {
-    metrics: KubeletMetrics;
-    /** Called when this node has pulled, loaded or removed an image. */
-    imagesChanged: () => void;
-  },
-): Runtime {
-  const { metrics, imagesChanged } = options;
-  return new Proxy(runtime, {
-    get(target, name) {
-      const call = Reflect.get(target, name, target) as unknown;
-      if (typeof call !== 'function' || typeof name !== 'string') return call;
-      const type = (OPERATIONS as Record<string, string>)[name];
-      return (...given: unknown[]): unknown => {
-        const work = (): Promise<unknown> => (call as Call).apply(target, given);
-        if (name === 'loadImages') return work().finally(imagesChanged);
-        if (type === undefined) return work();
-        const result = metrics.operation(type, work);
-        if (name === 'removeUnusedImage') return result.finally(imagesChanged);
-        if (name !== 'ensureImage') return result;
-        return result.then((image) => {
-          if ((image as EnsuredImage).pulled) imagesChanged();
-          return image;
-        });
-      };
-    },
-  });
-}
-
-const PLUGINS = {
-  configMap: 'configmap',
-  secret: 'secret',
-  downwardAPI: 'downward-api',
-  projected: 'projected',
-  emptyDir: 'empty-dir',
-  hostPath: 'host-path',
-  image: 'image',
-  csi: 'csi',
-} as const satisfies Partial<Record<keyof Volume, string>>;
-
-/** The volume of a claim; only its PersistentVolume tells the plugin. */
-const CLAIM = 'persistent-claim';
-
-/** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */
-export function pluginOfVolume(volume: Volume | undefined): string {
-  const found = Object.entries(PLUGINS).find(([kind]) => volume?.[kind as keyof typeof PLUGINS] !== undefined);
-  return `kubernetes.io/${found?.[1] ?? CLAIM}`;
-}
-
-export const pluginIn = (pod: Pod | undefined, name: string): string =>
-  pluginOfVolume(pod?.spec?.volumes?.find((volume) => volume.name === name));

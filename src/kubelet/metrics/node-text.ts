@@ -4,9 +4,9 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { DiskMeter, VolumeStats, MeasuredPod } from '../stats/usage.ts';
-import type { RuntimeView } from '../parts.ts';
-import { pluginOfVolume } from './kubelet-metrics.ts';
+import type { RuntimeView } from '../runtime-view.ts';
+import type { DiskMeter, MeasuredPod, VolumeStats } from '../stats/disk-meter.ts';
+import { pluginOfVolume } from './volume-plugin.ts';
 
 const SPACE: [string, string, (volume: VolumeStats) => number][] = [
   ['capacity_bytes', 'Size of the volume', ({ space }) => space.bytes],

@@ -5,12 +5,13 @@ import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { NO_DEVICES, type PodDevices } from '../devices.ts';
-import { lostSandboxes, type KubeletParts, type RuntimeView } from '../parts.ts';
+import type { KubeletParts } from '../parts.ts';
+import { lostSandboxes, type RuntimeView } from '../runtime-view.ts';
+import { refusedField } from '../spec/refused-fields.ts';
+import { createPodTokens, type PodTokens } from '../volumes/tokens.ts';
 import { labelsOf, type PodSide } from './pod-side.ts';
 import { getImage } from '../pull.ts';
-import { refusedField } from '../spec/security.ts';
 import { sandboxSpec } from '../spec/sandbox-spec.ts';
-import { createPodTokens, type PodTokens } from '../volumes/claims.ts';
 import { mountVolumes, type MountedVolumes, type VolumeSources } from '../volumes/volumes.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -18,21 +18,19 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import {
-  DEADLINE_EXCEEDED,
-  watchDeadline,
-  deletedPod,
-  PodRemoval,
-  watchSizeLimits,
-  type Deadline,
-  type SizeLimits,
-} from './pod-removal.ts';
-import type { KubeletParts, RuntimeView, Claimed } from '../parts.ts';
-import { Journal } from './status.ts';
+import type { RuntimeView } from '../runtime-view.ts';
+import { nextSteps } from './container-order.ts';
+import { type Deadline, DEADLINE_EXCEEDED, watchDeadline } from './deadline.ts';
+import { Journal } from './journal.ts';
+import { deletedPod, PodRemoval } from './pod-removal.ts';
+import type { Claimed, KubeletParts } from '../parts.ts';
+import { PodReports } from './pod-reports.ts';
+import { PodTasks } from './pod-tasks.ts';
+import { type SizeLimits, watchSizeLimits } from './size-limits.ts';
 import { viewOf, PodResize, type WorkerView } from './resize.ts';
-import { nextSteps, isInitialized, stopTracking, trackContainer, trackContainers, type Tracked } from './tracked.ts';
+import { isInitialized, stopTracking, trackContainer, trackContainers, type Tracked } from './tracked.ts';
 import { PodContainers } from './pod-containers.ts';
-import { EVICTED, PodEnding, PodReports, PodTasks, type PodSide } from './pod-side.ts';
+import { EVICTED, PodEnding, type PodSide } from './pod-side.ts';
 import { PodSandbox } from './pod-sandbox.ts';
 import { isTaken } from '../admission.ts';
 import { isStatic } from '../static-pods.ts';

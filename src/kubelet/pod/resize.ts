@@ -4,13 +4,13 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { Claimed, KubeletParts } from '../parts.ts';
 import { resourcesOf } from '../spec/environment.ts';
-import type { KubeletParts, Claimed } from '../parts.ts';
+import { claimedBy, refusalOf, sumOf } from './claimed-resources.ts';
+import type { Journal, Transition } from './journal.ts';
 import type { PodSide } from './pod-side.ts';
+import type { ResizeView } from './status.ts';
 import { isMain, type Tracked } from './tracked.ts';
-import type { Journal, Transition, ResizeView } from './status.ts';
-import type { ResourceRequirements } from '#src/api/objects/container.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 
 const counts = (tracked: Tracked): boolean => isMain(tracked) || tracked.isSidecar;
 
@@ -120,41 +120,4 @@ export function viewOf({ pod, uid, phase, containers }: PodSide, { transitions }
     waitsFor: waiting.map((tracked) => `${tracked.spec.name}: ${tracked.state.value}`).join(', '),
     transitions,
   };
-}
-
-// Adds up what the containers of a node have of its processor and memory, and tells whether there is room for more. Pure.
-
-export const claimedBy = ({ requests }: ResourceRequirements): Claimed => ({
-  cpuMillis: quantityMilliValue(parseQuantity(requests?.['cpu'] ?? '0')),
-  memoryBytes: quantityValue(parseQuantity(requests?.['memory'] ?? '0')),
-});
-
-export function sumOf(claims: Claimed[]): Claimed {
-  const sum = { cpuMillis: 0, memoryBytes: 0 };
-  for (const { cpuMillis, memoryBytes } of claims) {
-    sum.cpuMillis += cpuMillis;
-    sum.memoryBytes += memoryBytes;
-  }
-  return sum;
-}
-
-/** Pure. Undefined: the node has room. `others`: what its other Pods have. */
-export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): ResizeView['pending'] {
-  for (const [name, key] of [
-    ['cpu', 'cpuMillis'],
-    ['memory', 'memoryBytes'],
-  ] as const) {
-    const [requested, used, all] = [wanted[key], others[key], capacity[key]];
-    if (requested > all)
-      return {
-        reason: 'Infeasible',
-        message: `Node didn't have enough capacity: ${name}, requested: ${requested}, capacity: ${all}`,
-      };
-    if (requested + used > all)
-      return {
-        reason: 'Deferred',
-        message: `Node didn't have enough resource: ${name}, requested: ${requested}, used: ${used}, capacity: ${all}`,
-      };
-  }
-  return undefined;
 }

@@ -1,16 +1,12 @@
 /** Making a container run: pull, create, start, each told in Kubernetes' words. */
-import { goDuration } from '#src/api/usage.ts';
 import type { Container } from '#src/api/objects/container.ts';
-import type { ContainerState, ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { isFault, messageOf, Fault } from '#src/base/fault.ts';
+import { goDuration } from '#src/api/usage.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { ContainerState } from '#src/base/ports/runtime.ts';
+import { wrongImageName } from '../image-name.ts';
 import type { KubeletParts } from '../parts.ts';
-import { wrongImageName, getImage } from '../pull.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
-import type { Granted } from '../device-plugins/device-plugins.ts';
-import { devicesFor, type PodDevices } from '../devices.ts';
-import { environmentOf, resourcesOf, expand, expandAll, type PodFacts, type References } from '../spec/environment.ts';
-import { oomScoreOf, securityOf, type ContainerDefaults } from '../spec/security.ts';
-import type { Volume } from '#src/api/objects/volume.ts';
+import { getImage } from '../pull.ts';
+import { containerSpec, type SpecSources } from './container-spec.ts';
 
 type Note = (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 
@@ -179,125 +175,4 @@ function failure(
         : 'RunContainerError';
   event('Warning', 'Failed', `Error: ${message}`);
   return { ok: false, reason, message };
-}
-
-/** Makes the request to the runtime from a container's spec and its Pod's. */
-
-const MESSAGE_PATH = '/dev/termination-log';
-
-interface SpecSources {
-  pod: Pod;
-  spec: Container;
-  attempt: number;
-  facts: PodFacts;
-  references: References;
-  volumes: () => Map<string, string>;
-  devices: () => Promise<PodDevices>;
-  labels: Record<string, string>;
-  /** The container whose processes it sees; undefined: its own. */
-  target: string | undefined;
-}
-
-/** Faults: KUBELET_CONFIG (CreateContainerConfigError). */
-async function containerSpec(
-  sources: SpecSources,
-  from: {
-    imageUser: string;
-    memoryBytes: number;
-    defaults?: ContainerDefaults | undefined;
-    cover: (mounts: ContainerMount[]) => Promise<ContainerMount[]>;
-    /** The changes that device plug-ins want; settings of the Pod win. */
-    grant: () => Promise<Granted | undefined>;
-  },
-): Promise<ContainerSpec> {
-  const { pod, spec, facts, references, target } = sources;
-  const volumes = sources.volumes();
-  const granted = await from.grant();
-  const hasClaims = (spec.resources?.claims ?? []).length > 0;
-  const claimed = hasClaims ? devicesFor(spec, await sources.devices()) : [];
-  const cdiDevices = [...new Set([...claimed, ...(granted?.cdiDevices ?? [])])];
-  const env = await environmentOf(pod, spec, facts, references);
-  const own = [...env].map(([name, value]) => ({ name, value }));
-  const mounts = await from.cover(mountsOf(pod, spec, { volumes, env }));
-  const devices = [...volumeDevicesOf(pod, spec, volumes), ...(granted?.devices ?? [])];
-  const taken = new Set(mounts.map(({ containerPath }) => containerPath));
-  const stopSignal = spec.lifecycle?.stopSignal;
-  return {
-    name: spec.name,
-    attempt: sources.attempt,
-    image: spec.image ?? '',
-    ...(spec.command ? { command: spec.command.map((part) => expand(part, env)) } : {}),
-    ...(spec.args ? { args: spec.args.map((part) => expand(part, env)) } : {}),
-    ...(spec.workingDir ? { workingDir: spec.workingDir } : {}),
-    env: [...(granted?.env.filter(({ name }) => !env.has(name)) ?? []), ...own],
-    mounts: [...(granted?.mounts.filter(({ containerPath }) => !taken.has(containerPath)) ?? []), ...mounts],
-    ...(devices.length === 0 ? {} : { devices }),
-    ...(granted === undefined ? {} : { annotations: granted.annotations }),
-    resources: resourcesOf(pod, spec),
-    ...(cdiDevices.length === 0 ? {} : { cdiDevices }),
-    ...securityOf(pod, spec, from),
-    ...(from.defaults ? { processesMax: from.defaults.processesMax } : {}),
-    oomScoreAdj: oomScoreOf(pod, spec, from.memoryBytes),
-    ...(stopSignal === undefined ? {} : { stopSignal }),
-    terminationMessage: {
-      path: spec.terminationMessagePath || MESSAGE_PATH,
-      orLogs: spec.terminationMessagePolicy === 'FallbackToLogsOnError',
-    },
-    ...(target === undefined ? {} : { targetContainerId: target }),
-    tty: spec.tty ?? false,
-    stdin: spec.stdin ?? false,
-    stdinOnce: spec.stdinOnce ?? false,
-    labels: { ...sources.labels, 'io.kubernetes.container.name': spec.name },
-  };
-}
-
-/** The mounts of a container, from its Pod's volumes. Pure. */
-
-/** These volumes are read-only: a change would be made to the Pod's own copy, and be undone by the next change of the source. */
-const isWritten = (volume: Volume | undefined): boolean =>
-  (volume?.configMap ?? volume?.secret ?? volume?.downwardAPI ?? volume?.projected) !== undefined;
-
-const isReadOnly = (volume: Volume | undefined): boolean =>
-  volume?.persistentVolumeClaim?.readOnly === true || volume?.image !== undefined || isWritten(volume);
-
-/** The block volumes of a container, as devices. Faults: KUBELET_CONFIG. */
-function volumeDevicesOf(
-  pod: Pod,
-  container: Container,
-  volumes: ReadonlyMap<string, string>,
-): NonNullable<ContainerSpec['devices']> {
-  return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
-    const hostPath = volumes.get(name);
-    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${name}" is not mounted yet`, 'later');
-    const isRead = isReadOnly(pod.spec?.volumes?.find((volume) => volume.name === name));
-    return { hostPath, containerPath: devicePath, permissions: isRead ? 'r' : 'mrw' };
-  });
-}
-
-/** `volumes`: where each lies on this host. Faults: KUBELET_CONFIG. */
-function mountsOf(
-  pod: Pod,
-  container: Container,
-  { volumes, env }: { volumes: ReadonlyMap<string, string>; env: ReadonlyMap<string, string> },
-): ContainerMount[] {
-  return (container.volumeMounts ?? []).map((mount) => {
-    const hostPath = volumes.get(mount.name);
-    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${mount.name}" is not mounted yet`, 'later');
-    const subPath = mount.subPathExpr ? expandAll(mount.subPathExpr, env) : mount.subPath;
-    if (subPath?.startsWith('/') || subPath?.split('/').includes('..'))
-      throw new Fault('KUBELET_CONFIG', `subPath "${subPath}" must be a path below the volume, without ".."`, 'later');
-    const propagation = mount.mountPropagation;
-    const volume = pod.spec?.volumes?.find(({ name }) => name === mount.name);
-    const recursion = mount.readOnly ? mount.recursiveReadOnly : undefined;
-    return {
-      volume: mount.name,
-      hostPath,
-      ...(subPath ? { subPath } : {}),
-      containerPath: mount.mountPath,
-      readOnly: (mount.readOnly ?? false) || isReadOnly(volume),
-      ...(isWritten(volume) ? { isWritten: true } : {}),
-      ...(recursion === 'Enabled' || recursion === 'IfPossible' ? { recursiveReadOnly: recursion } : {}),
-      ...(propagation === 'HostToContainer' || propagation === 'Bidirectional' ? { propagation } : {}),
-    };
-  });
 }

@@ -12,7 +12,6 @@ import type {
 import { qosClassOf } from '#src/api/pod-requests.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
 
 export interface ContainerView {
   spec: Container;
@@ -71,8 +70,10 @@ function terminated(state: ContainerState): ApiContainerState {
   };
 }
 
-/** The runtime's name goes before a container's id: `docker://…`. */
-/** `hasInit`: the Pod has init containers, and says so until a container has started. */
+/**
+ * The runtime's name goes before a container's id: `docker://…`.
+ * `hasInit`: the Pod has init containers, and says so until a container has started.
+ */
 export function containerStatus(view: ContainerView, scheme: string, hasInit: boolean): ContainerStatus {
   const { spec, current, previous, machine } = view;
   const withScheme = (state: ApiContainerState): ApiContainerState =>
@@ -304,30 +305,6 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
 
 export function sameStatus(a: PodStatus | undefined, b: PodStatus): boolean {
   return equalAsWritten('io.k8s.api.core.v1.PodStatus', a, b);
-}
-
-const TRANSITIONS_KEPT = 20;
-
-export interface Transition {
-  at: string;
-  event: string;
-  from: string;
-  to: string;
-}
-
-/** The last transitions of a Pod's machines, for `kontiki actors` and the like. */
-export class Journal {
-  readonly transitions: Transition[] = [];
-  readonly #clock: Clock;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  note(event: string, from: string, to: string): void {
-    this.transitions.push({ at: formatTime(this.#clock.wallMs()), event, from, to });
-    if (this.transitions.length > TRANSITIONS_KEPT) this.transitions.shift();
-  }
 }
 
 /** The state of a resize for the Pod's conditions. */

@@ -2,14 +2,14 @@
  * The end of one container: preStop, its turn, its stop signal, and SIGKILL when the grace is over. The end itself is
  * told by the runtime.
  */
-import type { Container, LifecycleHandler } from '#src/api/objects/container.ts';
+import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
-import { isFault, messageOf, Fault } from '#src/base/fault.ts';
-import type { KubeletParts } from '../parts.ts';
-import { pause } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { KubeletParts } from '../parts.ts';
+import { runHook } from './hooks.ts';
 
 const NOT_STOPPED: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -170,58 +170,4 @@ export class Stop {
     }
     return true;
   }
-}
-
-// postStart and preStop.
-
-interface HookOptions {
-  spec: Container;
-  container: ContainerState;
-  podIp: string;
-  /** The time after which the hook is given up. */
-  limitMs: number;
-}
-
-/** Resolves when the hook has done its work; rejects with what went wrong. */
-export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, options: HookOptions): Promise<void> {
-  const { container, limitMs } = options;
-  if (hook.sleep) {
-    const wantedMs = hook.sleep.seconds * 1000;
-    await pause(kubelet.clock, Math.min(limitMs, wantedMs));
-  } else if (hook.exec) {
-    const command = hook.exec.command ?? [];
-    const session = await kubelet.runtime.exec(container.id, { command, tty: false, stdin: false });
-    const timer = kubelet.clock.after(limitMs, () => session.cancel());
-    await session.output.pump(() => undefined);
-    const { exitCode } = await session.exited;
-    timer.cancel();
-    if (exitCode !== 0)
-      throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
-  } else if (hook.httpGet) {
-    await askHttp(kubelet, hook.httpGet, options);
-  } else {
-    throw new Fault('KUBELET_HOOK', 'a hook needs exec, httpGet or sleep', 'never');
-  }
-}
-
-async function askHttp(
-  kubelet: KubeletParts,
-  get: NonNullable<LifecycleHandler['httpGet']>,
-  { spec, podIp, limitMs }: HookOptions,
-): Promise<void> {
-  const named = (spec.ports ?? []).find(({ name }) => name === get.port)?.containerPort;
-  const port = typeof get.port === 'number' ? get.port : named;
-  if (port === undefined) throw new Fault('KUBELET_HOOK', `couldn't find port: ${get.port}`, 'never');
-  const answer = await kubelet.prober.probe(
-    {
-      type: 'http',
-      host: get.host || podIp,
-      port,
-      path: get.path || '/',
-      scheme: get.scheme === 'HTTPS' ? 'https' : 'http',
-      headers: get.httpHeaders ?? [],
-    },
-    limitMs,
-  );
-  if ((answer.status ?? 0) >= 400) throw new Fault('KUBELET_HOOK', `HTTP status ${answer.status}`, 'never');
 }

@@ -2,10 +2,10 @@
  * A container of a Pod as its worker follows it: its spec, its machine, and its state in the runtime. Values and pure functions.
  */
 import {
-  deriveContainer,
-  mayRestart,
   type ContainerContext,
   type ContainerObservation,
+  deriveContainer,
+  mayRestart,
   type RestartPolicy,
   type RestartRule,
 } from '#actors/container/container.ts';
@@ -16,11 +16,10 @@ import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/ob
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeView } from '../runtime-view.ts';
 import type { ContainerProbes } from './probes.ts';
-import type { RuntimeView } from '../parts.ts';
 import type { ContainerView } from './status.ts';
 import type { Stop } from './stop-container.ts';
-import type { PodEvent } from '#actors/pod/pod.ts';
 
 export interface Tracked {
   spec: Container;
@@ -267,7 +266,7 @@ export function isInitialized(containers: readonly Tracked[]): boolean {
   );
 }
 
-function isOver(tracked: Tracked): boolean {
+export function isOver(tracked: Tracked): boolean {
   return tracked.state.value === 'done' || tracked.state.value === 'waiting';
 }
 
@@ -306,67 +305,4 @@ function observationOf(state: ContainerState | undefined): ContainerObservation 
       finishedAtMs: state.finishedAtMs ?? state.createdAtMs,
     };
   return { state: state.state === 'running' ? 'running' : 'created', ...common };
-}
-
-// Decides what a Pod's containers do next: which begin, which are to end, and what the Pod's machine is told. Pure.
-
-export interface Steps {
-  start?: Tracked[];
-  stop?: Tracked[];
-  tell?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
-}
-
-/** `phase`: the state of the Pod's machine. */
-export function nextSteps(phase: string, containers: readonly Tracked[]): Steps {
-  if (phase === 'terminating' || phase === 'expiring') return containers.every(isOver) ? { tell: 'STOPPED' } : {};
-  if (phase === 'initializing') return initSteps(containers);
-  if (phase !== 'running') return {};
-  if (containers.some((tracked) => isMain(tracked) && tracked.state.value !== 'done'))
-    return { start: [...lostSidecars(containers), ...toStart(containers)] };
-  // Sidecars live as long as the containers they serve.
-  const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
-  if (sidecars.length === 0) return { tell: 'ALL_DONE' };
-  return { stop: sidecars.filter((tracked) => tracked.state.value !== 'stopping') };
-}
-
-/**
- * Init containers run one after another. A sidecar lets the next begin once it has started; if it ends later, it is started again
- * and holds up no other.
- */
-function initSteps(containers: readonly Tracked[]): Steps {
-  // In a new sandbox init containers do not run if all main containers are done.
-  if (containers.filter(isMain).every(({ state }) => state.value === 'done')) return { tell: 'INITIALIZED' };
-  const inOrder = containers.filter((candidate) => candidate.isInit);
-  for (const [index, tracked] of inOrder.entries()) {
-    if (tracked.isSidecar && tracked.state.value === 'running' && tracked.started) continue;
-    const isPassed = inOrder.slice(index + 1).some(({ current }) => current !== undefined);
-    if (tracked.isSidecar && isPassed && tracked.state.value !== 'waiting') continue;
-    if (tracked.state.value !== 'done') return tracked.state.value === 'waiting' ? { start: [tracked] } : {};
-    if (tracked.current?.exitCode !== 0) return { tell: 'ALL_DONE' };
-  }
-  return { tell: 'INITIALIZED' };
-}
-
-/** Sidecars that were started before the others, and removed or never started while the node was away. */
-const lostSidecars = (containers: readonly Tracked[]): Tracked[] =>
-  containers.filter(({ isSidecar, state }) => isSidecar && state.value === 'waiting');
-
-/**
- * The main containers that may start now. They start together, but a postStart hook holds back those after it, as in
- * Kubernetes, where service meshes rely on that.
- */
-function toStart(containers: readonly Tracked[]): Tracked[] {
-  const main = containers.filter(isMain);
-  const holding = main.findIndex(
-    ({ isPastHook, state }) => !isPastHook && ['waiting', 'creating', 'running'].includes(state.value),
-  );
-  return main.slice(0, holding < 0 ? undefined : holding + 1).filter(({ state }) => state.value === 'waiting');
-}
-
-/** A sidecar ends after the containers it serves, and after the sidecars that were started later (KEP-753). */
-export function isItsTurn(containers: readonly Tracked[], one: Tracked): boolean {
-  if (!one.isSidecar) return true;
-  const after = containers.slice(containers.indexOf(one) + 1);
-  const served = containers.filter((other) => !other.isSidecar);
-  return [...served, ...after].every((other) => isOver(other) || other.current?.state === 'exited');
 }

@@ -6,8 +6,8 @@ import type { Service } from '#src/api/objects/service.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { ContainerResources } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
+import type { CsiReferences } from '../csi/volume-source.ts';
 import type { ClaimReferences } from '../volumes/claims.ts';
-import type { CsiReferences } from '../csi/csi.ts';
 
 /** The objects that a Pod refers to; a missing object is undefined. */
 export interface References extends ClaimReferences, CsiReferences {

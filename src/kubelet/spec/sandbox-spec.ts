@@ -1,12 +1,13 @@
 /** Makes the request to the runtime for a Pod as a whole. Pure. */
-import { CLUSTER_DOMAIN, isAnsweredByNodes, isClusterDns } from '#src/api/well-known.ts';
+import { secondAddress } from '#src/api/cidr.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
-import { secondAddress } from '#src/api/cidr.ts';
-import type { HostPort, SandboxSpec, DnsServers, DnsSpec } from '#src/base/ports/runtime.ts';
+import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Container } from '#src/api/objects/container.ts';
+import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
+import { isAlone } from './alone.ts';
+import { dnsOf } from './dns.ts';
 
 /** The limit of the kernel for a hostname. */
 const HOSTNAME_MAX = 64;
@@ -116,92 +117,4 @@ export function sandboxSpec(
     ...(isAlone(pod) ? { isAlone: true } : {}),
     labels: from.labels,
   };
-}
-
-/** The DNS settings of a Pod, from its dnsPolicy and dnsConfig, as Kubernetes' kubelet reads them. Pure. */
-
-function clusterServer(services: readonly Service[], answersNames: boolean, address?: string): string | undefined {
-  const found = services.find(isClusterDns);
-  if (found && isAnsweredByNodes(found, [])) {
-    if (!answersNames) return undefined;
-    if (address !== undefined) return address;
-  }
-  const ip = found?.spec?.clusterIP;
-  return ip === undefined || ip === 'None' || ip === '' ? undefined : ip;
-}
-
-function configured({ spec }: Pod): DnsServers | undefined {
-  const config = spec?.dnsConfig;
-  if (!config) return undefined;
-  return {
-    nameservers: config.nameservers ?? [],
-    searches: config.searches ?? [],
-    options: (config.options ?? []).map(({ name = '', value }) => (value === undefined ? name : `${name}:${value}`)),
-  };
-}
-
-/**
- * The DNS settings of a Pod; undefined: it uses the host's resolvers. In a cluster without a DNS server these also serve
- * ClusterFirst, the default. `address`: the address of the nodes' own DNS, if it is not that of its Service.
- */
-function dnsOf(pod: Pod, services: readonly Service[], answersNames = true, address?: string): DnsSpec | undefined {
-  const more = configured(pod);
-  const rest = more ? { more } : {};
-  const { dnsPolicy = 'ClusterFirst', hostNetwork } = pod.spec ?? {};
-  if (dnsPolicy === 'None') return { nameservers: [], searches: [], options: [], ...rest };
-  const isCluster = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
-  const server = isCluster ? clusterServer(services, answersNames, address) : undefined;
-  if (server === undefined)
-    return more ? { nameservers: [], searches: [], options: [], fromHost: 'all', more } : undefined;
-  const searches = [`${pod.metadata.namespace}.svc.${CLUSTER_DOMAIN}`, `svc.${CLUSTER_DOMAIN}`, CLUSTER_DOMAIN];
-  return { nameservers: [server], searches, options: ['ndots:5'], fromHost: 'searches', ...rest };
-}
-
-/**
- * A container that may change its network expects to find its changes after a restart. A container that may mount could change
- * the node's own program.
- */
-const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
-
-/**
- * Tells if a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
- * namespaces. Pure.
- */
-export function isAlone({ spec }: Pod): boolean {
-  const [container, ...others] = spec?.containers ?? [];
-  if (!spec || !container || others.length > 0 || (spec.initContainers ?? []).length > 0) return false;
-  const asksMore =
-    spec.shareProcessNamespace ||
-    spec.hostUsers === false ||
-    Boolean(spec.runtimeClassName) ||
-    (spec.securityContext?.sysctls ?? []).length > 0;
-  return !asksMore && (spec.hostNetwork === true || canWait(spec, container));
-}
-
-/**
- * The container starts with a program of the node, which waits for the network: nothing of the container's own may stand in the way
- * of that.
- */
-function canWait(
-  { securityContext: shared }: NonNullable<Pod['spec']>,
-  { securityContext, volumeMounts }: Container,
-): boolean {
-  const { seccompProfile, appArmorProfile, capabilities, privileged } = { ...shared, ...securityContext };
-  return (
-    !privileged &&
-    !capabilities?.add?.some((name) => TOO_MIGHTY.test(name)) &&
-    seccompProfile?.type !== 'Localhost' &&
-    appArmorProfile?.type !== 'Localhost' &&
-    !volumeMounts?.some(({ mountPath }) => ['', 'dev'].includes(partsOf(mountPath).join('/')))
-  );
-}
-
-/** The folders below the root that it leads to. */
-function partsOf(path: string): string[] {
-  const parts: string[] = [];
-  for (const part of path.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  return parts;
 }

@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-requests.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
-import type { ContainerStats, MeasuredNode, NodeStats, PodStats } from './usage.ts';
+import type { ContainerStats, MeasuredNode, NodeStats, PodStats } from './measurements.ts';
 
 type Labels = Record<string, string>;
 

@@ -1,5 +1,4 @@
 /** A Pod's volumes: written to this host by the runtime, and written again when their sources change. */
-import { messageOf, Fault } from '#src/base/fault.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type {
   ConfigMapProjection,
@@ -9,14 +8,18 @@ import type {
   Volume,
 } from '#src/api/objects/volume.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
-import { isUnanswered, type Client } from '#src/client/client.ts';
-import type { VolumeFile, Volumes, VolumeName } from '#src/base/ports/volumes.ts';
 import { claimNameOf } from '#src/api/volume-binding.ts';
-import { openClaim, tendClaim, type PodTokens } from './claims.ts';
-import { inlineVolumeOf } from '../csi/csi.ts';
-import type { CsiVolume, CsiVolumes } from '../csi/volumes.ts';
-import { containerOf, decodeBase64, fieldOf, resourceOf, type PodFacts, type References } from '../spec/environment.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { VolumeFile, Volumes } from '#src/base/ports/volumes.ts';
+import { type Client, isUnanswered } from '#src/client/client.ts';
+import type { CsiVolume } from '../csi/mount-calls.ts';
+import { inlineVolumeOf } from '../csi/volume-source.ts';
+import type { CsiVolumes } from '../csi/volumes.ts';
+import { containerOf, decodeBase64, fieldOf, type PodFacts, type References, resourceOf } from '../spec/environment.ts';
+import { openClaim, tendClaim } from './claims.ts';
+import { leftVolume } from './left-volumes.ts';
 import type { OwnFolders } from './own-folders.ts';
+import type { PodTokens } from './tokens.ts';
 
 export type Files = Record<string, VolumeFile>;
 
@@ -285,33 +288,4 @@ export function hasLiveVolumes(pod: Pod): boolean {
   return (pod.spec?.volumes ?? []).some(
     (volume) => volume.configMap ?? volume.secret ?? volume.downwardAPI ?? volume.projected,
   );
-}
-
-/**
- * Volumes of Secrets, ConfigMaps and tokens as an earlier process of this node has left them. A container that starts while no server
- * answers gets these, unless a token in them has expired.
- */
-
-/** Undefined: there is none, or it is of no use any more. */
-async function leftVolume(
-  volumes: Volumes,
-  { at, volume, nowMs }: { at: VolumeName; volume: Volume; nowMs: number },
-): Promise<string | undefined> {
-  const left = await volumes.left?.(at);
-  if (left === undefined) return undefined;
-  const tokens = (volume.projected?.sources ?? []).flatMap(({ serviceAccountToken }) => serviceAccountToken ?? []);
-  const isGood = tokens.every(({ path }) => endOf(left.read(path)) > nowMs);
-  return isGood ? left.hostPath : undefined;
-}
-
-/** When a token expires, wall clock; -Infinity for what is none. */
-function endOf(token: Uint8Array | undefined): number {
-  const [, claims = ''] = new TextDecoder().decode(token).split('.');
-  try {
-    const text = new TextDecoder().decode(Uint8Array.fromBase64(claims, { alphabet: 'base64url' }));
-    const { exp } = JSON.parse(text) as { exp?: unknown };
-    return typeof exp === 'number' ? exp * 1000 : -Infinity;
-  } catch {
-    return -Infinity;
-  }
 }

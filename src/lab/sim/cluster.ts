@@ -6,10 +6,10 @@
  * Read next: node.ts (a machine), state-checks.ts (checks after every event), workload.ts (clients), faults.ts (what goes wrong), run.ts (a whole run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
+import type { Policies } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { createNode } from '#src/node/node.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Policies } from '#src/base/ports/plugins.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';

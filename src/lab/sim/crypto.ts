@@ -4,10 +4,11 @@
  * enough to notice another issuer, another subject, wrong dates or changed bytes.
  * Imports: ports, std.
  */
+import { pemsIn } from '#src/base/pem.ts';
 import type { Authority, CertificateFacts, CertificateSpec, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { assert, Fault } from '#src/base/fault.ts';
-import { pemsIn, readSigningRequest } from '#src/base/signing-request.ts';
+import { readSigningRequest } from '#src/base/signing-request.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { Prng } from './random.ts';
 

@@ -1,10 +1,10 @@
 /** A machine of the simulated world with the node on it: its disk, engine and network outlast the node's processes. */
+import type { StoreView } from '#src/base/store/view.ts';
 import { parseNodeConfig, type NodeConfig } from '#src/node/config.ts';
 import { createAgent } from '#src/node/agent/agent.ts';
 import type { Node } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import type { NodeClock, World } from './clock.ts';
 import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './transport.ts';
 import {

@@ -4,7 +4,7 @@
  * when all is mended there is exactly what was asked for, in the store and on the engines.
  */
 import { ApiClient } from './http.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestView } from './node.ts';
 

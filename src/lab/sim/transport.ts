@@ -4,16 +4,8 @@
  * Imports: ports, std.
  * Read next: connection.ts (connections), http.ts (the other port over the same fabric).
  */
-import type {
-  Link,
-  LinkIdentity,
-  LinkKind,
-  LinkPeer,
-  Transport,
-  DatagramClient,
-  Datagrams,
-  DatagramServer,
-} from '#src/base/ports/transport.ts';
+import type { DatagramClient, Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
+import type { Link, LinkIdentity, LinkKind, LinkPeer, Transport } from '#src/base/ports/transport.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { NodeClock, World } from './clock.ts';
 import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';

@@ -18,7 +18,7 @@ import { CLUSTERSET_ZONE, importedName, SOURCE_LABEL } from '#src/api/claims.ts'
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { addressKey, type DnsView } from './message.ts';
+import { addressKey, type DnsView } from './view.ts';
 
 export const SCHEMA_VERSION = '1.1.0';
 /** Of KEP-1645's own specification. */

@@ -5,9 +5,10 @@
  */
 import { decode, type Answer, type Question, encode } from 'dns-packet';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
-import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/transport.ts';
+import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/datagrams.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { createBoundedCache, CODE, nothing, UDP_BYTES_MAX, type Told } from './message.ts';
+import { createBoundedCache } from './bounded-cache.ts';
+import { CODE, nothing, type Told, UDP_BYTES_MAX } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const LOOP: ExpiringProblemKind = {

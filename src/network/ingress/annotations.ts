@@ -4,9 +4,10 @@
  * Read next: annotation-values.ts (what an annotation needs, how single values are read).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
+import { type Rule, RULES } from './annotation-rules.ts';
 import {
-  type Asked,
   addressesOf,
+  type Asked,
   boolOf,
   bytesOf,
   flagOf,
@@ -16,12 +17,9 @@ import {
   tokenOf,
   usersOf,
   wordsOf,
-  RULES,
-  closedBy,
-  isSnippet,
-  type Rule,
 } from './annotation-values.ts';
 import { RETRIES_MAX, type Retry, type Cors, type Handling } from './route.ts';
+import { closedBy, isSnippet } from './snippets.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { localRangeOf } from '#src/base/local-addresses.ts';
 

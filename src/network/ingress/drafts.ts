@@ -5,13 +5,15 @@
  */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/networking.ts';
-import { isAsking } from './acme/wanted.ts';
-import { type Asked, boolOf, flagOf, numberOf, wordsOf, isCanary, closedBy } from './annotation-values.ts';
-import { handlingOf, PREFIX, type Problem } from './annotations.ts';
 import { tryRegexp } from '#src/base/re2.ts';
-import { pathOfRule } from './match.ts';
-import { poolOf, type FoundPool, type Services, serviceNamed } from './pools.ts';
-import type { Certificate, ClientTrust, ErrorPages, Handling, PathMatch, Pool, Route, ExternalAuth } from './route.ts';
+import { isAsking } from './acme/wanted.ts';
+import { type Asked, boolOf, flagOf, numberOf, wordsOf } from './annotation-values.ts';
+import { handlingOf, PREFIX, type Problem } from './annotations.ts';
+import { isCanary } from './canary.ts';
+import { pathOfRule } from './path.ts';
+import { type FoundPool, poolOf, serviceNamed, type Services } from './pools.ts';
+import type { Certificate, ClientTrust, ErrorPages, ExternalAuth, Handling, PathMatch, Pool, Route } from './route.ts';
+import { closedBy } from './snippets.ts';
 
 /** The objects that Ingresses refer to. */
 export interface Referred extends Services {
@@ -257,9 +259,10 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
   });
 }
 
-/** The Service that an `auth-url` names, such as `http://oauth2-proxy.login.svc.cluster.local:4180/oauth2/auth`. Pure. */
-
-/** Adds the pool of the Service to `pools`. A URL with another host is left as it is: the node's DNS finds it. */
+/**
+ * The Service that an `auth-url` names, such as `http://oauth2-proxy.login.svc.cluster.local:4180/oauth2/auth`.
+ * Adds the pool of the Service to `pools`. A URL with another host is left as it is: the node's DNS finds it.
+ */
 function withService(
   external: ExternalAuth,
   { services, pools, problems }: { services: Services; pools: Map<string, FoundPool>; problems: Problem[] },

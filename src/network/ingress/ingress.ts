@@ -5,27 +5,26 @@
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, which runs as a process of its own.
  * Read next: stock.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
  */
+import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
-import { createApplier } from '#src/network/node-facts.ts';
-import type { Acme, AcmeAccount } from '#src/base/ports/prober.ts';
+import { createApplier } from '#src/network/applier.ts';
 import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { ingressAsker, wantedOf, type Refused, type Wanted } from './acme/wanted.ts';
-import {
-  PORTS_ANNOTATION,
-  createAnnouncer,
-  STRICT_TRANSPORT_DEFAULT,
-  createRunner,
-  type IngressSettings,
-} from './announce.ts';
+import { createVault, type Vault } from './acme/order-store.ts';
+import { ingressAsker } from './acme/requesters.ts';
+import { type Settings, settingsOf } from './acme/settings.ts';
+import { type Refused, type Wanted, wantedOf } from './acme/wanted.ts';
+import { createAnnouncer, PORTS_ANNOTATION } from './announce.ts';
 import { createGateways } from './gateway/gateway.ts';
 import { createKeeper } from './keeper.ts';
-import { Ledger } from './parts.ts';
+import { Ledger } from './ledger.ts';
+import { type IngressSettings, STRICT_TRANSPORT_DEFAULT } from './messages.ts';
 import type { Certificate } from './route.ts';
+import { createRunner } from './runner.ts';
 import { createIngressStock } from './stock.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -33,16 +32,7 @@ import { createEventRecorder, type EventNote, type EventRecorder, type Subject }
 import type { Informer } from '#src/client/informer.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { advance, RENEWAL_MS, type Ground } from './acme/advance.ts';
-import {
-  decode,
-  isOrder,
-  orderNameOf,
-  settingsOf,
-  createVault,
-  ORDERS_NAMESPACE,
-  type Settings,
-  type Vault,
-} from './acme/orders.ts';
+import { decode, isOrder, orderNameOf, ORDERS_NAMESPACE } from './acme/orders.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { SELF_TEST_HOST } from './route.ts';
 

@@ -2,7 +2,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Ingress, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { createApplier } from '#src/network/node-facts.ts';
+import { createApplier } from '#src/network/applier.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';

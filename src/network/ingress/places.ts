@@ -3,15 +3,8 @@
  * proxy and `kontiki net why` both use it. Pure.
  * Read next: match.ts (routes by host and path).
  */
-import {
-  createListeners,
-  exactnessOf,
-  createMatcher,
-  type Asked,
-  type Found,
-  type Matcher,
-  type Pattern,
-} from './match.ts';
+import { createListeners, exactnessOf } from './listeners.ts';
+import { type Asked, createMatcher, type Found, type Matcher, type Pattern } from './match.ts';
 import { CHALLENGE_PATH, type Listener, type Route, type Table } from './route.ts';
 
 /** How a connection came in. */

@@ -6,7 +6,7 @@
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Problem } from './annotations.ts';
 import { secretsOf } from './annotations.ts';
-import { divide } from './annotation-values.ts';
+import { divide } from './canary.ts';
 import { madeOf, type Draft, type Guard, type Made, type Referred } from './drafts.ts';
 import { sorted, type Kind, type Parts } from './parts.ts';
 import { refreshed, type FoundPool } from './pools.ts';

@@ -1,27 +1,28 @@
 /** The node's copies of the objects that Ingresses are made of. Secrets are read one by one, since a node needs few of them. */
+import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+import { Slices } from '#src/base/slices.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Crypto } from '#src/base/ports/crypto.ts';
-import { Slices } from '#src/base/slices.ts';
 import { challengeRoutes, isOrder } from './acme/orders.ts';
 import { secretsOf } from './annotations.ts';
+import { isOurs, strayMessage } from './classes.ts';
 import { certificateFrom } from './gateway/listeners.ts';
-import { createObjectReader, type Kept } from './gateway/stock.ts';
+import { createObjectReader, type Kept } from './gateway/reader.ts';
 import { sorted } from './parts.ts';
 import type { Certificate } from './route.ts';
-import { Sites, type Put, type Told } from './sites.ts';
-import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { type Put, Sites, type Told } from './sites.ts';
 
 const NO_DEFAULT: ProblemKind = {
   part: 'ingress-certificates',
@@ -229,42 +230,6 @@ function strayFrom(ingress: Ingress, classes: readonly IngressClass[]): Told | n
 const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
 const saysOf = ({ metadata, spec }: Ingress): unknown => [spec, metadata.annotations];
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
-
-// Which Ingresses belong to this controller. Those of other controllers are left alone.
-
-/** The name of the IngressClass that every cluster starts with. */
-export const CLASS_NAME = 'kontiki';
-export const CONTROLLER = 'kontiki/ingress';
-/** The annotation that named the class before IngressClasses existed. */
-const OLD_ANNOTATION = 'kubernetes.io/ingress.class';
-const DEFAULT_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
-
-export function classNameOf({ metadata, spec }: Ingress): string | undefined {
-  return spec?.ingressClassName ?? metadata.annotations?.[OLD_ANNOTATION];
-}
-
-/** An Ingress without a class belongs to this controller unless all default IngressClasses belong to other ones. */
-export function isOurs(ingress: Ingress, classes: readonly IngressClass[]): boolean {
-  const name = classNameOf(ingress);
-  if (name !== undefined) {
-    const named = classes.find(({ metadata }) => metadata.name === name);
-    return named === undefined ? name === CLASS_NAME : named.spec?.controller === CONTROLLER;
-  }
-  const marked = classes.filter(({ metadata }) => metadata.annotations?.[DEFAULT_ANNOTATION] === 'true');
-  return marked.length === 0 || marked.some(({ spec }) => spec?.controller === CONTROLLER);
-}
-
-/** Returns what to tell somebody whose Ingress names a class that there is not, so that no controller takes it; undefined: there is one. */
-function strayMessage(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
-  const name = classNameOf(ingress);
-  if (name === undefined || classes.some(({ metadata }) => metadata.name === name)) return undefined;
-  const others = classes.map(({ metadata }) => metadata.name).filter((one) => one !== CLASS_NAME);
-  const more = others.length === 0 ? '' : `; there are also ${others.join(', ')}`;
-  return (
-    `nobody serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${CLASS_NAME}, ` +
-    `or all of this class, with an IngressClass ${name} whose controller is ${CONTROLLER}${more}`
-  );
-}
 
 /** A Secret whose new certificate cannot be used keeps the one before, as in ingress-nginx: a failed renewal must not take a site down. Pure. */
 export const STILL = 'clients are still shown the certificate before it';

@@ -5,7 +5,8 @@
  */
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import { isOurs, STILL } from './stock.ts';
+import { isOurs } from './classes.ts';
+import { STILL } from './stock.ts';
 import type { Referred } from './drafts.ts';
 import { certificateFrom } from './gateway/listeners.ts';
 import { nothingHeld, tableIn } from './parts.ts';

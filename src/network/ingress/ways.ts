@@ -7,15 +7,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { PORTS_ANNOTATION } from './announce.ts';
 import { OPEN_PORTS_ANNOTATION, proxyPortOf, serviceOf } from './gateway/addresses.ts';
-import {
-  commonHost,
-  CONTROLLER,
-  keyOf,
-  type GatewayFacts,
-  type AnyRoute,
-  type Gateway,
-  type GatewayClass,
-} from './gateway/objects.ts';
+import type { GatewayFacts } from './gateway/facts.ts';
+import { commonHost } from './gateway/hosts.ts';
+import { type AnyRoute, CONTROLLER, type Gateway, type GatewayClass, keyOf } from './gateway/objects.ts';
 import { closedBy, isServed } from './gateway/listeners.ts';
 import { gatewayTableOf, type GatewayTable, type RouteState } from './gateway/table.ts';
 import type { Services } from './pools.ts';

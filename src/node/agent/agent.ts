@@ -5,45 +5,45 @@
  * Imports: what runs and connects Pods. Never: the replica, the registry, controllers.
  * Read next: servers.ts (whom it asks)../pod-parts.ts (its parts)../agents.ts (the side of the servers).
  */
-import { ZONE_LABEL } from '#src/api/well-known.ts';
+import { bounded } from '#src/api/node-problems.ts';
+import type { ObjectList } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
+import { ZONE_LABEL } from '#src/api/well-known.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { createMetrics } from '#src/base/metrics.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { RelayListener } from '#src/base/ports/relay.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { createCache } from '#src/client/cache.ts';
-import { rememberingClient, type RememberingClient, type ListStore } from '#src/client/remote/remembered.ts';
+import { type ListStore, type RememberingClient, rememberingClient } from '#src/client/remote/remembered.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
-import { viewOfKeys } from '#src/cluster/own-key.ts';
 import { writeIdentity } from '#src/cluster/identity.ts';
-import type { Dns } from '#src/network/dns/dns.ts';
+import { viewOfKeys } from '#src/cluster/own-key.ts';
+import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { PodNetwork } from '#src/network/policy-rules.ts';
+import type { Dns } from '#src/network/dns/dns.ts';
+import type { PodNetwork } from '#src/network/policy-enforcer.ts';
 import type { Proxy } from '#src/network/proxy.ts';
-import type { RelayListener, Relay } from '#src/base/ports/http.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Carrier } from '#src/volumes/records/carrier.ts';
 import { ASK_METHOD } from '#src/volumes/records/records.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { createMetrics } from '#src/base/metrics.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
-import type { Wire } from '#src/consensus/wire/wire.ts';
-import type { AgentReport, Servers } from '../agents.ts';
+import type { AgentReport, Servers } from '../agent-report.ts';
 import { firstStartSucceeded } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';
-import { END_PODS_MS, endingOf, versionOf, type NodeOptions } from '../options.ts';
-import { openLinks, prepareNetwork, type Links } from '../links.ts';
-import { createMemberGuard } from '../registration.ts';
-import { dnsOf, healthOf, kubeletOf, podNetworkOf, proxyOf, type PodGround } from '../pod-parts.ts';
-import { WHY_METHOD } from '../why.ts';
+import { END_PODS_MS, endingOf } from '../ending.ts';
+import type { Health, HealthReport } from '../health/health.ts';
+import { type Links, openLinks, prepareNetwork } from '../links.ts';
+import { createMemberGuard } from '../member-guard.ts';
+import type { NodeOptions } from '../options.ts';
+import { dnsOf, healthOf, kubeletOf, type PodGround, podNetworkOf, proxyOf } from '../pod-parts.ts';
+import { versionOf } from '../version.ts';
 import { carrierOf } from '../volumes.ts';
+import { WHY_METHOD } from '../why.ts';
+import { createIngressDoor, type IngressDoor } from './ingress-door.ts';
 import { createServerChoice, type ServerChoice } from './servers.ts';
 import { agentTelemetryOf } from './telemetry.ts';
-import { isConditionTrue, type ObjectList } from '#src/api/object.ts';
-import { writeWhole, type Disk } from '#src/base/ports/disk.ts';
-import type { Informer } from '#src/client/informer.ts';
-import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
-import { addressOf } from '#src/network/node-facts.ts';
-import type { Log } from '#src/base/ports/clock.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { bounded } from '#src/api/node-problems.ts';
-import type { Health, HealthReport } from '../health/health.ts';
 
 const REMOVED: ExpiringProblemKind = {
   part: 'membership',
@@ -321,61 +321,5 @@ function createListFiles(disk: Disk): ListStore {
       if (!(await disk.exists(FOLDER))) await disk.makeDirectory(FOLDER);
       await writeWhole(disk, pathOf(name), JSON.stringify(list));
     },
-  };
-}
-
-/** The ports of plain connections and of TLS, in the order of the annotation. */
-const PORTS = [80, 443] as const;
-
-interface IngressDoor {
-  start(): Promise<void>;
-  stop(): void;
-  /** For the Node object. */
-  annotations(): Record<string, string>;
-}
-
-/** HOST:PORT of the proxies of other nodes; `which` counts in the annotation. */
-export function proxiesIn(nodes: readonly Node[], own: string, which: number): string[] {
-  return nodes.flatMap((node) => {
-    const port = (node.metadata.annotations?.[PORTS_ANNOTATION] ?? '').split(',')[which];
-    const isServer = node.metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
-    const isReady = isConditionTrue(node.status?.conditions, 'Ready') && node.metadata.name !== own;
-    return port && isServer && isReady ? [`${addressOf(node) ?? ''}:${port}`] : [];
-  });
-}
-
-/**
- * Traffic for Ingresses that comes to an agent goes on, unread, to the proxy of a server, which has the certificates. Its Node object
- * says so, and Ingresses list the address of the agent beside those of the servers.
- */
-function createIngressDoor(options: {
-  relay: Relay | undefined;
-  nodes: Informer<Node>;
-  nodeName: string;
-  host: string;
-  log: Log;
-}): IngressDoor {
-  const { relay, nodes, nodeName, host, log } = options;
-  const doors: RelayListener[] = [];
-  const stop = (): void => {
-    for (const door of doors.splice(0)) door.close();
-  };
-  return {
-    async start() {
-      nodes.start();
-      if (relay === undefined) return;
-      try {
-        for (const [which, port] of PORTS.entries())
-          doors.push(await relay.listen({ host, port }, () => proxiesIn(nodes.list(), nodeName, which)));
-      } catch (error) {
-        stop();
-        log.info('Ingresses are not answered at this agent', { why: messageOf(error) });
-      }
-    },
-    stop() {
-      stop();
-      nodes.stop();
-    },
-    annotations: () => ({ [PORTS_ANNOTATION]: doors.length === PORTS.length ? PORTS.join() : '' }),
   };
 }

@@ -4,21 +4,16 @@
  */
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { HttpAnswer } from '#src/base/ports/http.ts';
-import {
-  AGENT_API,
-  decodeHead,
-  type CarriedHead,
-  type CarriedRequest,
-  type Ask,
-} from '#src/client/remote/remote-client.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
+import { AGENT_API, type CarriedHead, type CarriedRequest, decodeHead } from '#src/client/remote/link-requests.ts';
+import type { Ask } from '#src/client/remote/remote-client.ts';
 import type { AgentKeys } from '#src/cluster/own-key.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import type { Relative, Wire } from '#src/consensus/wire/wire.ts';
-import { REPORT_METHOD, type AgentReport, type Servers } from '../agents.ts';
-import { heardNow } from '../silence.ts';
+import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
+import { heardNow } from '../hearing.ts';
 
 const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;

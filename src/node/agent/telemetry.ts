@@ -15,7 +15,7 @@ import type { Wire } from '#src/consensus/wire/wire.ts';
 import { apiAddressOf } from '../config.ts';
 import { kubeletSettings } from '../kubelet-settings.ts';
 import type { PodGround } from '../pod-parts.ts';
-import { versionInfo } from '../options.ts';
+import { versionInfo } from '../version.ts';
 import type { ServerChoice } from './servers.ts';
 import type { SettingsAnswer } from '#src/telemetry/settings.ts';
 

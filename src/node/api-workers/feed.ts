@@ -5,7 +5,8 @@
 import { createLoop } from '#src/base/loop.ts';
 import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Freshness, Reader, StoreEvent, StoreView, StoreWatch, Transaction } from '#src/base/store/command.ts';
+import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
+import type { Freshness, Reader, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 

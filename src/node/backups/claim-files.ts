@@ -4,7 +4,7 @@
  */
 import { CLAIM_DIRECTORY, CLAIM_HANDLE } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream, Peers } from '#src/base/ports/transport.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
 import { contentOf, PAGE_BYTES, saveVolume, type Piece, type VolumeIndex, type VolumeStore } from './volumes.ts';
 

@@ -6,6 +6,7 @@
  *   POST restores       {namespace, …}: a plan, with its id; {run: ID}: begins with it
  *   POST restores/look  {id}: how far it is
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import { clusterRoute, jsonOf } from '../cluster-route.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
@@ -14,7 +15,6 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';

@@ -5,6 +5,7 @@
  */
 import { parseCron, nextCronTime } from '#src/api/cron.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import { rereading } from '#src/client/rereading.ts';
@@ -13,7 +14,6 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Coverage } from './coverage.ts';
 import type { Kept, SavedVolumes } from './keep.ts';
 import { readRecord, writeRecord, type BackupRecord } from './record.ts';

@@ -4,7 +4,7 @@
  * Read next: volumes.ts (the format), src/volumes/records/carrier.ts (moments of a volume).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { presentMember } from '#src/cluster/record-data.ts';

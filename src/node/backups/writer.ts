@@ -1,11 +1,11 @@
 /** The part of scheduled backups that each node has: it writes one when the leader asks for it. */
+import type { Peers } from '#src/base/ports/peers.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { HostFacts } from '../options.ts';
 import { backupName, keepBackup, placeIn, takenAt, timeText, type Kept, type SavedVolumes } from './keep.ts';
 import { type S3Credentials, encoded, signed } from './s3-signature.ts';

@@ -8,7 +8,7 @@ import { Notice } from '../parts/notice.tsx';
 import { Store, useStore } from '../parts/store.ts';
 import { Code } from '../object/why.tsx';
 import { openTexts, type Opened, type ResultsShown } from './opened.ts';
-import { MEASURES } from '#src/lab/statistics.ts';
+import { MEASURES } from '#src/lab/measures.ts';
 import { State } from '../parts/state.tsx';
 import { colourOf, Distribution } from './distribution.tsx';
 import { Table } from '../parts/table.tsx';

@@ -1,5 +1,5 @@
 /** Reads the files of the laboratory: results of experiments, and traces of runs (docs/developers/laboratory.md). Pure. */
-import { merged } from '#src/lab/campaign.ts';
+import { merged } from '#src/lab/merge.ts';
 import { measuresOf, outcomesOf, valuesOf, verdictOn, type Results } from '#src/lab/results.ts';
 import { differenceRows, expectedText, isAsExpected, rowsOf, verdictLines } from '#src/lab/text.ts';
 import type { RunTrace, Step } from '#src/lab/trace.ts';

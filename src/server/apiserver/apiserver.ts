@@ -14,11 +14,11 @@ import type {
   HttpServer,
   HttpUpgrade,
 } from '#src/base/ports/http.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { AuditOptions } from './audit/audit.ts';
 import type { Exchange } from './exchange.ts';
 import { createRemoteDiscovery, isFixed, passOn, passUpgradeOn, createRemoteOpenApi } from './aggregated.ts';

@@ -2,11 +2,11 @@
  * Requests of agents, which come over the links between nodes (client/remote/remote-client.ts): each becomes an ordinary request of that
  * node, with the same permissions, limits and audit records as one over HTTPS.
  */
-import { AGENT_API, encodeHead, type CarriedRequest } from '#src/client/remote/remote-client.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import { AGENT_API, type CarriedRequest, encodeHead } from '#src/client/remote/link-requests.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 
 /** Bytes that wait for a slow agent before the API server is told to wait. */
 const BUFFERED_MAX = 256 * 1024;

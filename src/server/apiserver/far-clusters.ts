@@ -6,10 +6,10 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpUpgrade } from '#src/base/ports/http.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import { authorize, bodyOf } from './aggregated.ts';
 import type { Exchange } from './exchange.ts';
 import { joined } from './list-answer.ts';

@@ -3,7 +3,7 @@
  * otherwise it ends. It has only the parts that a proxy needs, all of them bounded. RFC 9112.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 
 export const HEAD_BYTES_MAX = 64 * 1024;
 const INTERIM_ANSWERS_MAX = 16;

@@ -1,9 +1,9 @@
 /** Opens a stream to the kubelet of a Pod, with refusals in the words of Kubernetes. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';

@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { openKubeletStream, acceptSpdy, acceptTunnel, type ServedSpdy } from './kubelet-stream.ts';
 import {
   CLOSING_EXEC_PROTOCOL,

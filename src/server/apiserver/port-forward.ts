@@ -6,10 +6,10 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpWebSocket } from '#src/base/ports/http.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { openKubeletStream, clientDrained, idleGuard } from './kubelet-stream.ts';
 
 export const PORT_FORWARD_PROTOCOL = 'portforward.k8s.io';

@@ -4,10 +4,10 @@ import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { dialPod } from './port-forward.ts';
 import type { ResourceRoute } from './request-info.ts';
 

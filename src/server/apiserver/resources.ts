@@ -13,6 +13,7 @@ import {
   type ExpectedBody,
 } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { ServedKinds } from '#src/server/registry/keys.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
@@ -23,7 +24,6 @@ import type { RawObject } from '#src/server/registry/raw.ts';
 import { betweenStages } from '#src/server/registry/core.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Exchange } from './exchange.ts';
 import { joined, sendList, sendObjects } from './list-answer.ts';
 import { sendPodLogs } from './pod-logs.ts';

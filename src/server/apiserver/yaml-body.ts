@@ -3,7 +3,8 @@
  * `0400` is octal), merge keys, and keys that are numbers. The parser returns text; this file gives it a meaning.
  */
 import { isAlias, isMap, isScalar, isSeq, parseAllDocuments, type Document, type Node } from 'yaml';
-import { exactInteger, JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from '#src/base/strict-json.ts';
+import { exactInteger } from '#src/base/exact-integers.ts';
+import { JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from '#src/base/strict-json.ts';
 import { decodeText, EncodingError } from '#src/base/text.ts';
 
 /** The text cannot be read; the caller selects the answer. */

@@ -4,10 +4,10 @@
  * forbids.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
+import type { Reader } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { qualified } from './refusals.ts';
 import { findKind } from '#src/api/kinds.ts';
-import type { Reader } from '#src/base/store/command.ts';
 import { COMPONENTS, fits } from './fixed-rules.ts';
 import { nodeRuleOf, type IsRelated, type NodeQuestion } from './node-authorizer.ts';
 import { objectKey } from './keys.ts';

@@ -3,7 +3,7 @@
  * found without a search.
  */
 import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Value } from '#src/base/store/command.ts';
 
 const encoder = new TextEncoder();

@@ -2,8 +2,8 @@
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import { parseCidr, baseOf, addressText } from '#src/api/cidr.ts';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
+import { formatIpv6 } from '#src/base/ip-numbers.ts';
 import type { Random } from '#src/base/ports/clock.ts';
-import { formatIpv6 } from '#src/base/length-frames.ts';
 import type { Key } from '#src/base/store/command.ts';
 import type { RegistryCore } from './core.ts';
 import { serviceIpKey } from './keys.ts';

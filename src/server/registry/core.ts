@@ -1,8 +1,9 @@
 /** The parts that every verb of the registry uses, and the rule that a refusal is confirmed. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
-import type { Http, WebKeys, WebAlgorithm } from '#src/base/ports/http.ts';
-import type { Proposer, Freshness, Reader, Key, StoreView } from '#src/base/store/command.ts';
+import type { Http } from '#src/base/ports/http.ts';
+import type { WebAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
+import type { Key, Proposer } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
 import { type ServedKinds, CONFIRM_DEADLINE_MS } from './keys.ts';
 import type { DecodedCache, Lookups } from './raw.ts';
@@ -16,6 +17,7 @@ import type { Writer } from '#src/api/managed-fields/managed-fields.ts';
 import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
 import type { Rbac } from './authorize.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
+import type { Freshness, Reader, StoreView } from '#src/base/store/view.ts';
 import type { Contention } from './contention.ts';
 
 export interface AccessWebhookSettings {

@@ -3,7 +3,7 @@ import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, formatTime, type KubeObject } from '#src/api/object.ts';
 import { generatedName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
 import { invalid } from '#src/api/validation.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { optionsOf } from './admission/admission.ts';
 import type { RegistryCore } from './core.ts';
 import { requireOpenDefinition, isNamespaceKind, prepareNamespace, requireOpenNamespace } from './namespaces.ts';

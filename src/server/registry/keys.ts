@@ -1,10 +1,11 @@
 /** The keys of objects in the store, and marker keys, whose presence is a condition of other writes. */
 import { KINDS, findKind, kindOf, type Kind, type Verb } from '#src/api/kinds.ts';
-import type { Key, Reader, Value, StoreView } from '#src/base/store/command.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
 import { kindsOfDefinition, type Definition } from '#src/api/custom/custom-type.ts';
 import { decodeValue } from './bytes.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { ApiError } from '#src/api/api-error.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { methodNotAllowed } from './refusals.ts';
 
 function prefixOf(kind: Kind, namespace: string | undefined): string {

@@ -3,7 +3,7 @@ import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
-import type { Condition, Operation, StoreView } from '#src/base/store/command.ts';
+import type { Condition, Operation } from '#src/base/store/command.ts';
 import { markerBytes, decodeValue } from './bytes.ts';
 import { openNamespaceKey, objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
@@ -20,6 +20,7 @@ import {
   type Definition,
   type TakenNames,
 } from '#src/api/custom/definition.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from './core.ts';
 
 const NAMESPACE_KEY_PREFIX = '/registry/core/namespaces/';

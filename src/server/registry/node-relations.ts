@@ -9,7 +9,8 @@ import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type Resou
 import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Key, Reader, Value } from '#src/base/store/command.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
+import type { Reader } from '#src/base/store/view.ts';
 import { keyAfter, objectKey, objectRange } from './keys.ts';
 import type { IsRelated } from './node-authorizer.ts';
 import { objectOf, rawOf, type DecodedCache, type NamedObject } from './raw.ts';

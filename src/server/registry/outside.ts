@@ -1,6 +1,6 @@
 /** The servers outside of the cluster that know users and permissions: an OpenID issuer, and webhooks. */
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Http, WebKeys } from '#src/base/ports/http.ts';
+import type { Http } from '#src/base/ports/http.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import { createIssuerKeys, createOidcJudge } from './tokens/oidc.ts';
 import { API_AUDIENCES, TOKEN_CHARACTERS_MAX, type TokenJudge, type Judgement } from './tokens/tokens.ts';
@@ -9,6 +9,7 @@ import { INVALID_TOKEN, refusedToken } from './tokens/token-judge.ts';
 import type { TokenWebhookSettings, OutsideSettings } from './core.ts';
 import type { AccessWebhook } from './authorize.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { WebKeys } from '#src/base/ports/web-keys.ts';
 
 const WEBHOOK_DOWN: ExpiringProblemKind = {
   part: 'authentication',

@@ -1,5 +1,5 @@
 /** What a write is on its way between the two forms that others see: asked for as `Write`, applied as `Transaction`. */
-import type { StoreView, Transaction } from '#src/base/store/command.ts';
+import type { Transaction } from '#src/base/store/command.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { NamedObject } from './raw.ts';
 import { ApiError } from '#src/api/api-error.ts';
@@ -9,6 +9,7 @@ import { GO_TEXT_MAX, goText, applyStrategicMerge } from '#src/api/patch/strateg
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { REDACTED } from '#src/api/validation/causes.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity, Patch, WriteOptions } from '#src/client/client.ts';
 
 export interface Place {

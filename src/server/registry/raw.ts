@@ -2,8 +2,9 @@
 import { convertTo } from '#src/api/convert.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import type { Value, StoreView } from '#src/base/store/command.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
+import type { Value } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue, utf8, skimLabels, skimMetadata, type Skimmed } from './bytes.ts';
 import { objectKey, objectRange } from './keys.ts';
 

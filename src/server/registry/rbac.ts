@@ -5,7 +5,7 @@
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Reader, StoreView } from '#src/base/store/command.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { objectKey } from './keys.ts';
 import {

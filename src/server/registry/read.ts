@@ -2,8 +2,9 @@
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import type { Freshness, Key, Value, RangeResult, StoreView } from '#src/base/store/command.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
+import type { Freshness, RangeResult, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { parseRevision, viewOf, type RegistryCore } from './core.ts';
 import { keyAfter, objectKey, objectRange } from './keys.ts';

@@ -6,7 +6,8 @@
 import type { Kind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { StoreEvent, StoreView, StoreWatch } from '#src/base/store/command.ts';
+import type { StoreEvent } from '#src/base/store/command.ts';
+import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
 import { viewOf, type RegistryCore } from './core.ts';
 import { MadeRaw, rawOf, type NamedObject, type RawObject } from './raw.ts';

@@ -8,7 +8,6 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { invalid, validateCreate, validateFields, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft } from './admission/attributes.ts';
 import { compareFields, likenessOfNew, recordManagers, countGeneration } from './metadata.ts';
@@ -35,6 +34,7 @@ import { requireKind, objectKey, type ServedKinds } from './keys.ts';
 import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
 import type { ExpressionWarning, ValidatingAdmissionPolicy, Variable } from '#src/api/objects/admission.ts';
 import { celName } from '#src/api/custom/rules.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 
 /**
  * Checks the expressions of a ValidatingAdmissionPolicy against the kinds that its rules name and writes the result into its

@@ -14,8 +14,9 @@ import {
   type SeriesStore,
   type Source,
 } from '../series/series.ts';
-import type { Silence } from './params.ts';
-import { unpackEach, unpackJson, unpackSeries, type Selected } from './answers.ts';
+import { unpackEach, unpackJson, unpackSeries } from './pack.ts';
+import type { Selected } from './answers.ts';
+import type { Silence } from './silence.ts';
 
 type AskOthers = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<Answers>;
 

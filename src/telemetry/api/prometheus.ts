@@ -8,15 +8,12 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { formatQuery, evaluate, QUERY_LIMITS, QueryProblem, readExpression, type QueryTime } from '../promql/promql.ts';
 import type { Matcher, Series, SeriesStore } from '../series/series.ts';
-import {
-  createClusterViews,
-  alertmanagersOf,
-  countsOf,
-  statusOf,
-  type ViewSources,
-  type StatusSources,
-} from './status.ts';
-import { ANSWER_MS_MAX, limited, federationPage, Params, invalid, createSilence, type Data } from './params.ts';
+import { createClusterViews, type ViewSources } from './cluster-views.ts';
+import { ANSWER_MS_MAX, type Data, limited } from './data.ts';
+import { federationPage } from './federate.ts';
+import { createSilence } from './silence.ts';
+import { alertmanagersOf, countsOf, statusOf, type StatusSources } from './status.ts';
+import { invalid, Params } from './params.ts';
 import { everywhere, keyOf, type Everywhere } from './everywhere.ts';
 import { createRangeMemory } from './remember.ts';
 

@@ -3,7 +3,8 @@
  * steps are evaluated. Each step is an evaluation of its own, so the parts fit together.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { evaluate, type Answer, type Expression, type Point, type QueryLimits } from '../promql/promql.ts';
+import type { Point } from '../promql/answer.ts';
+import { type Answer, evaluate, type Expression, type QueryLimits } from '../promql/promql.ts';
 import { keyOf, type Labels, type Source } from '../series/series.ts';
 
 /** Steps that are younger are evaluated again: samples may come late, and a node may have been slow. */

@@ -3,10 +3,11 @@
  * namespace, and only those of targets on this node are read.
  * Read next: access-fields.ts.
  */
-import type { Discovery } from '#src/telemetry/scrape/discovery.ts';
+import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
 import type { OAuth2Access, ScrapeAccess, ScrapeProxy, ScrapeTarget, TlsAccess } from '#src/telemetry/scrape/target.ts';
 import type { Place, WantedAccess, WantedOAuth2, WantedProxy, WantedTls } from './access-fields.ts';
-import { Unreadable, type ReadObject, type Found } from './found.ts';
+import type { Found } from './found.ts';
+import { type ReadObject, Unreadable } from './secret-texts.ts';
 
 /** The address of a Service. The machine's DNS does not know the names of Services. */
 export type AddressOf = (namespace: string, name: string) => string | undefined;

@@ -4,7 +4,8 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointPort, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { placeLabels, bareHost, hostPort, isPort, type Ground, type Labels, type Place } from './found.ts';
+import { placeLabels } from './annotated.ts';
+import { bareHost, type Ground, hostPort, isPort, type Labels, type Place } from './found.ts';
 import {
   containerMeta,
   endpointMeta,

@@ -7,7 +7,7 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SCRAPE_LIMITS, type Relabeling, type ScrapeLimits } from '#src/telemetry/scrape/target.ts';
-import { durationMsOf } from '../settings.ts';
+import { durationMsOf } from '../durations.ts';
 import type { AccessFields } from './access-fields.ts';
 
 export interface MonitorEndpoint extends AccessFields {

@@ -3,41 +3,31 @@
  * themselves and for agents, which may not see monitors and their Secrets.
  * Read next: settings.ts.
  */
-import * as resources from '#src/api/resources.ts';
-import type { ResourceRef } from '#src/api/resources.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import * as resources from '#src/api/resources.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
 import { byNode, byService } from '#src/client/indices.ts';
-import type { Discovery } from '#src/telemetry/scrape/discovery.ts';
-import { GROUPS_FORM, isTargetGroups, type ScrapeTarget, type TargetGroup } from '#src/telemetry/scrape/target.ts';
+import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
+import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { TelemetryObject } from '../settings-object.ts';
-import { withAccess, type AddressOf } from './access.ts';
-import { readRoutings, type AlertmanagerConfig, type Routings } from './alertmanager-configs.ts';
-import {
-  hostPort,
-  addTargets,
-  annotated,
-  objectReader,
-  type Dropped,
-  type Found,
-  type Ground,
-  type Place,
-  type ReadObject,
-} from './found.ts';
-import { type Monitor, limitsOf, relabelingsOf, timesOf, type MonitorEndpoint } from './monitors.ts';
-import { type Probe, addProbe } from './probes.ts';
-import { type ScrapeConfig, type ReadTargets, addScrapeConfig } from './scrape-configs.ts';
+import { type AddressOf, withAccess } from './access.ts';
+import { type AlertmanagerConfig, readRoutings, type Routings } from './alertmanager-configs.ts';
+import { type Dropped, type Found, hostPort } from './found.ts';
+import type { Monitor } from './monitors.ts';
+import type { Probe } from './probes.ts';
+import type { ScrapeConfig } from './scrape-configs.ts';
+import { objectReader } from './secret-texts.ts';
 import { createSettingsReader, type SettingsReaderOptions } from './settings.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { wantedAccess } from './access-fields.ts';
-import { podPlaces, servicePlaces } from './monitor-places.ts';
+import { readTargetFiles } from './target-files.ts';
+import { type Surroundings, targetsOf } from './targets.ts';
 
 export const OPERATOR = 'monitoring.coreos.com';
 
@@ -188,152 +178,4 @@ export async function listCustom<T extends KubeObject>(client: Client, resource:
   if (kind === undefined) return [];
   const ref: ResourceRef = { group: kind.group, version: kind.version, resource };
   return (await client.list<T>(ref, { isLean: true })).items;
-}
-
-/**
- * The files that ScrapeConfigs name (`fileSDConfigs`). Prometheus' operator puts ConfigMaps and Secrets into Prometheus' container as files; here
- * a path leads to those of the ScrapeConfig's own namespace:
- *   /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
- */
-
-const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
-
-/** Reads the objects behind all files at once, so that the targets can be found without waiting. Faults: those of `read`. */
-export async function readTargetFiles(
-  configs: readonly ScrapeConfig[],
-  read: ReadObject,
-  parse: (text: string) => unknown,
-): Promise<ReadTargets> {
-  const objects = new Map<string, ReadonlyMap<string, string> | undefined>();
-  for (const { metadata, spec } of configs)
-    for (const path of (spec?.fileSDConfigs ?? []).flatMap(({ files = [] }) => files)) {
-      const place = placeOf(metadata.namespace ?? '', path);
-      if (place !== undefined && !objects.has(place.id)) objects.set(place.id, await read(place));
-    }
-  return (namespace, path) => {
-    const place = placeOf(namespace, path);
-    if (place === undefined)
-      throw new Error(
-        `files has '${path}'; it must be a key of a ConfigMap or Secret, /etc/prometheus/configmaps/NAME/KEY or /etc/prometheus/secrets/NAME/KEY`,
-      );
-    const { kind, name, key } = place;
-    const entries = [...(objects.get(place.id) ?? [])].filter(([own]) => isMatch(key, own));
-    if (entries.length === 0) throw new Error(`there is no ${kind} ${namespace}/${name} with the key '${key}'`);
-    return entries.flatMap(([own, text]) => groupsIn(text, parse, `the key '${own}' of ${kind} ${namespace}/${name}`));
-  };
-}
-
-function placeOf(
-  namespace: string,
-  path: string,
-): (Parameters<ReadObject>[0] & { key: string; id: string }) | undefined {
-  const [, folder, name, key] = PATH.exec(path) ?? [];
-  if (folder === undefined || name === undefined || key === undefined) return undefined;
-  const kind = folder === 'secrets' ? 'Secret' : 'ConfigMap';
-  return { kind, namespace, name, key, id: `${kind}/${namespace}/${name}` };
-}
-
-/** The last part of a path may have one `*`. */
-function isMatch(pattern: string, key: string): boolean {
-  const [begin = '', ...rest] = pattern.split('*');
-  if (rest.length === 0) return key === pattern;
-  const end = rest.join('*');
-  return key.length >= begin.length + end.length && key.startsWith(begin) && key.endsWith(end);
-}
-
-function groupsIn(text: string, parse: (text: string) => unknown, where: string): readonly TargetGroup[] {
-  let value: unknown;
-  try {
-    value = parse(text);
-  } catch {
-    // What the parser says repeats the text, which may be a secret; Events show this message.
-    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${GROUPS_FORM}`);
-  }
-  if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${GROUPS_FORM}`);
-  return value as TargetGroup[];
-}
-
-/** The most targets of one node. */
-const TARGETS_MAX = 2000;
-
-/** Jobs whose series each cluster has without a monitor (docs/metrics.md). */
-const OWN_JOBS: ReadonlySet<string> = new Set(['node-exporter', 'kube-state-metrics']);
-
-const countedTwice = (job: string | undefined): string =>
-  `Kontiki collects the metrics of the job '${job}' by itself, so sums count them twice: remove this monitor, or give its targets another job`;
-
-export interface Surroundings extends Ground {
-  /** The Pods of this node. */
-  pods: readonly Pod[];
-  serviceMonitors: readonly Monitor[];
-  podMonitors: readonly Monitor[];
-  scrapeConfigs: readonly ScrapeConfig[];
-  probes: readonly Probe[];
-  /** Reads the files that ScrapeConfigs name. */
-  readTargets: ReadTargets;
-}
-
-/**
- * Finds what one node scrapes: those of its Pods that have annotations or that monitors choose, and, on one node of the cluster, all that is
- * no Pod. Pure.
- * As with Prometheus, whoever may create monitors chooses the addresses that are asked. The process refuses those of the node itself
- * (../scrape/request.ts).
- */
-export function targetsOf(around: Surroundings): Found {
-  const found: Found = { targets: [], discoveries: [], dropped: [] };
-  const pods = around.pods.filter(({ status }) => status?.podIP !== undefined && status.podIP !== '');
-  const ground: Ground = { ...around, pods };
-  for (const pod of pods) found.targets.push(...annotated(pod));
-  for (const monitor of around.podMonitors)
-    addMonitor(found, monitor, { kind: 'podMonitor', placesOf: (endpoint) => podPlaces(ground, monitor, endpoint) });
-  for (const monitor of around.serviceMonitors)
-    addMonitor(found, monitor, {
-      kind: 'serviceMonitor',
-      placesOf: (endpoint) => servicePlaces(ground, monitor, endpoint),
-    });
-  for (const config of around.scrapeConfigs) addScrapeConfig(found, ground, config, around.readTargets);
-  for (const probe of around.probes) addProbe(found, ground, probe);
-  const tooMany = found.targets.splice(TARGETS_MAX);
-  if (tooMany.length > 0)
-    found.dropped.push({ pool: 'all', why: `${tooMany.length} targets more than ${TARGETS_MAX} on one node` });
-  return found;
-}
-
-function addMonitor(
-  found: Found,
-  monitor: Monitor,
-  { kind, placesOf }: { kind: string; placesOf: (endpoint: MonitorEndpoint) => readonly Place[] },
-): void {
-  const { metadata, spec = {} } = monitor;
-  for (const [i, endpoint] of (spec.podMetricsEndpoints ?? spec.endpoints ?? []).entries()) {
-    const pool = `${kind}/${metadata.namespace}/${metadata.name}/${i}`;
-    try {
-      const places = placesOf(endpoint);
-      const wants = wantedAccess(endpoint, metadata.namespace ?? '');
-      const { honorLabels = false, honorTimestamps = true, tlsConfig, params } = endpoint;
-      const job = {
-        ...{ pool, ...(params && { params }) },
-        common: {
-          __scheme__: endpoint.scheme?.toLowerCase() ?? 'http',
-          __metrics_path__: endpoint.path || '/metrics',
-        },
-        ...(tlsConfig?.serverName && { serverName: tlsConfig.serverName }),
-        ...{
-          ...timesOf(endpoint),
-          honorLabels,
-          honorTimestamps,
-          limits: limitsOf(spec),
-          targetsMax: spec.targetLimit ?? 0,
-        },
-        targetRelabelings: relabelingsOf(endpoint.relabelings),
-        relabelings: relabelingsOf(endpoint.metricRelabelings, 'metricRelabelings'),
-      };
-      const before = found.targets.length;
-      addTargets(found, { job, wants }, places);
-      const twice = found.targets.slice(before).find(({ labels }) => OWN_JOBS.has(labels['job'] ?? ''));
-      if (twice !== undefined) found.dropped.push({ pool, why: countedTwice(twice.labels['job']), mistake: 'twice' });
-    } catch (error) {
-      found.dropped.push({ pool, why: messageOf(error), mistake: 'endpoint' });
-    }
-  }
 }

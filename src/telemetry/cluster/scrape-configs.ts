@@ -5,9 +5,10 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { TargetGroup, Relabeling } from '#src/telemetry/scrape/target.ts';
+import type { TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
+import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
-import { durationMsOf } from '../settings.ts';
+import { durationMsOf } from '../durations.ts';
 import { wantedAccess, type AccessFields, type WantedAccess } from './access-fields.ts';
 import { addTargets, type Found, type Ground, type Place } from './found.ts';
 import { limitsOf, relabelingsOf, timesOf, type LimitFields } from './monitors.ts';

@@ -3,7 +3,7 @@ import type { Client } from '#src/client/client.ts';
 import { readSettings as readSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
 import { revealed, secretsIn, type Receiver, type TelemetryObject } from '../settings-object.ts';
-import { Unreadable, type ReadObject } from './found.ts';
+import { type ReadObject, Unreadable } from './secret-texts.ts';
 
 export interface SettingsReaderOptions {
   client: Client;

@@ -2,25 +2,24 @@
  * Tells receivers of alerts: webhooks, people by mail, Alertmanagers. Nobody is told unless the settings name them.
  * Read next: forms.ts (what).
  */
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
-import { trustIn } from '#src/drivers/trust.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { trustIn } from '#src/drivers/trust.ts';
+import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import {
-  headersOf,
-  textOf,
   type Alertmanager,
+  headersOf,
   type Mail,
   type Receiver,
+  textOf,
   type Webhook,
-  type ServerTrust,
 } from '#src/telemetry/settings-object.ts';
-import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
-import { alertKey, type Alert } from '../rules/alerts.ts';
+import type { Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
-import { type Message, mailOf, managerAlert, webhookBody } from './forms.ts';
-import { request as requestPlainly } from 'node:http';
-import { request as requestSecurely } from 'node:https';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { isFor, messageFor, noteEarlier, noteTold, type TellTale } from './due.ts';
+import { mailOf, managerAlert, type Message, webhookBody } from './forms.ts';
+import { post } from './post.ts';
 
 /** The time in which alerts are gathered, so that those that begin together are told together. */
 const GATHER_MS = 10_000;
@@ -235,106 +234,4 @@ async function sendByMail(
   } finally {
     transport.close();
   }
-}
-
-/** The most bytes of an answer that are kept for the message about it. */
-const SAID_BYTES_MAX = 1000;
-
-/** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
-export interface Answer {
-  status: number;
-  /** The beginning of the answer's body. */
-  said: string;
-  retryAfterMs?: number;
-}
-
-/** Sends a POST request. @throws Error when there is no answer. */
-export function post(
-  url: string,
-  {
-    headers,
-    body,
-    timeoutMs,
-    trust: { ca, serverName } = {},
-  }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTrust },
-): Promise<Answer> {
-  return new Promise((resolve, reject) => {
-    const bytes = Buffer.from(body);
-    const asked = (url.startsWith('https:') ? requestSecurely : requestPlainly)(
-      url,
-      {
-        method: 'POST',
-        signal: AbortSignal.timeout(timeoutMs),
-        ...(url.startsWith('https:') && trustIn({ authorityPem: ca && textOf(ca), serverName })),
-        headers: { 'user-agent': 'Kontiki', 'content-length': String(bytes.length), ...headers },
-      },
-      (answer) => {
-        let said = '';
-        answer.setEncoding('utf8');
-        answer.on('data', (text: string) => {
-          if (said.length < SAID_BYTES_MAX) said = (said + text).slice(0, SAID_BYTES_MAX);
-        });
-        answer.once('error', reject);
-        answer.once('end', () => {
-          const seconds = Number(answer.headers['retry-after']);
-          const wait = Number.isFinite(seconds) && seconds > 0 ? { retryAfterMs: seconds * 1000 } : {};
-          resolve({ status: answer.statusCode ?? 0, said, ...wait });
-        });
-      },
-    );
-    asked.once('error', (error) =>
-      reject(
-        error.name === 'TimeoutError' || error.name === 'AbortError'
-          ? new Error(`no answer within ${timeoutMs / 1000} s`)
-          : error,
-      ),
-    );
-    asked.end(bytes);
-  });
-}
-
-// Decides when receivers are told of alerts, and of which ones. Pure.
-
-/** The time after which a receiver is told again of alerts that still fire. */
-export const REPEAT_MS = 4 * 3_600_000;
-
-/** The alerts of which one receiver was told last, by the key of the alert. */
-export type TellTale = Map<string, { activeAtMs: number; toldMs: number; /** Its end was told, too. */ isOver?: true }>;
-
-const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
-  Object.entries(match ?? {}).every(([name, value]) => labels[name] === value);
-
-/** Makes the next message; undefined when there is no news. `told` is not changed, since only a message that has arrived counts. */
-export function messageFor(
-  alerts: readonly Alert[],
-  told: TellTale,
-  nowMs: number,
-  repeatMs = REPEAT_MS,
-): Message | undefined {
-  const firing = alerts.filter(({ state }) => state === 'firing');
-  const resolved = alerts.filter((alert) => alert.state === 'resolved' && isTold(alert, told));
-  const isNews = firing.some((alert) => {
-    const last = told.get(alertKey(alert.labels));
-    return !isTold(alert, told) || last?.activeAtMs !== alert.activeAtMs || nowMs - last.toldMs >= repeatMs;
-  });
-  return isNews || resolved.length > 0 ? { firing, resolved } : undefined;
-}
-
-function isTold({ labels }: Alert, told: TellTale): boolean {
-  const last = told.get(alertKey(labels));
-  return last !== undefined && last.isOver !== true;
-}
-
-export function noteTold(told: TellTale, { firing, resolved }: Message, nowMs: number): void {
-  for (const { labels, activeAtMs } of resolved)
-    told.set(alertKey(labels), { activeAtMs, toldMs: nowMs, isOver: true });
-  for (const { labels, activeAtMs } of firing) told.set(alertKey(labels), { activeAtMs, toldMs: nowMs });
-}
-
-/** Notes the alerts of which the evaluator before this one has told the receiver. */
-export function noteEarlier(told: TellTale, alerts: readonly Alert[], nowMs: number): void {
-  const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
-  for (const [key, { isOver }] of told) if (isOver === true && !present.has(key)) told.delete(key);
-  for (const { labels, activeAtMs, wasFiring } of alerts)
-    if (wasFiring === true && !told.has(alertKey(labels))) told.set(alertKey(labels), { activeAtMs, toldMs: nowMs });
 }

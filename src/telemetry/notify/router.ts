@@ -8,8 +8,9 @@ import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import type { Deliver, Destination } from './destinations.ts';
-import { messageFor, noteEarlier, noteTold, type TellTale } from './notify.ts';
-import { groupLabels, routesOf, withoutInhibited, isWithin, type Route, type Routing } from './routing.ts';
+import { messageFor, noteEarlier, noteTold, type TellTale } from './due.ts';
+import { groupLabels, type Route, routesOf, type Routing, withoutInhibited } from './routing.ts';
+import { isWithin } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const TOO_MANY_GROUPS: ExpiringProblemKind = {

@@ -7,6 +7,7 @@ import { compileRegexp, type Regexp } from '#src/base/re2.ts';
 import type { Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import type { Destination } from './destinations.ts';
+import type { TimeSpan } from './times.ts';
 
 export interface LabelTest {
   name: string;
@@ -100,88 +101,4 @@ export function withoutInhibited(alerts: readonly Alert[], inhibitions: readonly
       );
     });
   });
-}
-
-// Times at which routes are silent, or the only ones at which they are not. Always UTC. Pure.
-// Source: Alertmanager 0.34, timeinterval.
-
-/** A span from the first value to the last, both included. */
-export type Span = readonly [first: number, last: number];
-
-/** A time is within when each field that is present has a span with it. */
-interface TimeSpan {
-  /** Minutes of the day; the last is not included. */
-  minutes?: readonly Span[];
-  /** 0 is Sunday. */
-  weekdays?: readonly Span[];
-  /** From 1 on; -1 is the last day of the month. */
-  days?: readonly Span[];
-  months?: readonly Span[];
-  years?: readonly Span[];
-}
-
-export function isWithin(spans: readonly TimeSpan[], ms: number): boolean {
-  const date = new Date(ms);
-  const [year, month, day] = [date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()];
-  const length = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
-  const minute = date.getUTCHours() * 60 + date.getUTCMinutes();
-  const has = (list: readonly Span[] | undefined, value: number): boolean =>
-    list === undefined || list.some(([first, last]) => value >= first && value <= last);
-  const fromEnd = (value: number): number => (value < 0 ? length + value + 1 : value);
-  return spans.some(
-    ({ minutes, weekdays, days, months, years }) =>
-      (minutes === undefined || minutes.some(([first, end]) => minute >= first && minute < end)) &&
-      has(weekdays, date.getUTCDay()) &&
-      has(
-        days?.map(([first, last]) => [fromEnd(first), fromEnd(last)] as const),
-        day,
-      ) &&
-      has(months, month + 1) &&
-      has(years, year),
-  );
-}
-
-const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday'];
-const MONTHS = ['january', 'february', 'march', 'april', 'may', 'june'].concat([
-  ...['july', 'august', 'september', 'october', 'november', 'december'],
-]);
-
-/** The form of AlertmanagerConfigs. */
-export interface GivenTimes {
-  times?: { startTime?: string; endTime?: string }[];
-  weekdays?: string[];
-  daysOfMonth?: { start?: number; end?: number }[];
-  months?: string[];
-  years?: string[];
-}
-
-/** @throws Error that names the field and its value. */
-export function timeSpanOf({ times, weekdays, daysOfMonth, months, years }: GivenTimes): TimeSpan {
-  return {
-    ...(times?.length && {
-      minutes: times.map(({ startTime, endTime }) => [minutesOf(startTime), minutesOf(endTime)]),
-    }),
-    ...(weekdays?.length && { weekdays: weekdays.map((text) => spanOf('weekdays', text, WEEKDAYS, 0)) }),
-    ...(daysOfMonth?.length && { days: daysOfMonth.map(({ start = 1, end = start }) => [start, end]) }),
-    ...(months?.length && { months: months.map((text) => spanOf('months', text, MONTHS, 1)) }),
-    ...(years?.length && { years: years.map((text) => spanOf('years', text, [], 0)) }),
-  };
-}
-
-function minutesOf(text = ''): number {
-  const [, hours, minutes] = /^(\d\d):(\d\d)$/.exec(text) ?? [];
-  const value = Number(hours) * 60 + Number(minutes);
-  if (!(value <= 24 * 60)) throw new Error(`times has '${text}'; it must be HH:MM, from 00:00 to 24:00`);
-  return value;
-}
-
-/** Reads `monday:friday`, `march`, or `2026:2027`. The first name stands for `base`. */
-function spanOf(field: string, text: string, names: readonly string[], base: number): Span {
-  const [first = '', last = first] = text.toLowerCase().split(':');
-  const valueOf = (part: string): number =>
-    names.includes(part) ? names.indexOf(part) + base : Number(part || Number.NaN);
-  const span: Span = [valueOf(first), valueOf(last)];
-  if (span.some((value) => !Number.isInteger(value)) || span[0] > span[1])
-    throw new Error(`${field} has '${text}'; it must be such as ${names[1] ?? '2026'}:${names[5] ?? '2027'}`);
-  return span;
 }

@@ -11,7 +11,8 @@ import {
 } from 'node:http2';
 import { gunzipSync } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
-import { BODY_BYTES_MAX, partialSuccess, type OtlpServer, type OtlpServerOptions, type Signal } from './server.ts';
+import { partialSuccess } from './partial-success.ts';
+import { BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type Signal } from './server.ts';
 
 const FRAME_BYTES = 5;
 const SESSIONS_MAX = 1000;

@@ -2,10 +2,12 @@
  * Turns metrics of OpenTelemetry into series with the names that Prometheus gives them.
  * Source: opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics; Prometheus 3, storage/remote/otlptranslator.
  */
-import type { PodFacts } from '#src/telemetry/pods.ts';
+import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import type { WriteRequest, WrittenSeries } from '../remote-write/read-request.ts';
 import { SENT_AHEAD_MS_MAX, STALE } from '../series/series.ts';
-import type { OtlpMetric, OtlpPoint, ResourceMetrics, Attributes } from './values.ts';
+import type { OtlpMetric, OtlpPoint, ResourceMetrics } from './metrics.ts';
+import { metricName } from './names.ts';
+import type { Attributes } from './values.ts';
 
 export interface Translated extends WriteRequest {
   /** The points that are not kept, and why. */
@@ -108,44 +110,3 @@ function* valuesOf(point: OtlpPoint, kind: OtlpMetric['kind']): Generator<[strin
   }
   yield ['_bucket', { le: '+Inf' }, count];
 }
-
-const UNITS: Readonly<Record<string, string>> = {
-  ...{ d: 'days', h: 'hours', min: 'minutes', s: 'seconds', ms: 'milliseconds', us: 'microseconds', ns: 'nanoseconds' },
-  ...{ By: 'bytes', KiBy: 'kibibytes', MiBy: 'mebibytes', GiBy: 'gibibytes', TiBy: 'tibibytes' },
-  ...{ KBy: 'kilobytes', MBy: 'megabytes', GBy: 'gigabytes', TBy: 'terabytes' },
-  ...{ m: 'meters', V: 'volts', A: 'amperes', J: 'joules', W: 'watts', g: 'grams', Cel: 'celsius', Hz: 'hertz' },
-  ...{ '1': '', '%': 'percent' },
-};
-const PER: Readonly<Record<string, string>> = {
-  ...{ s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' },
-};
-
-/**
- * The names that Prometheus gives to metrics of OpenTelemetry: `http.server.duration` in `ms` is `http_server_duration_milliseconds`.
- * Source: opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics, metric metadata.
- */
-export function metricName({
-  name,
-  unit,
-  kind,
-  isMonotonic,
-}: Pick<OtlpMetric, 'name' | 'unit' | 'kind' | 'isMonotonic'>): string {
-  let words = name.split(/[^a-zA-Z0-9:]+/).filter((word) => word !== '');
-  const [main = '', per = ''] = unit.split(/\/(.*)/s).map((part) => part.trim());
-  const add = (word: string, before: readonly string[] = []): void => {
-    if (word !== '' && !words.includes(word)) words.push(...before, word);
-  };
-  // What stands in braces is a note, such as `{request}`.
-  if (!/[{}]/.test(main)) add(cleaned(UNITS[main] ?? main));
-  if (!/[{}]/.test(per)) add(cleaned(PER[per] ?? per), ['per']);
-  const last = kind === 'sum' && isMonotonic ? 'total' : kind === 'gauge' && unit === '1' ? 'ratio' : undefined;
-  if (last !== undefined) words = [...words.filter((word) => word !== last), last];
-  const whole = words.join('_');
-  return /^\d/.test(whole) ? `_${whole}` : whole;
-}
-
-const cleaned = (unit: string): string =>
-  unit
-    .split(/[^a-zA-Z0-9]+/)
-    .filter((part) => part !== '')
-    .join('_');

@@ -2,8 +2,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
-import type { PodFacts } from '#src/telemetry/pods.ts';
-import { ProtobufWriter } from '#src/base/protobuf.ts';
+import type { PodFacts } from '#src/telemetry/pod-facts.ts';
+import { partialSuccess, partialSuccessJson } from './partial-success.ts';
 
 export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 const CONNECTIONS_MAX = 1000;
@@ -111,26 +111,3 @@ function unzipped(body: Buffer, encoding: string | undefined): Buffer | undefine
     throw error;
   }
 }
-
-// The answer to an exporter of which not everything was kept. The fields have the same numbers for all signals.
-
-export interface Rejected {
-  /** The number of points that are lost. */
-  points: number;
-  message: string;
-}
-
-const isRejected = (kept: unknown): kept is Rejected =>
-  typeof kept === 'object' && kept !== null && 'points' in kept && Number(kept.points) > 0;
-
-/** Empty when all was kept. */
-export function partialSuccess(kept: unknown): Uint8Array {
-  if (!isRejected(kept)) return new Uint8Array();
-  return new ProtobufWriter().message(1, (inner) => inner.varint(1, kept.points).text(2, kept.message)).done();
-}
-
-/** The same in JSON. Only metrics have points. */
-const partialSuccessJson = (kept: unknown): string =>
-  JSON.stringify(
-    isRejected(kept) ? { partialSuccess: { rejectedDataPoints: String(kept.points), errorMessage: kept.message } } : {},
-  );

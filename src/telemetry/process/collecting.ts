@@ -8,12 +8,18 @@ import { createLoop } from '#src/base/loop.ts';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterView } from '#src/telemetry/cluster/watch.ts';
-import { answersToOthers, packJson } from '../api/answers.ts';
-import { metadataOfTargets, type TargetMetadata, type TargetsView } from '../api/status.ts';
+import { answersToOthers } from '../api/answers.ts';
+import type { TargetMetadata } from '../api/cluster-views.ts';
+import { packJson } from '../api/pack.ts';
+import { metadataOfTargets } from '../api/status.ts';
+import { durationText } from '#src/telemetry/durations.ts';
 import type { LogFigures } from '#src/telemetry/logs/logs.ts';
 import { tellSending, type ReceiverState } from '#src/telemetry/receiver-state.ts';
-import { aboutMachine, SeriesSet } from '../own/machine.ts';
+import type { TargetsView } from '../api/views.ts';
+import type { Rejected } from '../otlp/partial-success.ts';
+import { aboutMachine } from '../own/about-machine.ts';
 import { collectOwn, machineLabels, OWN_INTERVAL_MS, type Own } from '../own/own.ts';
+import { SeriesSet } from '../own/series-set.ts';
 import {
   type WriteRequest,
   readWriteRequest,
@@ -21,16 +27,15 @@ import {
   type WrittenSeries,
 } from '../remote-write/read-request.ts';
 import { createRemoteWriter } from '../remote-write/remote-write.ts';
+import { clusterNames } from '../scrape/cluster-names.ts';
 import type { Metadata } from '../scrape/exposition.ts';
-import { clusterNames, createDiscoverer } from '../scrape/discovery.ts';
+import { createDiscoverer } from '../scrape/discovery.ts';
 import { createPageFetcher } from '../scrape/fetch-page.ts';
 import { createScraper, type TargetState } from '../scrape/scraper.ts';
 import { SENT_AHEAD_MS_MAX, type Sample, type SeriesStore } from '../series/series.ts';
 import { openSeriesStore } from '../series/store.ts';
-import { durationText } from '#src/telemetry/settings.ts';
 import snappy from 'snappyjs';
 import { messageOf } from '#src/base/fault.ts';
-import type { Rejected } from '../otlp/server.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
 

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { messageOf } from '#src/base/fault.ts';
 import type { ClusterView, Problems } from '#src/telemetry/cluster/watch.ts';
 import { everywhere } from '../api/everywhere.ts';
-import { packJson } from '../api/answers.ts';
+import { packJson } from '../api/pack.ts';
 import { createApi, type ApiQuestion } from '../api/prometheus.ts';
 import { KubeState, type ObjectChange } from '../kube-state/kube-state.ts';
 import { createDelivery } from '../notify/destinations.ts';

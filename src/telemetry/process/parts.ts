@@ -6,9 +6,9 @@ import type { PartOptions, Part } from '#src/telemetry/telemetry.ts';
 import { createLogs } from '#src/telemetry/logs/logs.ts';
 import { createObjects } from '#src/telemetry/objects/objects.ts';
 import { createTraces } from '#src/telemetry/traces/traces.ts';
+import { packJson } from '../api/pack.ts';
 import { createMetricsPart } from './metrics.ts';
 import type { ClusterView } from '#src/telemetry/cluster/watch.ts';
-import { packJson } from '../api/answers.ts';
 import { startCollecting } from './collecting.ts';
 
 export const PARTS: Readonly<Record<string, (options: PartOptions) => Part | Promise<Part>>> = {

@@ -9,16 +9,9 @@ import { join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import {
-  answerOf,
-  createDialogue,
-  type Handler,
-  type FromTelemetry,
-  type ToTelemetry,
-  type Answers,
-  type Part,
-  type PartOptions,
-} from '#src/telemetry/telemetry.ts';
+import { answerOf, createDialogue, type Handler } from '#src/telemetry/dialogue.ts';
+import type { FromTelemetry, ToTelemetry } from '#src/telemetry/messages.ts';
+import type { Answers, Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import type { PARTS } from './parts.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblemSender } from '#src/base/problem-relay.ts';

@@ -1,8 +1,9 @@
 /** The context that all parts of an evaluation share. */
 import type { Source } from '../series/series.ts';
-import type { Row, Grid } from './rows.ts';
+import type { Row } from './rows.ts';
 import { QueryProblem } from './problems.ts';
 import type { Expression } from './tree.ts';
+import type { Grid } from './windows.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 

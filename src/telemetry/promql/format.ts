@@ -1,13 +1,6 @@
 /** Writes an expression as tidy text, as `/api/v1/format_query` gives it: on one line if it fits, else indented. */
-import {
-  durationText,
-  valueText,
-  type Aggregate,
-  type Binary,
-  type Expression,
-  type Selector,
-  type Shift,
-} from './tree.ts';
+import { durationText, valueText } from './literals.ts';
+import type { Aggregate, Binary, Expression, Selector, Shift } from './tree.ts';
 import { readExpression } from './read.ts';
 import type { Matcher } from '../series/series.ts';
 

@@ -4,16 +4,17 @@
  * Never: the store; samples are read through a `Source` only.
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
-import { SelectorProblem, type Source, type Labels } from '../series/series.ts';
 import { RegexpProblem } from '#src/base/re2.ts';
-import { Budget, type Context, type QueryLimits } from './context.ts';
-import { QueryProblem } from './problems.ts';
+import { SelectorProblem, type Source } from '../series/series.ts';
+import { matrixAnswer, pointAt, type QueryResult, vectorAnswer } from './answer.ts';
 import { typeOf } from './check.ts';
+import { Budget, type Context, type QueryLimits } from './context.ts';
 import { createContext } from './evaluate.ts';
-import { readExpression } from './read.ts';
+import { QueryProblem } from './problems.ts';
 import { rangeReading, readRanges } from './read-series.ts';
-import { bare, valueText, type Expression } from './tree.ts';
-import { windowsOf, ABSENT, keyOf, type Grid, type Row } from './rows.ts';
+import { readExpression } from './read.ts';
+import { bare, type Expression } from './tree.ts';
+import { type Grid, windowsOf } from './windows.ts';
 
 export { formatQuery } from './format.ts';
 export { QUERY_LIMITS, type QueryLimits } from './context.ts';
@@ -121,42 +122,5 @@ async function samplesOf(node: Expression, grid: Grid, context: Context): Promis
     const points = Array.from(times.subarray(first, to[0]), (ms, at) => pointAt(ms, values[first + at] ?? NaN));
     if (points.length > 0) result.push({ metric: labels, values: points });
   }
-  return { resultType: 'matrix', result };
-}
-
-// Rows in the form of Prometheus' HTTP API.
-
-/** One value: its time in seconds since 1970, and the value as text. */
-export type Point = [seconds: number, value: string];
-
-type QueryResult =
-  | { resultType: 'vector'; result: { metric: Labels; value: Point }[] }
-  | { resultType: 'matrix'; result: { metric: Labels; values: Point[] }[] }
-  | { resultType: 'scalar' | 'string'; result: Point };
-
-function pointAt(ms: number, value: number): Point {
-  return [ms / 1000, valueText(value)];
-}
-
-/** The answer to an instant query. The rows keep their order, which sort() and topk() have set. */
-function vectorAnswer(rows: readonly Row[], { startMs }: Grid): QueryResult {
-  const result = rows
-    .filter(({ values }) => values[0] !== ABSENT)
-    .map(({ labels, values }) => ({ metric: labels, value: pointAt(startMs, values[0] ?? NaN) }));
-  return { resultType: 'vector', result };
-}
-
-/** The answer to a range query, sorted by labels. Steps without a value are left out. */
-function matrixAnswer(rows: readonly Row[], { startMs, stepMs }: Grid): QueryResult {
-  const result = rows
-    .map((row) => ({ row, key: keyOf(row.labels) }))
-    .toSorted((a, b) => (a.key < b.key ? -1 : 1))
-    .map(({ row }) => {
-      const points: Point[] = [];
-      for (const [step, value] of row.values.entries())
-        if (value !== ABSENT) points.push(pointAt(startMs + step * stepMs, value));
-      return { metric: row.labels, values: points };
-    })
-    .filter(({ values }) => values.length > 0);
   return { resultType: 'matrix', result };
 }

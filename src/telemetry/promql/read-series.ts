@@ -2,8 +2,9 @@
 import { lossesBetween, Room, STALE, type Labels, type Series } from '../series/series.ts';
 import type { Context, Times } from './context.ts';
 import { QueryProblem } from './problems.ts';
-import { ABSENT, isEmpty, rememberingWindows, type Row, type Grid, type Reading } from './rows.ts';
+import { ABSENT, isEmpty, type Row } from './rows.ts';
 import type { Selector, Shift, Subquery } from './tree.ts';
+import { type Grid, type Reading, rememberingWindows } from './windows.ts';
 
 /** The samples of one series, without stale markers. */
 export interface Samples {

@@ -6,16 +6,10 @@
 import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
 import { compileMatcher, SelectorProblem, type Matcher } from '../series/series.ts';
-import { check, MISSING, SIGNATURES } from './check.ts';
-import {
-  numberOf,
-  type Expression,
-  type Matching,
-  type Operator,
-  type Selector,
-  type Shift,
-  type Subquery,
-} from './tree.ts';
+import { check } from './check.ts';
+import { numberOf } from './literals.ts';
+import { MISSING, SIGNATURES } from './signatures.ts';
+import type { Expression, Matching, Operator, Selector, Shift, Subquery } from './tree.ts';
 import { unquote } from '../rules/template/values.ts';
 import { ExpressionProblem } from './problems.ts';
 

@@ -2,7 +2,7 @@
  * The rows that a query computes with: for each series one number a step, all steps at once. A step without a sample holds `ABSENT`. Labels
  * are compared by keys: names and values in the order of the names.
  */
-import { STALE, keyOf, type Labels } from '../series/series.ts';
+import { keyOf, type Labels, STALE } from '../series/series.ts';
 import { QueryProblem } from './problems.ts';
 
 /** The number for a step without a value. It is the stale marker, which has the same meaning; no computation gives it. */
@@ -122,79 +122,4 @@ export function isEmpty(values: Float64Array): boolean {
 
 export function absentRow(steps: number): Float64Array {
   return new Float64Array(steps).fill(ABSENT);
-}
-
-// Finds the samples of a series that each step reads: those after `end - range` up to `end`.
-
-/** The moments for which a query is evaluated. */
-export interface Grid {
-  readonly startMs: number;
-  readonly stepMs: number;
-  readonly steps: number;
-}
-
-/** The time of each step in seconds, as `time()` gives it. */
-export function secondsOf({ startMs, stepMs, steps }: Grid): Float64Array {
-  return new Float64Array(steps).map((_, step) => (startMs + step * stepMs) / 1000);
-}
-
-/** The times at which a selector reads for each step: moved by `offset`, or fixed by `@`. */
-export interface Reading {
-  readonly firstMs: number;
-  /** The distance of the steps; 0 when `@` fixes the time. */
-  readonly stepMs: number;
-  readonly steps: number;
-  readonly rangeMs: number;
-}
-
-/** For each step, the index of the first sample and the index after the last one. */
-export interface Windows {
-  readonly from: Int32Array;
-  readonly to: Int32Array;
-}
-
-export function windowsOf(times: Float64Array, reading: Reading): Windows {
-  const { firstMs, stepMs, steps, rangeMs } = reading;
-  const from = new Int32Array(steps);
-  const to = new Int32Array(steps);
-  let low = 0;
-  let high = 0;
-  for (let step = 0; step < steps; step++) {
-    const end = firstMs + step * stepMs;
-    low = firstAfter(times, end - rangeMs, low);
-    high = firstAfter(times, end, Math.max(low, high));
-    from[step] = low;
-    to[step] = high;
-  }
-  return { from, to };
-}
-
-/** The index of the first time after `ms`, at `low` or behind it. */
-export function firstAfter(times: Float64Array, ms: number, low = 0): number {
-  // Consecutive steps are close to each other, so the search begins near `low`.
-  let width = 8;
-  while (low + width < times.length && (times[low + width] ?? Infinity) <= ms) {
-    low += width;
-    width *= 2;
-  }
-  let high = Math.min(low + width, times.length);
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((times[middle] ?? Infinity) <= ms) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
-/** Series that are read together mostly have the same times, in the same array: their windows are computed once. */
-export function rememberingWindows(reading: Reading): (times: Float64Array) => Windows {
-  let known: Float64Array | undefined;
-  let windows: Windows | undefined;
-  return (times) => {
-    if (windows === undefined || times !== known) {
-      known = times;
-      windows = windowsOf(times, reading);
-    }
-    return windows;
-  };
 }

@@ -4,23 +4,12 @@
  */
 import { Room, type Counters, type Labels, type Series } from '../series/series.ts';
 import type { Context } from './context.ts';
-import { EXTRAPOLATED, extrapolator, Stretch } from './histogram.ts';
+import { EXTRAPOLATED, extrapolator, Stretch } from './extrapolate.ts';
 import { rangeReading, samplesIn, select } from './read-series.ts';
-import {
-  ABSENT,
-  isEmpty,
-  keyWith,
-  NAME,
-  only,
-  refuseSameUnnamed,
-  windowsOf,
-  type Row,
-  type Grid,
-  type Reading,
-  type Windows,
-} from './rows.ts';
-import { Totals } from './sums.ts';
+import { ABSENT, isEmpty, keyWith, NAME, only, refuseSameUnnamed, type Row } from './rows.ts';
+import { Totals } from './totals.ts';
 import { bare, type Aggregate } from './tree.ts';
+import { type Grid, type Reading, type Windows, windowsOf } from './windows.ts';
 
 /** The numbers that are read between two looks at the clock. */
 const CELLS_A_TURN = 200_000;

@@ -4,18 +4,19 @@
  * Source: prometheus.io/docs/specs/prw/remote_write_spec.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, rmSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import snappy from 'snappyjs';
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { ProtobufWriter } from '#src/base/protobuf.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import { headersOf, type RemoteWrite } from '#src/telemetry/settings-object.ts';
-import { post } from '../notify/notify.ts';
-import { STALE, STALE_NAN_BITS, type Labels, type Sample } from '../series/series.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { post } from '../notify/post.ts';
+import type { Labels, Sample } from '../series/series.ts';
+import { openQueue, type Queue } from './queue.ts';
+import { writeRequest, type Written } from './write-request.ts';
 
 const STORE_DOWN: ExpiringProblemKind = {
   part: 'remote-write',
@@ -230,109 +231,4 @@ class Sink {
       return this.#retryMs;
     }
   }
-}
-
-interface Queue {
-  /**
-   * Adds a request with so many samples, and returns the number of requests that were dropped to make room. @throws Error when the disk has no
-   * room.
-   */
-  add(bytes: Uint8Array, samples?: number): number;
-  /** The oldest request. @throws Error when it cannot be read now. */
-  first(): { name: string; bytes: Uint8Array; samples: number } | undefined;
-  remove(name: string): void;
-  readonly length: number;
-  /** The samples of all requests. Those of requests from earlier releases are not known, and count as 0. */
-  readonly samples: number;
-}
-
-/** The number of the request, and that of its samples. */
-const FILE = /^(\d{12})(?:-(\d+))?\.snappy$/;
-const samplesIn = (name: string): number => Number(FILE.exec(name)?.[2] ?? 0);
-
-/**
- * A queue of requests that wait to be sent, each in a file, so that a restart loses none. When there are too many, the oldest are dropped.
- */
-export function openQueue(directory: string, { bytesMax }: { bytesMax: number }): Queue {
-  mkdirSync(directory, { recursive: true });
-  const files = new Map<string, number>();
-  for (const name of readdirSync(directory).toSorted()) {
-    // Other files were being written when the process died.
-    if (FILE.test(name)) files.set(name, statSync(join(directory, name)).size);
-    else rmSync(join(directory, name), { recursive: true, force: true });
-  }
-  let last = Number(FILE.exec([...files.keys()].at(-1) ?? '')?.[1] ?? 0);
-  let bytes = [...files.values()].reduce((sum, size) => sum + size, 0);
-
-  function remove(name: string): void {
-    rmSync(join(directory, name), { force: true });
-    bytes -= files.get(name) ?? 0;
-    files.delete(name);
-  }
-
-  return {
-    add(request, samples = 0) {
-      let dropped = 0;
-      for (const [name] of files) {
-        if (bytes + request.length <= bytesMax) break;
-        remove(name);
-        dropped += 1;
-      }
-      last += 1;
-      const name = `${String(last).padStart(12, '0')}-${samples}.snappy`;
-      writeFileSync(join(directory, `${name}.new`), request);
-      renameSync(join(directory, `${name}.new`), join(directory, name));
-      files.set(name, request.length);
-      bytes += request.length;
-      return dropped;
-    },
-    first() {
-      for (const [name] of files) {
-        try {
-          return { name, bytes: readFileSync(join(directory, name)), samples: samplesIn(name) };
-        } catch (error) {
-          if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-          // The file was removed from outside.
-          remove(name);
-        }
-      }
-      return undefined;
-    },
-    remove,
-    get length() {
-      return files.size;
-    },
-    get samples() {
-      return [...files.keys()].reduce((sum, name) => sum + samplesIn(name), 0);
-    },
-  };
-}
-
-/**
- * Writes a WriteRequest of remote write 1.0 as protobuf.
- * Source: Prometheus 3, prompb/remote.proto and types.proto.
- */
-
-export interface Written {
-  labels: Labels;
-  samples: readonly { timeMs: number; value: number }[];
-}
-
-/** Writes a request. Labels are in the order of their names, without empty ones. */
-export function writeRequest(series: readonly Written[]): Uint8Array {
-  const writer = new ProtobufWriter(16_384);
-  for (const { labels, samples } of series)
-    writer.message(1, () => {
-      for (const name of Object.keys(labels).toSorted()) {
-        const value = labels[name] ?? '';
-        if (value !== '') writer.message(1, () => writer.text(1, name).text(2, value));
-      }
-      for (const { timeMs, value } of samples)
-        writer.message(2, () => {
-          if (value === STALE) writer.fixed64(1, STALE_NAN_BITS);
-          else writer.double(1, value);
-          writer.varint(2, Math.max(0, Math.round(timeMs)));
-        });
-    });
-  return writer.done();
 }

@@ -10,7 +10,7 @@ import type { Found } from './template/go.ts';
 import { parseTemplate } from './template/parse.ts';
 import { runTemplate } from './template/run.ts';
 import { Struct } from './template/values.ts';
-import { durationMsOf } from '#src/telemetry/settings.ts';
+import { durationMsOf } from '#src/telemetry/durations.ts';
 import type { GivenRule, GivenGroup } from '#src/telemetry/settings-object.ts';
 
 export interface Alert {

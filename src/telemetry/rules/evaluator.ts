@@ -3,28 +3,27 @@
  * recording rules, and the state of alerts, become series of this node.
  * Read next: alerts.ts.
  */
+import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
 import type { Everywhere, RoundSource } from '../api/everywhere.ts';
-import type { GroupView, RuleView } from '../api/status.ts';
-import { evaluate, QUERY_LIMITS, type Expression, type QueryLimits, type Answer } from '../promql/promql.ts';
-import { STALE, type Labels, type Sample, type SeriesStore, type Source } from '../series/series.ts';
+import type { GroupView } from '../api/views.ts';
+import { evaluate, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
+import { type Labels, type Sample, type SeriesStore, type Source, STALE } from '../series/series.ts';
 import {
-  alertKey,
-  nextAlerts,
-  samplesOf,
-  SINCE,
-  TemplateProblem,
   type Alert,
+  alertKey,
   type Earlier,
   type Element,
   type Group,
+  nextAlerts,
   type Rule,
+  samplesOf,
+  SINCE,
   type TemplateData,
-  type Found,
 } from './alerts.ts';
-import { valueOf } from '../scrape/exposition.ts';
+import { type RuleHealth, ruleView } from './rule-view.ts';
+import { createTextQueries, elementsOf } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
 /** An alert goes on if another node knew it within this time. */
@@ -290,94 +289,3 @@ const recorded = ({ name, labels: own }: Rule<Expression>, found: readonly Eleme
     const all = Object.entries({ ...labels, ...own, __name__: name }).filter(([, text]) => text !== '');
     return { labels: Object.fromEntries(all), value };
   });
-
-/** Reads the answer to a query as the elements that rules and texts of alerts work with. */
-
-/** @throws Error for a range or a text. */
-function elementsOf(answer: Answer): Element[] {
-  if (answer.resultType === 'scalar') return [{ labels: {}, value: valueOf(answer.result[1]) ?? Number.NaN }];
-  if (answer.resultType !== 'vector') throw new Error('a rule needs a vector or a scalar');
-  return answer.result.map(({ metric, value }) => ({ labels: metric, value: valueOf(value[1]) ?? Number.NaN }));
-}
-
-interface RuleHealth {
-  health: RuleView['health'];
-  error: string;
-  /** The duration of the last evaluation, and its time. */
-  seconds: number;
-  atMs: number;
-}
-
-/** Writes the state of a rule as Prometheus' API shows it. */
-function ruleView({
-  rule,
-  alerts,
-  health,
-  error,
-  seconds,
-  atMs,
-}: RuleHealth & { rule: Rule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
-  const { name, isAlert, query, labels, annotations, forMs, keepFiringForMs } = rule;
-  const common = {
-    ...{ name, query, labels, health, evaluationTime: seconds, lastEvaluation: new Date(atMs).toISOString() },
-    ...(error !== '' && { lastError: error }),
-  };
-  if (!isAlert) return { type: 'recording', ...common };
-  const live = [...alerts.values()].flatMap(({ state, ...alert }) =>
-    state === 'resolved'
-      ? []
-      : {
-          ...{ labels: alert.labels, annotations: alert.annotations, state },
-          ...{
-            activeAt: new Date(alert.activeAtMs).toISOString(),
-            value: alert.value.toExponential().replace(/e([+-])(\d)$/, 'e$10$2'),
-          },
-        },
-  );
-  const state = live.some((one) => one.state === 'firing') ? 'firing' : live.length > 0 ? 'pending' : 'inactive';
-  return {
-    ...{ type: 'alerting', ...common, annotations, state, alerts: live },
-    ...{ duration: forMs / 1000, keepFiringFor: keepFiringForMs / 1000 },
-  };
-}
-
-/** The most different queries of one rule at one time, such as one for each of its alerts. */
-const QUERIES_MAX = 200;
-
-interface TextQueries {
-  /** Returns what is known. @throws TemplateProblem when the query is wrong, or not yet answered. */
-  query: (text: string) => readonly Found[];
-  /** Answers the noted queries. The result is false when there were none. */
-  answer: () => Promise<boolean>;
-}
-
-/**
- * The queries in the texts of alerts. Texts are filled in without waiting: a query without an answer is noted, answered afterwards, and the texts
- * are filled in again.
- */
-function createTextQueries(ask: (text: string) => Promise<readonly Element[]>): TextQueries {
-  const known = new Map<string, readonly Found[] | TemplateProblem>();
-  const noted = new Set<string>();
-  return {
-    query(text) {
-      const found = known.get(text);
-      if (found instanceof TemplateProblem) throw found;
-      if (found !== undefined) return found;
-      if (known.size + noted.size >= QUERIES_MAX)
-        throw new TemplateProblem(`the texts of one rule have at most ${QUERIES_MAX} different queries`);
-      noted.add(text);
-      throw new TemplateProblem('the query has no answer yet');
-    },
-    async answer() {
-      const texts = [...noted];
-      noted.clear();
-      for (const text of texts)
-        try {
-          known.set(text, await ask(text));
-        } catch (error) {
-          known.set(text, new TemplateProblem(messageOf(error)));
-        }
-      return texts.length > 0;
-    },
-  };
-}

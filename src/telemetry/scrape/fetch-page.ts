@@ -3,8 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { createRequester, late, type Requester } from './request.ts';
-import type { ScrapeTarget, OAuth2Access } from './target.ts';
+import { createRequester, late } from './request.ts';
+import type { ScrapeTarget } from './target.ts';
+import { createTokens } from './tokens.ts';
 
 /** As Prometheus 3 asks. Without `escaping`, a client library replaces characters of names by underscores. */
 const ACCEPT = [
@@ -89,107 +90,5 @@ async function bodyOf(answer: IncomingMessage, bytesMax: number, timeoutMs: numb
     return await unpack(whole, { maxOutputLength: bytesMax });
   } catch (error) {
     throw (error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE' ? tooLong() : error;
-  }
-}
-
-/** A token is replaced so long before its end, for a scrape takes its time. */
-const EARLY_MS = 10_000;
-const TOKENS_MAX = 1000;
-const ANSWER_BYTES_MAX = 1 << 20;
-
-interface Token {
-  authorization: string;
-  untilMs: number;
-}
-
-export interface Tokens {
-  /** Returns the header `authorization`. @throws Error when there is no token; it names no secret. */
-  authorizationFor(access: OAuth2Access, timeoutMs: number): Promise<string>;
-  /** Forgets a token that a target refused. */
-  forget(access: OAuth2Access): void;
-}
-
-/**
- * Tokens of OAuth 2.0 servers for scrapes. All targets with the same client share one for its lifetime.
- * Source: RFC 6749 §2.3.1, §4.4 and §5.
- */
-function createTokens(options: {
-  send: Requester['send'];
-  bodyOf: (answer: IncomingMessage, bytesMax: number, timeoutMs: number) => Promise<Buffer>;
-  nowMs: () => number;
-}): Tokens {
-  const { nowMs } = options;
-  const known = new Map<string, Promise<Token>>();
-
-  async function ask(access: OAuth2Access, timeoutMs: number): Promise<Token> {
-    // Most servers read the client from the header; some only from the body.
-    const first = await answerOf(access, 'header', timeoutMs);
-    const { status, fields } = first.status < 400 ? first : await answerOf(access, 'body', timeoutMs);
-    const { access_token: token, token_type: type = 'Bearer', expires_in: seconds, error } = fields;
-    if (status >= 300 || typeof token !== 'string' || token === '') {
-      // The answer may repeat the client's secret: only a code of the standard's form is told.
-      const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
-      throw new Error(`the server of oauth2.tokenUrl gave no token: it answered ${status}${code}`);
-    }
-    const lifetimeMs = Number(seconds) > 0 ? Number(seconds) * 1000 - EARLY_MS : Infinity;
-    const name = String(type).toLowerCase() === 'bearer' ? 'Bearer' : String(type);
-    return { authorization: `${name} ${token}`, untilMs: nowMs() + lifetimeMs };
-  }
-
-  async function answerOf(
-    { tokenUrl, address, clientId, clientSecret, scopes, params, serverName, tls, proxy }: OAuth2Access,
-    way: 'header' | 'body',
-    timeoutMs: number,
-  ): Promise<{ status: number; fields: Record<string, unknown> }> {
-    const body = new URLSearchParams({ grant_type: 'client_credentials' });
-    if (scopes.length > 0) body.set('scope', scopes.join(' '));
-    for (const [name, value] of Object.entries(params)) body.set(name, value);
-    const login = [clientId, clientSecret].map((text) => new URLSearchParams([['', text]]).toString().slice(1));
-    if (way === 'body') {
-      body.set('client_id', clientId);
-      body.set('client_secret', clientSecret);
-    }
-    const answer = await options.send({
-      ...{ url: tokenUrl, server: { address }, serverName, tls, proxy, timeoutMs, body: body.toString() },
-      headers: {
-        ...{ accept: 'application/json', 'user-agent': 'Kontiki' },
-        'content-type': 'application/x-www-form-urlencoded',
-        ...(way === 'header' && { authorization: `Basic ${Buffer.from(login.join(':')).toString('base64')}` }),
-      },
-    });
-    const text = (await options.bodyOf(answer, ANSWER_BYTES_MAX, timeoutMs)).toString();
-    return { status: answer.statusCode ?? 0, fields: fieldsOf(text) };
-  }
-
-  return {
-    async authorizationFor(access, timeoutMs) {
-      const key = JSON.stringify(access);
-      let token = known.get(key);
-      if (token !== undefined && (await token).untilMs <= nowMs()) {
-        // Another target may have asked for the next one in the meantime.
-        if (known.get(key) === token) known.delete(key);
-        token = known.get(key);
-      }
-      if (token === undefined) {
-        token = ask(access, timeoutMs);
-        known.set(key, token);
-        const asked = token;
-        asked.catch(() => known.get(key) === asked && known.delete(key));
-        const [oldest] = known.keys();
-        if (known.size > TOKENS_MAX && oldest !== undefined) known.delete(oldest);
-      }
-      return (await token).authorization;
-    },
-    forget: (access) => void known.delete(JSON.stringify(access)),
-  };
-}
-
-/** Reads JSON, or the form that some older servers answer with. */
-function fieldsOf(text: string): Record<string, unknown> {
-  try {
-    const value = JSON.parse(text) as unknown;
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
-  } catch {
-    return Object.fromEntries(new URLSearchParams(text));
   }
 }

@@ -8,8 +8,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { relabeler } from '#src/telemetry/relabel.ts';
 import { STALE, type Sample, type SeriesStore } from '../series/series.ts';
-import { readPage, PageSeries, type Metadata } from './exposition.ts';
+import { type Metadata, readPage } from './exposition.ts';
 import type { PageFetcher } from './fetch-page.ts';
+import { PageSeries } from './page-series.ts';
 import type { ScrapeTarget } from './target.ts';
 
 export interface TargetState {

@@ -3,7 +3,6 @@
  * the process uses them.
  */
 import type { Labels } from '../series/series.ts';
-import { isListOf, isMapOf, isShaped, isText, optional, type Check } from '#src/base/shape.ts';
 
 /** A rule that changes or drops labels, as Prometheus has them (`relabel_config`). All fields are filled in. */
 export interface Relabeling {
@@ -104,20 +103,3 @@ export interface ScrapeTarget {
   relabelings: readonly Relabeling[];
   limits: ScrapeLimits;
 }
-
-// Lists of targets, as files and servers give them (`file_sd_config` and `http_sd_config` of Prometheus).
-
-export interface TargetGroup {
-  targets?: string[];
-  labels?: Record<string, string>;
-}
-
-/** The most groups of one list, and the most targets of one group. */
-export const GROUPS_MAX = 2000;
-
-export const isTargetGroups: Check = isListOf(
-  isShaped({ targets: isListOf(isText(1000), GROUPS_MAX), labels: optional(isMapOf(isText(4096), 100)) }),
-  GROUPS_MAX,
-);
-
-export const GROUPS_FORM = '[{"targets": ["HOST:PORT"], "labels": {"NAME": "VALUE"}}]';

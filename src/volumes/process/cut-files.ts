@@ -6,8 +6,8 @@
  */
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Piece } from '#src/base/ports/companions.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { NewCut } from '#src/volumes/replication/copy.ts';
 import { CutChain, type Cut } from '#src/volumes/replication/cuts.ts';

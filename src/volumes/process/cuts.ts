@@ -2,7 +2,7 @@
  * Work with the content of whole volumes: a cut is made by the process that writes the volume, read from any copy that has it, and filled into
  * a new volume, which the process writes for that time. Questions come from the node, and from the processes of other nodes.
  */
-import type { Piece } from '#src/base/ports/companions.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
 import { ask, type Answerer } from '#src/drivers/pieces.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';

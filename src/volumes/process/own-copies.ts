@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/loop.ts';
+import { createSequences } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { CopyState } from '#src/volumes/records/records.ts';

@@ -4,8 +4,8 @@
  */
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
-import type { VolumeProcess, VolumeProcessLink, Piece } from '#src/base/ports/companions.ts';
 import { messageOf, Fault, isFault } from '#src/base/fault.ts';
+import type { Piece, VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
 import {
   UNUSED,

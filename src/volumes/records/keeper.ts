@@ -2,7 +2,7 @@
 import { askEach } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
 import {
   ROOM_METHOD,

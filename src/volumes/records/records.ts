@@ -7,8 +7,9 @@
  * Each change has the revision that it was decided on as its condition, so that of two writers one is refused.
  * Read next: src/node/volumes.ts (who asks).
  */
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
-import type { Proposer, Reader, StoreView } from '#src/base/store/command.ts';
+import type { Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
 import { COPIES_MAX, type CopyFacts } from './lineage.ts';

@@ -9,7 +9,8 @@ import { join } from 'node:path';
 
 import test from 'ava';
 
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { processFacts } from '#src/host/machine.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { runtimeFiles, type ContainerFile } from '#src/drivers/process/files.ts';
-import { bootId, startTimeOf, writeJson } from '#src/drivers/system/process-identity.ts';
+import { writeJson } from '#src/drivers/system/json-files.ts';
+import { bootId, startTimeOf } from '#src/drivers/system/process-identity.ts';
 import { containerState } from '#src/drivers/process/state.ts';
 
 test('an exit that is written while somebody looks is not taken for a lost one', (t) => {

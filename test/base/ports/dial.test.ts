@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { dialInside, dialTcp } from '#src/drivers/engines/dial-inside.ts';
+import { dialInside } from '#src/drivers/engines/dial-inside.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
+import { dialTcp } from '#src/drivers/engines/dial.ts';
 import { isRoot } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 

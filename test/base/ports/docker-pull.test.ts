@@ -1,6 +1,6 @@
 /** What an engine is told of a login, and what it tells of its failures. */
 import test from 'ava';
-import { authOf, failureIn } from '#src/drivers/docker/images.ts';
+import { authOf, failureIn } from '#src/drivers/docker/pull.ts';
 
 test('a login names the registry as the image does, and never by a pattern', (t) => {
   const login = { registry: '*.example.com/team', username: 'u', password: 'p' };

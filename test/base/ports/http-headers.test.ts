@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { IncomingMessage } from 'node:http';
-import { headersOf } from '#src/drivers/http/request.ts';
+import { headersOf } from '#src/drivers/http/headers.ts';
 import { REPEATED } from '#src/base/ports/http.ts';
 
 test('groups to stand in for keep their commas', (t) => {

@@ -4,8 +4,9 @@ import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { IDLE_TIMES, createHttp, type IdleTimes } from '#src/drivers/http/http.ts';
+import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
+import { IDLE_TIMES, type IdleTimes } from '#src/drivers/http/idle-connections.ts';
 
 const SHORT: IdleTimes = { idleMs: 200, pingMs: 2_000 };
 

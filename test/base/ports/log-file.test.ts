@@ -3,7 +3,7 @@ import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFil
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { createLogFile } from '#src/drivers/log/log.ts';
+import { createLogFile } from '#src/drivers/log/log-file.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-log-'));
 test.after.always(() => rmSync(directory, { recursive: true }));

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { createFrameParser } from '#src/drivers/engines/log-files.ts';
+import { createFrameParser } from '#src/drivers/engines/output-frames.ts';
 
 for (const format of [
   { headBytes: 8, stderr: 2, lengthAt: 4 },

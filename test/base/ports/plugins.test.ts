@@ -3,7 +3,7 @@ import test from 'ava';
 import { mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { linkFromHost, unlinkFromHost } from '#src/drivers/plugins/folder.ts';
+import { linkFromHost, unlinkFromHost } from '#src/drivers/plugins/host-links.ts';
 import { mountsBelow } from '#src/drivers/plugins/unmount.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
 import type { PluginInfo } from '#src/base/ports/plugins.ts';

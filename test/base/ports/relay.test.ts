@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createRelay } from '#src/drivers/companions.ts';
+import { createRelay } from '#src/drivers/relay.ts';
 
 const HOST = '127.0.0.1';
 

@@ -9,11 +9,14 @@ import { inspect } from 'node:util';
 import test from 'ava';
 import type { ContainerInspectInfo, HostConfig } from 'dockerode';
 import { connectEngine, engineFault, pingEngine, type Engine } from '#src/drivers/docker/engine.ts';
-import { isDemo, pauseImage, tarBytes } from '#src/drivers/engines/demo-image.ts';
-import { bindOptionsOf, checkRecursion, containerBody, sandboxBody, sandboxFacts } from '#src/drivers/docker/specs.ts';
-import { securityOptions, callersLabels, LABEL } from '#src/drivers/engines/mounts.ts';
+import { bindOptionsOf, checkRecursion } from '#src/drivers/docker/read-only-mounts.ts';
+import { containerBody, sandboxBody, sandboxFacts } from '#src/drivers/docker/specs.ts';
+import { isDemo } from '#src/drivers/engines/demo-name.ts';
 import { containerState } from '#src/drivers/docker/states.ts';
 import { jsonLines, outputOf } from '#src/drivers/docker/streams.ts';
+import { pauseImage } from '#src/drivers/engines/pause-image.ts';
+import { callersLabels, LABEL, securityOptions } from '#src/drivers/engines/security.ts';
+import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { containerSpec, sandboxSpec, textOf } from './contracts/runtime.ts';
 
 function frame(stream: 1 | 2, text: string): Buffer {

@@ -1,6 +1,6 @@
 /** Which syncs may hold the event loop. */
 import test from 'ava';
-import { SyncPace } from '#src/drivers/disk/disk.ts';
+import { SyncPace } from '#src/drivers/disk/sync-pace.ts';
 
 /** The share of syncs that are waited for in place, and the time that slow ones of them took. */
 function ran(times: readonly number[]): { share: number; heldMs: number } {

@@ -6,7 +6,7 @@ import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpFetchOptions } from '#src/base/ports/http.ts';
-import { post } from '#src/telemetry/notify/notify.ts';
+import { post } from '#src/telemetry/notify/post.ts';
 import { checkSettings } from '#src/telemetry/settings-object.ts';
 
 const http = createHttp();

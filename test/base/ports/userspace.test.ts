@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createUserspaceDataplane } from '#src/drivers/dataplane/dataplane.ts';
+import { createStreamEnd, type StreamEnd } from '#src/consensus/wire/byte-stream.ts';
 import { listenUdp } from '#src/drivers/dataplane/userspace-udp.ts';
+import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { forwardUdp } from '#src/drivers/host-ports/udp.ts';
 import type { CarriedStream, Carrier, Dataplane, PodPlace, ServicePort } from '#src/base/ports/dataplane.ts';
-import { createStreamEnd, type StreamEnd } from '#src/consensus/wire/bulk-link.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const PORT = 18_085;

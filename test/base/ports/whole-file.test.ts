@@ -1,6 +1,6 @@
 /** Small files that a start depends on, under power cuts at every moment of a write. */
 import test from 'ava';
-import { writeWhole } from '#src/base/ports/disk.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
 

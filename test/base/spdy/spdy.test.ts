@@ -2,18 +2,15 @@ import { once } from 'node:events';
 import { constants, createDeflate, createInflate } from 'node:zlib';
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
+import { CONTROL_BYTES_MAX, encodeFrame, type Frame, FrameReader, STATUS } from '#src/base/spdy/frames.ts';
 import {
-  CONTROL_BYTES_MAX,
-  encodeFrame,
-  FrameReader,
-  STATUS,
   DICTIONARY,
   DICTIONARY_ID,
   HEADER_BYTES_MAX,
   HeaderReader,
   HeaderWriter,
-  type Frame,
-} from '#src/base/spdy/frames.ts';
+} from '#src/base/spdy/header-block.ts';
+import { INITIAL_WINDOW_BYTES } from '#src/base/spdy/send-window.ts';
 import {
   createSpdyConnection,
   STREAMS_MAX,
@@ -21,7 +18,6 @@ import {
   type SpdyConnection,
   type SpdyStream,
 } from '#src/base/spdy/spdy.ts';
-import { INITIAL_WINDOW_BYTES } from '#src/base/spdy/stream.ts';
 import { drained } from '#test/support/virtual.ts';
 
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);

@@ -1,4 +1,5 @@
 /** Replicas of one group in one process over virtual time, simulated disks and a plain network that can be cut. */
+import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { CommandRange } from '#src/consensus/store/codec.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -14,7 +15,6 @@ import { createSimLog, createPrng, createSimRandom, type SimLog } from '#src/lab
 import { Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
-import type { Peers, PeerState, ByteStream } from '#src/base/ports/transport.ts';
 import { drained, nativeSha256 } from '#test/support/virtual.ts';
 
 const LATENCY_MS = 0.5;

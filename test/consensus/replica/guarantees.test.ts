@@ -1,11 +1,12 @@
 /** What a group of replicas promises, each promise by name; and that a planted mistake breaks it. */
 import test from 'ava';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { recoverReplica, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog, createPrng } from '#src/lab/sim/random.ts';
-import type { StoreEvent, StoreWatch } from '#src/base/store/command.ts';
+import type { StoreEvent } from '#src/base/store/command.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { Cluster, put } from './cluster.ts';
 import type { Member } from './cluster.ts';

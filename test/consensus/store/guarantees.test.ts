@@ -1,8 +1,9 @@
 /** What the store promises its readers, each promise by name; and that a planted mistake breaks it. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
-import type { Command, Operation, StoreEvent, Transaction, StoreWatch } from '#src/base/store/command.ts';
+import type { Command, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/version.ts';
 import { STORE_MARKS } from '#src/consensus/store/state.ts';
 import { SESSION_RESULTS_MAX, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';

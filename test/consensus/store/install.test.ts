@@ -1,8 +1,9 @@
 /** Watches of a replica that gets part of what happens as entries, and part as snapshots. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import type { Command, StoreEvent, StoreWatch } from '#src/base/store/command.ts';
+import type { Command, StoreEvent } from '#src/base/store/command.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';

@@ -1,15 +1,8 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
-import type {
-  Command,
-  Condition,
-  Operation,
-  StoreEvent,
-  Transaction,
-  Value,
-  StoreWatch,
-} from '#src/base/store/command.ts';
+import type { Command, Condition, Operation, StoreEvent, Transaction, Value } from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, SnapshotReader } from '#src/consensus/store/store.ts';

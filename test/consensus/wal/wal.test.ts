@@ -6,10 +6,11 @@ import { deflateSync } from 'node:zlib';
 
 import test from 'ava';
 
+import { crc32c } from '#src/base/crc32c.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 
 import type { HardState } from '#src/consensus/raft/types.ts';
-import { crc32c, sha256, toHex } from '#src/base/sha256.ts';
+import { sha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeBatch, findRecord, segmentSeed } from '#src/consensus/wal/format.ts';
 import { createSimLog } from '#src/lab/sim/random.ts';

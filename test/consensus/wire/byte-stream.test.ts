@@ -1,6 +1,6 @@
 /** One end of a stream whose other end does not keep to the rules. */
 import test from 'ava';
-import { createStreamEnd, WINDOW_BYTES } from '#src/consensus/wire/bulk-link.ts';
+import { createStreamEnd, WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { BulkMessage } from '#src/consensus/wire/frames.ts';
 
 function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createStreamEnd>; bytes: () => number } {

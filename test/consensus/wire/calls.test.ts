@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { Calls } from '#src/consensus/wire/peer-link.ts';
+import { Calls } from '#src/consensus/wire/calls.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('each request has a deadline of its own, and those that are answered wake nobody', async (t) => {

@@ -1,19 +1,16 @@
 import test, { type ExecutionContext } from 'ava';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
+import { CLIENT_ORGANIZATION, connectClient, type WireClient } from '#src/consensus/wire/client-links.ts';
+import { Heartbeat } from '#src/consensus/wire/heartbeat.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Authority } from '#src/base/ports/crypto.ts';
 import type { Link, LinkIdentity } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
-import {
-  CLIENT_ORGANIZATION,
-  connectClient,
-  AGENT_ORGANIZATION,
-  type WireClient,
-} from '#src/consensus/wire/admission.ts';
 import { decodeBulkFrame, decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
-import { Heartbeat } from '#src/consensus/wire/peer-link.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';

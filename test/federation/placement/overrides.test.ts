@@ -1,12 +1,8 @@
 /** What differs between the copies of an object. */
 import test from 'ava';
-import {
-  imageWith,
-  type ImageOverrider,
-  type Overriders,
-  overridden,
-  type OverridePolicy,
-} from '#src/federation/placement/overrides.ts';
+import { type ImageOverrider, imageWith } from '#src/federation/placement/image-overrider.ts';
+import type { Overriders } from '#src/federation/placement/overriders.ts';
+import { overridden, type OverridePolicy } from '#src/federation/placement/overrides.ts';
 import { isFault } from '#src/base/fault.ts';
 import { member } from './members.ts';
 

@@ -1,7 +1,8 @@
 /** Where an object of the federation runs, and with how many replicas. The cases follow Karmada's documented behaviour. */
 import test from 'ava';
-import { divideByWeight, place, type PlaceInput, type Placed } from '#src/federation/placement/place.ts';
-import type { Placement } from '#src/federation/placement/member.ts';
+import { divideByWeight } from '#src/federation/placement/division.ts';
+import { place, type Placed, type PlaceInput } from '#src/federation/placement/place.ts';
+import type { Placement } from '#src/federation/placement/policy.ts';
 import { member } from './members.ts';
 
 const workload = { uid: 'u', type: 'apps/v1/Deployment', replicas: 6, request: {} };

@@ -1,8 +1,8 @@
 /** What travels along with an object, and how the status of its copies is summed up. */
 import test from 'ava';
 import { dependenciesOf } from '#src/federation/placement/dependencies.ts';
-import { healthOf } from '#src/federation/placement/member.ts';
-import { summedStatus } from '#src/federation/workloads/home-status.ts';
+import { healthOf } from '#src/federation/placement/health.ts';
+import { summedStatus } from '#src/federation/workloads/status-summary.ts';
 
 test('what a Pod names travels along', (t) => {
   const spec = {

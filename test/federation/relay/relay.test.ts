@@ -3,10 +3,10 @@ import { createSocket, type Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
-import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/connect.ts';
+import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { Relay } from '#src/federation/relay/relay.ts';
-import type { RelayTable } from '#src/federation/services/exports.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';

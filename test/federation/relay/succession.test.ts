@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createCompanions } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/connect.ts';
+import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
-import type { FromRelay, RelayTable, ToRelay } from '#src/federation/services/exports.ts';
 import type { Companion } from '#src/base/ports/companions.ts';
+import type { FromRelay, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';

@@ -2,13 +2,13 @@
 import test from 'ava';
 import type { Service } from '#src/api/objects/service.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
+import { exportsIn } from '#src/federation/services/checked-exports.ts';
 import {
-  exportsIn,
   exportOf,
-  invalidExport,
-  mergeExports,
   type ExportRecord,
   type ImportedPort,
+  invalidExport,
+  mergeExports,
 } from '#src/federation/services/exports.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 

@@ -1,6 +1,6 @@
 /** Failover of applications: when an object leaves a cluster where it does not work, and what becomes of the old copy. */
 import test from 'ava';
-import type { ApplicationFailover, Placement } from '#src/federation/placement/member.ts';
+import type { ApplicationFailover, Placement } from '#src/federation/placement/policy.ts';
 import { planPlacement } from '#src/federation/workloads/placements.ts';
 import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
 import { member } from '../placement/members.ts';

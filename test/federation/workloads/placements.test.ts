@@ -1,9 +1,10 @@
 /** Placements over time, from seeds: clusters are lost and found, objects are scaled, and replicas follow slowly. */
 import test from 'ava';
-import { UNREACHABLE, type Member } from '#src/federation/placement/member.ts';
+import type { Member } from '#src/federation/placement/member.ts';
+import { UNREACHABLE } from '#src/federation/placement/taints.ts';
 import { planPlacement } from '#src/federation/workloads/placements.ts';
 import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
-import { keptReplicas } from '#src/federation/workloads/copies.ts';
+import { keptReplicas } from '#src/federation/workloads/replicas.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { member } from '../placement/members.ts';
 

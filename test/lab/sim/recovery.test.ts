@@ -3,8 +3,10 @@
  * a new cluster of what is left, the lost majority comes back with its old disks.
  */
 import test, { type ExecutionContext } from 'ava';
+import type { StoreView } from '#src/base/store/view.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
-import { look, mostComplete, beginAnew, type Held, type Leftover } from '#src/node/recover.ts';
+import type { Leftover } from '#src/node/leftover.ts';
+import { beginAnew, type Held, look, mostComplete } from '#src/node/recover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import { apiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
@@ -12,7 +14,6 @@ import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorkload } from '#src/lab/sim/workload.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';

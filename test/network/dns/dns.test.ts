@@ -2,8 +2,8 @@
 import { decode, encode, type RecordType } from 'dns-packet';
 import test from 'ava';
 
+import type { Datagrams } from '#src/base/ports/datagrams.ts';
 import { createDns, type Dns } from '#src/network/dns/dns.ts';
-import type { Datagrams } from '#src/base/ports/transport.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/transport.ts';

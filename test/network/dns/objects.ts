@@ -2,15 +2,16 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
+import { type IndexFunction, objectKey } from '#src/client/object-copy.ts';
+import type { Informer } from '#src/client/informer.ts';
 import {
+  type DnsInformers,
+  type DnsView,
   podIndices,
   serviceIndices,
   sliceIndices,
   viewOf,
-  type DnsInformers,
-  type DnsView,
-} from '#src/network/dns/message.ts';
-import { objectKey, type IndexFunction, type Informer } from '#src/client/informer.ts';
+} from '#src/network/dns/view.ts';
 
 export interface DnsObjects {
   namespaces?: string[];

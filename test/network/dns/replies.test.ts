@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 
-import { createReplies, nextReply } from '#src/network/dns/respond.ts';
+import { createReplies, nextReply } from '#src/network/dns/replies.ts';
 
 const question = (i: number): Uint8Array => Buffer.from(`id${'x'.repeat(40)}${i}`);
 

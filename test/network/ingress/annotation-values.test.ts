@@ -1,7 +1,7 @@
 /** What single values of annotations may be. */
 import test from 'ava';
 import { usersOf } from '#src/network/ingress/annotation-values.ts';
-import { isPassword } from '#src/network/ingress/process/logins.ts';
+import { isPassword } from '#src/network/ingress/process/passwords.ts';
 
 test('logins: hashes of known forms, and none whose check would hold up all others', (t) => {
   const fileOf = (...lines: string[]) => ({

@@ -5,11 +5,11 @@ import type { Event } from '#src/api/objects/event.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createIngress } from '#src/network/ingress/ingress.ts';
-import { END_MS_MAX, type ToProxy } from '#src/network/ingress/announce.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
+import { END_MS_MAX, type ToProxy } from '#src/network/ingress/messages.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { playedTable } from '#test/support/ingress-lab.ts';
 

@@ -2,7 +2,7 @@
 import { nextUpstream } from '#src/network/ingress/annotations.ts';
 import test from 'ava';
 import { isLocalAddress } from '#src/drivers/trust.ts';
-import { createNames } from '#src/network/ingress/process/doors.ts';
+import { createNames } from '#src/network/ingress/process/external-names.ts';
 import { routeRetry, type Handling, type Pool } from '#src/network/ingress/route.ts';
 import { echo, get, pod, poolOf, proxyLab, rawPod, routeOf, say, seen } from '#test/support/ingress-proxy.ts';
 

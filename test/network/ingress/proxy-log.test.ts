@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { openLogFile } from '#src/network/ingress/process/serving.ts';
-import { summed } from '#src/network/ingress/process/crew.ts';
+import { openLogFile } from '#src/network/ingress/process/access-log.ts';
+import { summed } from '#src/network/ingress/process/metric-sums.ts';
 
 test('a full log is moved by one process, and the others go on in the new one', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-log-'));

@@ -1,6 +1,6 @@
 /** What is kept of each request: a line that tools read, and counters. */
 import test from 'ava';
-import { lineOf, passedLineOf } from '#src/network/ingress/process/serving.ts';
+import { lineOf, passedLineOf } from '#src/network/ingress/process/access-log.ts';
 import { field } from '#src/network/ingress/process/asker.ts';
 import type { Note } from '#src/network/ingress/process/handler.ts';
 import { createTallies } from '#src/network/ingress/process/tallies.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { createCompanions } from '#src/drivers/companions.ts';
-import type { FromProxy, ToProxy } from '#src/network/ingress/announce.ts';
+import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, nothingHeld } from '#src/network/ingress/parts.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 import { echo, get, listenerOf, pod, poolOf, routeOf, seen } from '#test/support/ingress-proxy.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Roster, type Member } from '#src/network/ingress/process/asker.ts';
+import { type Member, Roster } from '#src/network/ingress/process/roster.ts';
 
 test('a roster has what was added and not removed, also while all are visited', (t) => {
   const roster = new Roster<Member & { name: string }>();

@@ -4,7 +4,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { createMatcher } from '#src/network/ingress/match.ts';
-import { closedBy } from '#src/network/ingress/annotation-values.ts';
+import { closedBy } from '#src/network/ingress/snippets.ts';
 import { tableOf, type Tabled } from '#src/network/ingress/table.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 

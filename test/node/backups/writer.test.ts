@@ -1,9 +1,9 @@
 /** A share that is not mounted is an empty directory on the machine's own disk: nothing is written there as if all were well. */
 import test from 'ava';
-import { unmountedIn } from '#src/host/world.ts';
-import { describeBackups } from '#src/cli/local/admin.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { describeBackups } from '#src/cli/local/backups.ts';
+import { unmountedIn } from '#src/host/backup-place.ts';
 import { serveBackups, WRITE_METHOD, type WriteRequest } from '#src/node/backups/writer.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 
 const FSTAB = `# /etc/fstab
 UUID=1 / ext4 defaults 0 1

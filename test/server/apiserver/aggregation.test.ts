@@ -1,9 +1,10 @@
 /** An API server of somebody else behind ours, over real TLS on loopback. */
 import test from 'ava';
 import { findKind, type Kind } from '#src/api/kinds.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { createRemoteDiscovery, DISCOVERED_MS } from '#src/server/apiserver/aggregated.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';

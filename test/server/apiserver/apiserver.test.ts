@@ -1,11 +1,11 @@
 import test, { type ExecutionContext } from 'ava';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { EXEMPT_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import { BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import { STALLED_READER_MS } from '#src/server/apiserver/list-answer.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeLengthFrame } from '#src/base/length-frames.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { drained } from '#test/support/virtual.ts';

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import {
   AUDIT_BODY_BYTES_MAX,
   AUDIT_BUFFER_BYTES_MAX,
@@ -10,7 +11,6 @@ import { requestInfoOf, parseTarget } from '#src/server/apiserver/request-info.t
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimLog, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 

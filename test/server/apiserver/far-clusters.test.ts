@@ -1,10 +1,10 @@
 /** Requests of another cluster, which may be sent by anybody who runs it, and its answers. */
 import test from 'ava';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import { answerFar, passToCluster, type FarRequest } from '#src/server/apiserver/far-clusters.ts';
 import type { Exchange } from '#src/server/apiserver/exchange.ts';
 import type { Http, HttpOpenOptions } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -1,9 +1,9 @@
 /** The proxy's HTTP/1.1: whatever a server says, in whatever pieces, ends in an answer or a fault. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import { askOver, type Answer } from '#src/server/apiserver/http-client.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 
 /** A server that has said this, cut at these places. */
 function saying(bytes: Uint8Array, cuts: number[]): ByteStream {

@@ -2,9 +2,9 @@
  * The real kubectl against the server over the real Http driver, on loopback. Which kubectl: the one on
  * PATH and its siblings `kubectl.1.NN`; without any the test is skipped, with the reason, and fails under CI.
  */
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ExecRequest } from '#src/server/apiserver/pod-exec.ts';
 import { encodeLengthFrame } from '#src/base/length-frames.ts';
-import type { Peers, ByteStream } from '#src/base/ports/transport.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';

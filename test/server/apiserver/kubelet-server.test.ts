@@ -1,9 +1,9 @@
 /** The kubelet's own HTTP server: who may ask it what, and which port it gets. */
 import test from 'ava';
+import type { Peers } from '#src/base/ports/peers.ts';
 import { accessTo, createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import type { Http, HttpServeOptions } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
 import { gateOf } from '#test/support/gate.ts';

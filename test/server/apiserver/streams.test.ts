@@ -5,12 +5,12 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { WebSocket } from 'ws';
+import { createRandom } from '#src/drivers/random.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { rewriteLocation } from '#src/server/apiserver/proxy.ts';
 import { parseTarget } from '#src/server/apiserver/request-info.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { patchOf, webhookServer } from '#test/support/webhook-server.ts';
-import { createRandom } from '#src/drivers/clock.ts';
 import { listen, twoNodes, type SpdyClient, type TwoNodes } from '#test/support/two-nodes.ts';
 
 const POD = '/api/v1/namespaces/default/pods/p';

@@ -2,10 +2,11 @@
 import test from 'ava';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { createClock, createRandom } from '#src/drivers/clock.ts';
+import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
+import { createRandom } from '#src/drivers/random.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { ipv6RangeFault, secondAddress, secondRange } from '#src/api/cidr.ts';
-import { formatIpv6, ipv6Number } from '#src/base/length-frames.ts';
+import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const SERVICES = { group: '', version: 'v1', resource: 'services' };

@@ -1,6 +1,6 @@
 /** The sums that autoscalers read, while nodes are silent. */
 import test from 'ava';
-import { createSilence, SILENT_MS_MAX } from '#src/telemetry/api/params.ts';
+import { createSilence, SILENT_MS_MAX } from '#src/telemetry/api/silence.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const QUEUE = [{ name: '__name__', type: '=', value: 'queue_length' }] as const;

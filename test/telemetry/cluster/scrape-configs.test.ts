@@ -2,7 +2,8 @@
 import test from 'ava';
 import { parse } from 'yaml';
 import type { Found } from '#src/telemetry/cluster/found.ts';
-import { readTargetFiles, targetsOf, type Surroundings } from '#src/telemetry/cluster/reader.ts';
+import { readTargetFiles } from '#src/telemetry/cluster/target-files.ts';
+import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
 
 const pod = {
   metadata: { name: 'web-1', namespace: 'shop', labels: { app: 'web' } },

@@ -3,7 +3,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { Monitor, MonitorSpec } from '#src/telemetry/cluster/monitors.ts';
 import type { Found } from '#src/telemetry/cluster/found.ts';
-import { targetsOf, type Surroundings } from '#src/telemetry/cluster/reader.ts';
+import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
 
 const namespace = 'shop';
 const pod = (changes: { annotations?: Record<string, string>; name?: string; podIP?: string } = {}): Pod =>

@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 import { readRoutings, type AlertmanagerConfig, type Routings } from '#src/telemetry/cluster/alertmanager-configs.ts';
 import { createDelivery } from '#src/telemetry/notify/destinations.ts';
 import { createRouter } from '#src/telemetry/notify/router.ts';
-import { isWithin, timeSpanOf, type GivenTimes } from '#src/telemetry/notify/routing.ts';
+import { type GivenTimes, isWithin, timeSpanOf } from '#src/telemetry/notify/times.ts';
 import type { Alert } from '#src/telemetry/rules/alerts.ts';
 import { createRequester } from '#src/telemetry/scrape/request.ts';
 import { byHand } from '#test/support/hand-clock.ts';

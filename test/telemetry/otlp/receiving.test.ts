@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import type { LogAnswer } from '#src/telemetry/log-questions.ts';
-import type { FromTelemetry } from '#src/telemetry/telemetry.ts';
+import type { FromTelemetry } from '#src/telemetry/messages.ts';
 import { createLogs } from '#src/telemetry/logs/logs.ts';
 import { createTelemetryProcess, type TelemetryProcess } from '#src/telemetry/process/process.ts';
 import { createTraces } from '#src/telemetry/traces/traces.ts';

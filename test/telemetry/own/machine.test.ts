@@ -1,6 +1,6 @@
 import test from 'ava';
+import { readMachine, readSpaces } from '#src/telemetry/own/machine-files.ts';
 import { tellMachine, tellSpaces, type Texts } from '#src/telemetry/own/machine.ts';
-import { readMachine, readSpaces } from '#src/telemetry/own/own.ts';
 
 function told(texts: Texts): Record<string, number> {
   const found: Record<string, number> = {};

@@ -1,9 +1,9 @@
 /** A port that the settings ask for, with a server that this test opens by hand. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
+import { createListener, RETRY_MS } from '#src/telemetry/logs/listener.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
-import { createListener, RETRY_MS } from '#src/telemetry/logs/settings.ts';
 
 function lab() {
   const { clock, move } = byHand();

@@ -1,8 +1,8 @@
 import test from 'ava';
 import snappy from 'snappyjs';
-import { writeRequest, type Written } from '#src/telemetry/remote-write/remote-write.ts';
 import type { WriteRequest } from '#src/telemetry/remote-write/read-request.ts';
 import { createReceiver } from '#src/telemetry/process/collecting.ts';
+import { writeRequest, type Written } from '#src/telemetry/remote-write/write-request.ts';
 import { STALE, type Sample } from '#src/telemetry/series/series.ts';
 
 const NOW_MS = 1_800_000_000_000;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { targetsOf } from '#src/telemetry/cluster/reader.ts';
+import { targetsOf } from '#src/telemetry/cluster/targets.ts';
 import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 
 const PROGRAM = 'prometheus-blackbox-exporter';

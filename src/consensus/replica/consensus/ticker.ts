@@ -5,8 +5,8 @@
  * on a loaded machine every timer is late, and a leader must be elected there, too.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { ReplicaSettings } from '../settings.ts';
 
 /**

@@ -2,6 +2,7 @@
  * The members of the group: who they are, changes of them, and which of them leads. Each change waits until it is applied here.
  * Read next: handover.ts, versions.ts (which commands all members understand), status.ts.
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import type { ConfigurationChange, Entry, NodeId } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Consensus, EntryPlace } from '../consensus/consensus.ts';
@@ -14,7 +15,6 @@ import { Versions } from './versions.ts';
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { RaftLog } from '#src/consensus/raft/log.ts';
 import { pause } from '#src/base/loop.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 
 /** A change that is not applied after this is reported as of unknown outcome. */
 const CHANGE_TIMEOUT_MS = 10_000;

@@ -5,11 +5,11 @@
  * wait, makes none of them faster.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { StoreView, Freshness, Reader } from '#src/base/store/command.ts';
 import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
 import type { State } from '../state/state.ts';
 import * as limits from '../settings.ts';
+import type { Freshness, Reader, StoreView } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 
 /** A read that waits for its answer. */

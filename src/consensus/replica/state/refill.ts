@@ -10,11 +10,11 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { SnapshotReader } from '#src/consensus/store/store.ts';
 import { notePath, readNote, removeNote, writeNote } from '#src/consensus/wal/notes.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import type { Shared } from '../parts.ts';
 import type { Applier } from './checks.ts';
 import { checkedRefill, type RefillHeader } from '../received.ts';

@@ -3,11 +3,11 @@
  * big endian). A snapshot file, whose length and SHA-256 were told with the offer, begins where the receiver says that it was cut off
  * before (eight bytes, big endian). The receiver answers both with one byte when everything is installed.
  */
+import { crc32c } from '#src/base/crc32c.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { crc32c } from '#src/base/sha256.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
 import {
   SNAPSHOT_ANSWER_MS,
   SNAPSHOT_BYTES_MAX,

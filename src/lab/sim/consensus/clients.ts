@@ -3,9 +3,10 @@
  * what they saw for the judges. A request without an answer stays open: it may take effect at any later time.
  * Read next: workload.ts (who they are, and the judges), watches.ts, special-clients.ts.
  */
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
-import type { Transaction, TransactionResult, StoreView } from '#src/base/store/command.ts';
+import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Prng } from '../random.ts';
 import type { SimGroup } from './group.ts';
 import type { GroupProcess } from './rules.ts';

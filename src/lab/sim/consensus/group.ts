@@ -5,6 +5,7 @@
  * Imports: ports, std, replica, wire's interfaces.
  * Read next: run.ts (a whole run of a seed), checks.ts (judged after every event), faults.ts, workload.ts.
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import {
   createReplica,
   recoverReplica,
@@ -25,7 +26,6 @@ import { createSimLog, createPrng, createSimRandom, type LogLine, type Prng } fr
 import { createTrace, type Trace } from '../state-checks.ts';
 import { GroupChecks, Promises } from './checks.ts';
 import type { GroupNode, GroupProcess, GroupState, RunningNode } from './rules.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
 import type { Knobs } from './knobs.ts';
 import { PlainNetwork } from './network.ts';
 

@@ -4,10 +4,10 @@
  * Owns: messages under way, and cuts between nodes. Imports: std, wire's interfaces.
  * Read next: plain-stream.ts (snapshots travel in order), group.ts (the nodes).
  */
+import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Peers, PeerState, ByteStream } from '#src/base/ports/transport.ts';
-import { PING_INTERVAL_MS } from '#src/consensus/wire/peer-link.ts';
+import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
 import type { NodeClock, World } from '../clock.ts';
 import type { Prng } from '../random.ts';
 import type { Trace } from '../state-checks.ts';

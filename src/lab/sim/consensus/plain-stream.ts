@@ -1,6 +1,6 @@
 /** A byte stream between simulated processes. */
 import { Fault } from '#src/base/fault.ts';
-import type { ByteStream } from '#src/base/ports/transport.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
 
 /** The limit for data that the other side has not yet read, as in ports/transport.ts. */
 const windowBytes = 256 * 1024;

@@ -2,7 +2,8 @@
  * Clients that watch, and the six promises of a watch: ordered, unique, atomic, reliable,
  * resumable, bookmarkable; through compaction, installed snapshots and the death of the node that served it.
  */
-import type { StoreEvent, Transaction, StoreWatch } from '#src/base/store/command.ts';
+import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
+import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { readText, type Client } from './clients.ts';

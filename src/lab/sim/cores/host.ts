@@ -5,8 +5,9 @@
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
-import type { Transaction, TransactionResult, Freshness, StoreView } from '#src/base/store/command.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { Freshness, StoreView } from '#src/base/store/view.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';

@@ -3,10 +3,11 @@
  * judged by the same checks as each of its clusters.
  * Read next: run.ts (a run of a seed).
  */
+import type { Peers } from '#src/base/ports/peers.ts';
 import { ClusterMember } from '#src/federation/cluster-member.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { addressOf, type Member } from '#src/federation/member.ts';
-import { FEDERATION_TIMES, replicaSettings, type Bond } from '#src/federation/own-records.ts';
+import type { Bond } from '#src/federation/own-records.ts';
 import { GroupChecks } from '../consensus/checks.ts';
 import { SimGroup } from '../consensus/group.ts';
 import type { GroupNode, GroupState, RunningNode } from '../consensus/rules.ts';
@@ -17,7 +18,7 @@ import { HostedStage, type SimHost } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
 import { createTrace, type Trace } from '../state-checks.ts';
-import type { Peers } from '#src/base/ports/transport.ts';
+import { FEDERATION_TIMES, replicaSettings } from '#src/federation/settings.ts';
 
 const NODES = 3;
 /** The links between clusters are slow. */

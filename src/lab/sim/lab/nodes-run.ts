@@ -3,6 +3,7 @@
  * tier of nodes checks after every event is checked here, too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
+import type { Policies } from '#src/base/ports/policies.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
 import type { Ending, Outcome, Run } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
@@ -20,7 +21,6 @@ import { createTrace } from '../state-checks.ts';
 import { ApiLoad, type ApiHost } from './api-load.ts';
 import { OF_PROCESSES } from './faults.ts';
 import { ownCode } from './recorder.ts';
-import type { Policies } from '#src/base/ports/plugins.ts';
 import type { World } from '../clock.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';

@@ -5,7 +5,7 @@
  *   - once all wanted replicas answer, there are never fewer, until the next fault or the next scaling; sites that return change nothing
  *   - a placement that was decided stays until its object goes, and the ordinals that it has given stay with their clusters
  */
-import { PLACEMENTS, OBJECTS, recordsIn } from '#src/federation/own-records.ts';
+import { OBJECTS, PLACEMENTS, recordsIn } from '#src/federation/shared-records.ts';
 import type { PlacementRecord, ObjectRecord } from '#src/federation/workloads/records.ts';
 import type { Violation } from '../history.ts';
 import { sharedKeyOf, WORKLOADS, type Shop, type Workload } from './shop.ts';

@@ -4,9 +4,9 @@
  * Owns: the changes that were acknowledged.
  */
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { OBJECTS } from '#src/federation/own-records.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { OBJECTS } from '#src/federation/shared-records.ts';
 import type { ObjectRecord } from '#src/federation/workloads/records.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { ApiClient } from '../http.ts';
 import { newestView } from '../node.ts';
 import { Rounds } from '../engine.ts';

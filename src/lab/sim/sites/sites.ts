@@ -5,14 +5,14 @@
  * Read next: shop.ts (what runs in all of them), run.ts (a run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { FederationTimes } from '#src/federation/own-records.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
+import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
 import type { NodeTimes } from '#src/node/config.ts';
-import { versionOf } from '#src/node/options.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { StoreView, Condition, Operation } from '#src/base/store/command.ts';
+import type { Condition, Operation } from '#src/base/store/command.ts';
 import { ApiClient } from '../http.ts';
 import type { World } from '../clock.ts';
 import { createGround, createSimCluster, type SimCluster, type SimGround } from '../cluster.ts';
@@ -24,6 +24,7 @@ import type { Violation } from '../history.ts';
 import { createSimLog, createPrng, createSimRandom, type Prng } from '../random.ts';
 import { apiPort, type SimNode } from '../node.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
+import { versionOf } from '#src/node/version.ts';
 import { beginNodeFault } from '../faults.ts';
 
 const FEDERATION_PATH = '/cluster/v1/federation';

@@ -1,8 +1,6 @@
 /** The kinds of Gateway API as its definitions give them, defaults filled in. Read next: gateway.ts. */
-import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
-import type { Services } from '../pools.ts';
+import type { LabelSelector } from '#src/api/objects/reference.ts';
 
 export const GROUP = 'gateway.networking.k8s.io';
 /** The name of the GatewayClass that every cluster starts with. */
@@ -217,89 +215,4 @@ export const nameOf = (route: AnyRoute): string => `${route.kind} ${keyOf(route)
 export function byAge(a: KubeObject, b: KubeObject): number {
   const [one, other] = [a, b].map((object) => `${object.metadata?.creationTimestamp ?? ''} ${keyOf(object)}`);
   return one === other ? 0 : (one ?? '') < (other ?? '') ? -1 : 1;
-}
-
-// Host names of listeners and routes: `shop.example`, `*.example` for any number of labels, '' for all.
-
-/** Returns the hosts that both patterns cover; undefined if there are none. */
-export function commonHost(a: string, b: string): string | undefined {
-  if (a === b || b === '') return a;
-  if (a === '') return b;
-  if (isWithin(a, b)) return a;
-  return isWithin(b, a) ? b : undefined;
-}
-
-/** Whether the wildcard `outer` covers all hosts of `inner`. */
-function isWithin(inner: string, outer: string): boolean {
-  if (!outer.startsWith('*.')) return false;
-  const name = inner.startsWith('*.') ? inner.slice(1) : inner;
-  const suffix = outer.slice(1);
-  return name.endsWith(suffix) && (inner.startsWith('*.') || name.length > suffix.length);
-}
-
-// The input for the table of Gateways, and the forms of what is reported about its parts.
-
-export interface GatewayFacts extends Services {
-  /** The Gateways whose class belongs to this controller. */
-  gateways: readonly Gateway[];
-  httpRoutes: readonly HttpRoute[];
-  grpcRoutes: readonly GrpcRoute[];
-  tlsRoutes: readonly TlsRoute[];
-  /** Absent where their definitions are. */
-  listenerSets?: readonly ListenerSet[];
-  tcpRoutes?: readonly TcpRoute[];
-  udpRoutes?: readonly UdpRoute[];
-  grants: readonly ReferenceGrant[];
-  policies: readonly BackendTlsPolicy[];
-  namespaceLabels: (namespace: string) => Record<string, string> | undefined;
-  secret: (namespace: string, name: string) => Secret | undefined;
-  /** Why the newest certificate in a Secret cannot be used; `secret` then has the last one that could. */
-  spoiled?: (namespace: string, name: string) => string | undefined;
-  configMap: (namespace: string, name: string) => ConfigMap | undefined;
-  placeOf: (gateway: Gateway) => Place;
-}
-
-/** Where the proxies take the clients of a Gateway. */
-export interface Place {
-  /** Gateways without an address of their own share the ports of the nodes, and are told apart by host. */
-  isShared: boolean;
-  /** Returns the port of the proxies for a port that clients use; undefined if it is not known yet. */
-  proxyPort: (port: number, protocol?: 'UDP') => number | undefined;
-  /** Returns the reason why no proxy could open a port. */
-  problemOf: (proxyPort: number) => string | undefined;
-}
-
-/** Why something is not as it was asked for: the reason and the message for a condition. */
-export interface Refusal {
-  reason: string;
-  message: string;
-}
-
-// ReferenceGrants: which objects may refer to objects in another namespace. Pure.
-
-export interface Referent {
-  group: string;
-  kind: string;
-  namespace: string;
-}
-
-/** Whether `from` may refer to `to`. The namespace of `to` decides, by its ReferenceGrants. */
-export type Grants = (from: Referent, to: Referent & { name: string }) => boolean;
-
-export function grantsOf(grants: readonly ReferenceGrant[]): Grants {
-  const byNamespace = Map.groupBy(grants, ({ metadata }) => metadata.namespace ?? '');
-  return (from, to) =>
-    from.namespace === to.namespace ||
-    (byNamespace.get(to.namespace) ?? []).some(
-      ({ spec }) =>
-        spec.from.some(
-          (one) => one.group === from.group && one.kind === from.kind && one.namespace === from.namespace,
-        ) &&
-        spec.to.some(
-          (one) =>
-            one.group === to.group &&
-            one.kind === to.kind &&
-            (one.name === undefined || one.name === '' || one.name === to.name),
-        ),
-    );
 }

@@ -1,21 +1,21 @@
 /** Builds the status of Gateways, routes and policies. Pure. */
+import type { PolicyState } from './backend-tls-policies.ts';
+import type { Refusal } from './facts.ts';
 import {
-  CONTROLLER,
-  GROUP,
-  keyOf,
-  type Refusal,
   type AnyRoute,
   type BackendTlsPolicy,
+  type Condition,
+  CONTROLLER,
   type Gateway,
   type GatewayAddress,
   type GatewayClass,
+  GROUP,
+  keyOf,
   type ListenerSet,
   type ListenerStatus,
   type RouteStatusEntry,
-  type Condition,
 } from './objects.ts';
 import { closedBy, isServed, proxyPortFor, type ListenerState } from './listeners.ts';
-import type { PolicyState } from './backends.ts';
 import type { GatewayState, RouteState, SetState } from './table.ts';
 import { findCondition } from '#src/api/object.ts';
 

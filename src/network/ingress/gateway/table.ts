@@ -4,29 +4,13 @@
  */
 import { nothingHeld, sorted, tableIn, type Held, type Kind } from '../parts.ts';
 import type { Listener, Table } from '../route.ts';
-import {
-  attach,
-  isServed,
-  listenersOf,
-  opensTls,
-  proxyPortFor,
-  setsOf,
-  strangersOf,
-  type Attachment,
-  type ListenerState,
-} from './listeners.ts';
-import { createBackends, policiesOf, type PolicyState } from './backends.ts';
-import {
-  grantsOf,
-  byAge,
-  keyOf,
-  nameOf,
-  type GatewayFacts,
-  type Refusal,
-  type AnyRoute,
-  type Gateway,
-  type ListenerSet,
-} from './objects.ts';
+import { attach, type Attachment } from './attach.ts';
+import { policiesOf, type PolicyState } from './backend-tls-policies.ts';
+import type { GatewayFacts, Refusal } from './facts.ts';
+import { grantsOf } from './grants.ts';
+import { isServed, listenersOf, type ListenerState, opensTls, proxyPortFor, setsOf, strangersOf } from './listeners.ts';
+import { createBackends } from './backends.ts';
+import { type AnyRoute, byAge, type Gateway, keyOf, type ListenerSet, nameOf } from './objects.ts';
 import { rankOf, rulesOf, type Draft, type Ruled } from './rules.ts';
 
 export interface GatewayState {

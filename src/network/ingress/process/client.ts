@@ -2,33 +2,22 @@
  * A client's HTTP/1 connection: it serves one request after the other, and reads each head once.
  * Read next: body.ts (how answers are written), asker.ts.
  */
-import { type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import {
   hasBareBreak,
-  isRefusal,
-  RequestReader,
   HeadFields,
+  isRefusal,
   type Refusal,
   type RequestHead,
+  RequestReader,
 } from '#src/network/ingress/head.ts';
-import {
-  type Forwarders,
-  type ReadOrigin,
-  pace,
-  field,
-  readAccepted,
-  Roster,
-  type Answer,
-  type Asker,
-  type Exchange,
-  type Handle,
-  type Memo,
-  type Origin,
-  type Member,
-} from './asker.ts';
-import { Body, Outbox } from './body.ts';
-import type { TLSSocket } from 'node:tls';
-import type { Http2 } from './http2.ts';
+import { type Answer, type Asker, type Exchange, field, type Handle, type Memo, type Origin } from './asker.ts';
+import { Body } from './body.ts';
+import type { ReadOrigin } from './forwarded.ts';
+import { Outbox } from './outbox.ts';
+import { pace } from './pod-link.ts';
+import { readAccepted } from './read-buffer.ts';
+import type { Member } from './roster.ts';
 
 export const HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
@@ -54,7 +43,7 @@ export interface ClientOptions {
   onHttp2: (socket: Socket, bytes: Buffer) => void;
 }
 
-class Client implements Asker, Member {
+export class Client implements Asker, Member {
   position = 0;
   origin: Origin;
   readonly memo: Memo = {};
@@ -352,67 +341,3 @@ const REASONS: Readonly<Record<number, string>> = {
   503: 'Service Unavailable',
   504: 'Gateway Timeout',
 };
-
-export interface Clients {
-  /** `bytes` were read from the connection already. */
-  welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
-  /** Called every second. */
-  check(nowMs: number): void;
-  /** Closes the connections of one port, or all, after the requests that are under way. */
-  finish(door?: number): void;
-  readonly isBusy: boolean;
-  readonly size: number;
-}
-
-/** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
-export function createClients(handle: Handle, forwarders: Forwarders): Clients {
-  const clients = new Roster<Client>();
-  let http2: Http2 | undefined;
-
-  function welcome(socket: Socket, origin: Origin, bytes?: Buffer): void {
-    if ((socket as TLSSocket).alpnProtocol === 'h2') {
-      void welcomeHttp2(socket, origin);
-      return;
-    }
-    const client = new Client(socket, {
-      ...{ handle, origin, isNew: bytes === undefined, readOrigin: forwarders.readerFor(origin) },
-      onHttp2(same, read) {
-        clients.delete(client);
-        void welcomeHttp2(same, origin, read);
-      },
-    });
-    clients.add(client);
-    socket.once('close', () => clients.delete(client));
-    if (bytes === undefined) return;
-    client.take(bytes);
-    socket.resume();
-  }
-
-  /** Node's HTTP/2 module is loaded for the first client that needs it. */
-  async function welcomeHttp2(socket: Socket, origin: Origin, bytes?: Buffer): Promise<void> {
-    socket.on('error', () => socket.destroy());
-    http2 ??= (await import('./http2.ts')).createHttp2(handle, forwarders);
-    http2.welcome(socket, origin, bytes);
-  }
-
-  return {
-    welcome,
-    check(nowMs) {
-      clients.each((client) => client.check(nowMs));
-    },
-    finish(door) {
-      clients.each((client) => {
-        if (door === undefined || client.origin.door === door) client.finish();
-      });
-      http2?.finish(door);
-    },
-    get isBusy() {
-      let isBusy = http2?.isBusy === true;
-      clients.each((client) => (isBusy ||= client.isBusy));
-      return isBusy;
-    },
-    get size() {
-      return clients.size + (http2?.size ?? 0);
-    },
-  };
-}

@@ -3,12 +3,14 @@
  * They get every change of the table, ask here about limits that hold for all of them together, and report what they count.
  * Read next: helper.ts (the other side).
  */
-import { fork, type ChildProcess } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
-import type { FromProxy, ProxySettings } from '#src/network/ingress/announce.ts';
-import { wholeChange, type Change, type Held } from '#src/network/ingress/parts.ts';
+import type { FromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
+import { type Change, type Held, wholeChange } from '#src/network/ingress/parts.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
-import type { OpenDoor, Ports } from './doors.ts';
+import type { OpenDoor, Ports } from './listen.ts';
+import { summed } from './metric-sums.ts';
+import type { Rates } from './rate-limits.ts';
 
 /** The time after which a worker that died is started again. */
 const RESTART_MS = 1000;
@@ -190,91 +192,6 @@ export function createCrew(options: {
     end() {
       isOver = true;
       for (const { child } of helpers) if (child.connected) child.disconnect();
-    },
-  };
-}
-
-/** Sums up metrics in Prometheus' text format that several workers have counted. Pure. */
-
-interface Family {
-  /** The lines with its help and type. */
-  head: string[];
-  series: Map<string, number>;
-}
-
-/** Every series of the result is the sum of those with the same name and labels. Gauges of processes that have ended do not count. */
-export function summed(texts: readonly string[], { withGauges = true } = {}): string {
-  const families = new Map<string, Family>();
-  for (const text of texts) {
-    let family: Family | undefined;
-    for (const line of text.split('\n')) {
-      if (line === '') continue;
-      const [, what, name = ''] = /^# (HELP|TYPE) (\S+)/.exec(line) ?? [];
-      if (what === undefined) {
-        const at = line.lastIndexOf(' ');
-        const series = line.slice(0, at);
-        family?.series.set(series, (family.series.get(series) ?? 0) + Number(line.slice(at + 1)));
-        continue;
-      }
-      family = families.get(name) ?? { head: [], series: new Map() };
-      families.set(name, family);
-      if (!family.head.includes(line)) family.head.push(line);
-    }
-  }
-  return [...families.values()]
-    .filter(({ head }) => withGauges || !head.some((line) => line.endsWith(' gauge')))
-    .flatMap(({ head, series }) => [...head, ...[...series].map(([name, value]) => `${name} ${value}`)])
-    .map((line) => `${line}\n`)
-    .join('');
-}
-
-/** The most clients that are remembered; the one that was silent longest is forgotten first. */
-const CLIENTS_MAX = 50_000;
-
-interface Bucket {
-  spent: number;
-  atMs: number;
-}
-
-/** Where several workers share the limits, the answer comes later. */
-export interface Rates {
-  mayPass(limits: Limits, client: string): boolean | Promise<boolean>;
-  /** Counts a request that is under way. Returns whether the limit allows it. */
-  enter(limits: Limits, client: string): boolean | Promise<boolean>;
-  leave(client: string): void;
-}
-
-/** Limits how often a client may send requests: each has a token bucket, which allows a burst and refills with time. */
-export function createRates(nowMs: () => number): Rates {
-  const buckets = new Map<string, Bucket>();
-  const under = new Map<string, number>();
-
-  function spend(key: string, perMs: number, burst: number): boolean {
-    const now = nowMs();
-    const known = buckets.get(key) ?? { spent: 0, atMs: now };
-    const spent = Math.max(0, known.spent - (now - known.atMs) * perMs);
-    const mayPass = spent + 1 <= burst;
-    buckets.delete(key);
-    buckets.set(key, { spent: mayPass ? spent + 1 : spent, atMs: now });
-    if (buckets.size > CLIENTS_MAX) buckets.delete(buckets.keys().next().value ?? '');
-    return mayPass;
-  }
-
-  return {
-    mayPass({ perSecond, perMinute, burstMultiplier }, client) {
-      if (perSecond !== undefined && !spend(`s ${client}`, perSecond / 1000, perSecond * burstMultiplier)) return false;
-      return perMinute === undefined || spend(`m ${client}`, perMinute / 60_000, perMinute * burstMultiplier);
-    },
-    enter({ connections }, client) {
-      const now = (under.get(client) ?? 0) + 1;
-      if (connections !== undefined && now > connections) return false;
-      under.set(client, now);
-      return true;
-    },
-    leave(client) {
-      const now = (under.get(client) ?? 1) - 1;
-      if (now > 0) under.set(client, now);
-      else under.delete(client);
     },
   };
 }

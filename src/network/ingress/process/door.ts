@@ -3,17 +3,19 @@
  * connection is forwarded unopened if a listener asks for that.
  */
 import { constants } from 'node:crypto';
-import { createServer, type BlockList, type Server, type Socket, isIPv6, isIP } from 'node:net';
+import { type BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import {
   createServer as createSecureServer,
   type SecureContext,
   type Server as SecureServer,
   type TLSSocket,
 } from 'node:tls';
-import type { Origin } from './asker.ts';
 import type { ClientTrust } from '#src/network/ingress/route.ts';
+import type { Origin } from './asker.ts';
 import type { Endpoint } from './balance.ts';
-import { knownClient, type Ready } from './client-certificates.ts';
+import type { Ready } from './certificates.ts';
+import { knownClient } from './client-certificates.ts';
+import { readOpening } from './opening.ts';
 
 const CONNECTIONS_MAX = 20_000;
 const HANDSHAKE_MS_MAX = 10_000;
@@ -179,185 +181,3 @@ export class Door {
 
 const keyOf = ({ remoteAddress, remotePort, localPort }: Socket): string =>
   `${remoteAddress} ${remotePort} ${localPort}`;
-
-/** Reads the first bytes of a connection: the PROXY header, which names the client, and the server name of a TLS handshake. */
-
-/** The limit for both together: a ClientHello fits into one TLS record. */
-const BYTES_MAX = 20_000;
-const MS_MAX = 30_000;
-
-interface Opening {
-  client: Proxied['client'];
-  /** Undefined if the server name was not asked for. */
-  serverName: string | undefined;
-  /** The bytes after the PROXY header. */
-  bytes: Buffer;
-}
-
-/** Calls `done` at most once, with the socket paused. A connection with an invalid opening is closed. */
-function readOpening(
-  socket: Socket,
-  wanted: { proxied: boolean; serverName: boolean },
-  done: (opening: Opening) => void,
-): void {
-  let bytes: Buffer = Buffer.alloc(0);
-  const late = setTimeout(() => socket.destroy(), MS_MAX);
-  const stop = (): void => {
-    clearTimeout(late);
-    for (const [event, listener] of listeners) socket.off(event, listener);
-  };
-  const take = (chunk: Buffer): void => {
-    bytes = bytes.length === 0 ? chunk : Buffer.concat([bytes, chunk]);
-    const opening = openingOf(bytes, wanted);
-    if (opening === 'more' && bytes.length < BYTES_MAX) return;
-    stop();
-    if (typeof opening === 'string') socket.destroy();
-    else {
-      socket.pause();
-      done(opening);
-    }
-  };
-  const close = (): void => {
-    stop();
-    socket.destroy();
-  };
-  const listeners: [string, (chunk: Buffer) => void][] = [
-    ['data', take],
-    ['end', close],
-    ['close', close],
-  ];
-  for (const [event, listener] of listeners) socket.on(event, listener);
-}
-
-function openingOf(bytes: Buffer, wanted: { proxied: boolean; serverName: boolean }): Opening | 'more' | 'broken' {
-  const proxied = wanted.proxied ? readProxied(bytes) : 'none';
-  if (proxied === 'more' || proxied === 'broken') return proxied;
-  const client = proxied === 'none' ? undefined : proxied.client;
-  const rest = proxied === 'none' ? bytes : bytes.subarray(proxied.end);
-  if (!wanted.serverName) return { client, serverName: undefined, bytes: rest };
-  const hello = rest.length === 0 ? 'more' : serverNameOf(rest);
-  return typeof hello === 'string' ? hello : { client, serverName: hello.name, bytes: rest };
-}
-
-/** The server name in the first message of a TLS client (RFC 8446 §4.1.2, RFC 6066 §3), read without opening the connection. Pure. */
-
-const HANDSHAKE_RECORD = 22;
-const CLIENT_HELLO = 1;
-const SERVER_NAME = 0;
-const RECORD_HEAD_BYTES = 5;
-const HELLO_HEAD_BYTES = 4;
-/** The length of version and random. */
-const FIXED_BYTES = 34;
-
-/** Returns the server name, or '' if the client sends none; 'more' if bytes are still missing. */
-function serverNameOf(bytes: Buffer): { name: string } | 'more' | 'broken' {
-  const hello = helloOf(bytes);
-  if (typeof hello === 'string') return hello;
-  try {
-    return { name: nameIn(hello) };
-  } catch {
-    return 'broken'; // A length field points past the end of the message.
-  }
-}
-
-/** Joins the message, which may come in several records. */
-function helloOf(bytes: Buffer): Buffer | 'more' | 'broken' {
-  const parts: Buffer[] = [];
-  let gathered = 0;
-  for (let at = 0; ;) {
-    if (bytes.length > at && bytes[at] !== HANDSHAKE_RECORD) return 'broken';
-    if (bytes.length < at + RECORD_HEAD_BYTES) return 'more';
-    const end = at + RECORD_HEAD_BYTES + bytes.readUInt16BE(at + 3);
-    const part = bytes.subarray(at + RECORD_HEAD_BYTES, end);
-    parts.push(part);
-    gathered += part.length;
-    const all = parts.length === 1 ? part : Buffer.concat(parts, gathered);
-    if (all.length > 0 && all[0] !== CLIENT_HELLO) return 'broken';
-    if (all.length >= HELLO_HEAD_BYTES) {
-      const length = HELLO_HEAD_BYTES + all.readUIntBE(1, 3);
-      if (all.length >= length) return all.subarray(HELLO_HEAD_BYTES, length);
-    }
-    if (bytes.length < end) return 'more';
-    if (end === at + RECORD_HEAD_BYTES) return 'broken';
-    at = end;
-  }
-}
-
-function nameIn(hello: Buffer): string {
-  let at = FIXED_BYTES;
-  at += 1 + hello.readUInt8(at); // Skips the session id.
-  at += 2 + hello.readUInt16BE(at); // Skips the cipher suites.
-  at += 1 + hello.readUInt8(at); // Skips the compression methods.
-  if (at >= hello.length) return '';
-  const end = at + 2 + hello.readUInt16BE(at);
-  for (at += 2; at < end;) {
-    const [type, length] = [hello.readUInt16BE(at), hello.readUInt16BE(at + 2)];
-    at += 4;
-    // The extension is a list with one name: the list's length, the type of the name, the length of the name, and the name.
-    if (type === SERVER_NAME)
-      return hello.toString('latin1', at + 5, at + 5 + hello.readUInt16BE(at + 3)).toLowerCase();
-    at += length;
-  }
-  return '';
-}
-
-/** Reads the PROXY protocol, versions 1 and 2, with which a load balancer names the client at the start of a connection. Pure. */
-
-interface Proxied {
-  /** Undefined if the load balancer connects on its own behalf, as for a health check. */
-  client: { address: string; port: number } | undefined;
-  /** The index of the first byte after the header. */
-  end: number;
-}
-
-const V1_START = Buffer.from('PROXY ');
-const V1_BYTES_MAX = 107;
-const V2_START = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
-const V2_HEAD_BYTES = 16;
-const [IPV4_TCP, IPV6_TCP] = [0x11, 0x21];
-
-/** 'none' if the connection begins with something else; 'more' if more bytes are needed to tell. */
-export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken' {
-  for (const [start, read] of [
-    [V1_START, readText],
-    [V2_START, readBinary],
-  ] as const) {
-    const length = Math.min(start.length, bytes.length);
-    if (start.compare(bytes, 0, length, 0, length) !== 0) continue;
-    return length < start.length ? 'more' : read(bytes);
-  }
-  return 'none';
-}
-
-function readText(bytes: Buffer): Proxied | 'more' | 'broken' {
-  const end = bytes.subarray(0, V1_BYTES_MAX).indexOf('\r\n');
-  if (end < 0) return bytes.length < V1_BYTES_MAX ? 'more' : 'broken';
-  const [, family, address = '', , , port, ...rest] = bytes.toString('latin1', 0, end).split(' ');
-  if (family === 'UNKNOWN') return { client: undefined, end: end + 2 };
-  const isRight = (family === 'TCP4' && isIP(address) === 4) || (family === 'TCP6' && isIP(address) === 6);
-  if (!isRight || rest.length > 0 || !isPort(port)) return 'broken';
-  return { client: { address, port: Number(port) }, end: end + 2 };
-}
-
-const isPort = (text: string | undefined): boolean => /^\d{1,5}$/.test(text ?? '') && Number(text) < 65_536;
-
-function readBinary(bytes: Buffer): Proxied | 'more' | 'broken' {
-  if (bytes.length < V2_HEAD_BYTES) return 'more';
-  const [command, family, length] = [bytes[12] ?? 0, bytes[13], bytes.readUInt16BE(14)];
-  if (command >> 4 !== 2 || (command & 15) > 1) return 'broken';
-  const end = V2_HEAD_BYTES + length;
-  if (bytes.length < end) return 'more';
-  const isLocal = (command & 15) === 0;
-  if (isLocal || (family !== IPV4_TCP && family !== IPV6_TCP)) return { client: undefined, end };
-  const size = family === IPV4_TCP ? 4 : 16;
-  if (length < 2 * size + 4) return 'broken';
-  const from = bytes.subarray(V2_HEAD_BYTES, V2_HEAD_BYTES + size);
-  const address = size === 4 ? from.join('.') : ipv6Of(from);
-  return { client: { address, port: bytes.readUInt16BE(V2_HEAD_BYTES + 2 * size + 2) }, end };
-}
-
-/** Returns the address in the usual short form, so that it equals addresses from other sources. */
-function ipv6Of(bytes: Buffer): string {
-  const groups = Array.from({ length: 8 }, (_, i) => bytes.readUInt16BE(i * 2).toString(16)).join(':');
-  return new URL(`http://[${groups}]`).hostname.slice(1, -1);
-}

@@ -2,26 +2,19 @@
  * Forwards one request to a Pod, and the answer back. Bodies go from socket to socket: the slower side stops the other one.
  * A request is sent again only if no Pod can have acted on it, or if it has the same effect however often it is sent.
  */
-import { HeadFields, changedFields, type Field } from '#src/network/ingress/head.ts';
+import { type Field, HeadFields } from '#src/network/ingress/head.ts';
+import { changedFields } from '#src/network/ingress/header-changes.ts';
 import type { Retry, Route } from '#src/network/ingress/route.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { answerWith, withStrictTransport } from './answers.ts';
-import {
-  pace,
-  TICK_MS,
-  type Answer,
-  type Asker,
-  type Exchange,
-  type Request,
-  type Caller,
-  type Link,
-  type PodRequest,
-  type Member,
-  type Roster,
-} from './asker.ts';
+import { answerWith } from './answers.ts';
+import type { Answer, Asker, Exchange, Request } from './asker.ts';
 import { cookieOf, type Balancer, type Choice } from './balance.ts';
+import type { Copies, Copy } from './mirrored-requests.ts';
+import { type Caller, type Link, pace, type PodRequest, TICK_MS } from './pod-link.ts';
 import { changedRequest } from './pod-request.ts';
-import type { Pods, Copies, Copy } from './pods.ts';
+import type { Pods } from './pods.ts';
+import type { Member, Roster } from './roster.ts';
+import { withStrictTransport } from './strict-transport.ts';
 
 const CONNECT_MS_DEFAULT = 5000;
 const PAUSE_MS_DEFAULT = 60_000;

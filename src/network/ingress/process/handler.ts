@@ -9,29 +9,34 @@ import type { Asked, Pattern } from '#src/network/ingress/match.ts';
 import { createPlaces, type Place, type Places } from '#src/network/ingress/places.ts';
 import { nothingHeld, type Held } from '#src/network/ingress/parts.ts';
 import type { Listener, Route } from '#src/network/ingress/route.ts';
-import { answerWith, withStrictTransport, type Reply } from './answers.ts';
+import { answerWith, type Reply } from './answers.ts';
 import {
-  memoFor,
-  valueOf,
-  Roster,
   type Asker,
   type Exchange,
   type Handle,
   type Memo,
+  memoFor,
   type Origin,
   type Request,
+  valueOf,
 } from './asker.ts';
 import { createBalancer, type Absences, type Endpoint } from './balance.ts';
-import { withClient, type Ready } from './client-certificates.ts';
+import type { Ready } from './certificates.ts';
+import { withClient } from './client-certificates.ts';
 import { Paged } from './error-pages.ts';
+import { createExternalLogin } from './external-login.ts';
 import { Forward, type Ground, type Order, type Outcome } from './forward.ts';
-import { createGate, isReply, createExternalLogin, type Verdict } from './gate.ts';
-import type { Ports } from './doors.ts';
+import { createGate, isReply } from './gate.ts';
+import type { Ports } from './listen.ts';
 import { createLogins } from './logins.ts';
+import { createCopies } from './mirrored-requests.ts';
 import { createPassage, type Passed } from './passthrough.ts';
 import { podRequestFor } from './pod-request.ts';
-import { type Pods, createCopies } from './pods.ts';
-import type { Rates } from './crew.ts';
+import type { Pods } from './pods.ts';
+import type { Rates } from './rate-limits.ts';
+import { Roster } from './roster.ts';
+import { withStrictTransport } from './strict-transport.ts';
+import type { Verdict } from './verdict.ts';
 import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;

@@ -1,9 +1,11 @@
 /** A further worker of a proxy: it gets the ports from the first one, and asks it about limits. Read next: crew.ts, serving.ts. */
 import type { Server } from 'node:net';
 import type { Limits } from '#src/network/ingress/route.ts';
-import type { FromHelper, ToHelper, Rates } from './crew.ts';
+import type { FromHelper, ToHelper } from './crew.ts';
 import { Door, type DoorOptions } from './door.ts';
-import type { Doors, Ports } from './doors.ts';
+import type { Doors } from './doors.ts';
+import type { Ports } from './listen.ts';
+import type { Rates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
 
 const METRICS_EVERY_TICKS = 5;

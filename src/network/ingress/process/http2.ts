@@ -9,17 +9,9 @@ import {
 import type { Socket } from 'node:net';
 import { isRefusal, parseRequest, HeadFields, type Field } from '#src/network/ingress/head.ts';
 import { answerWith, fieldsOf, headersOf } from './answers.ts';
-import {
-  pace,
-  type Answer,
-  type Asker,
-  type Exchange,
-  type Handle,
-  type Memo,
-  type Origin,
-  type Forwarders,
-  type ReadOrigin,
-} from './asker.ts';
+import type { Answer, Asker, Exchange, Handle, Memo, Origin } from './asker.ts';
+import type { Forwarders, ReadOrigin } from './forwarded.ts';
+import { pace } from './pod-link.ts';
 
 const CONTINUE = 100;
 const NO_FIELDS = new HeadFields([]);

@@ -8,7 +8,7 @@ import type { Places } from '#src/network/ingress/places.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 import type { Origin } from './asker.ts';
 import type { Balancer } from './balance.ts';
-import type { Ready } from './client-certificates.ts';
+import type { Ready } from './certificates.ts';
 import type { Outcome } from './forward.ts';
 
 const TRIES_MAX = 3;

@@ -1,8 +1,11 @@
 /** Builds the request for the Pod: path, host and fields, with all changes that the route asks for. */
-import { isAboutConnection, changedFields, HeadFields, type Field } from '#src/network/ingress/head.ts';
-import { changedPath, encodedPath, readPath, type Pattern } from '#src/network/ingress/match.ts';
+import { type Field, HeadFields, isAboutConnection } from '#src/network/ingress/head.ts';
+import { changedFields } from '#src/network/ingress/header-changes.ts';
+import type { Pattern } from '#src/network/ingress/match.ts';
+import { changedPath, encodedPath, readPath } from '#src/network/ingress/path.ts';
 import { isWholeUrl, type Handling, type HeaderChange } from '#src/network/ingress/route.ts';
-import { field, type Memo, type Origin, type Request, type PodRequest } from './asker.ts';
+import { field, type Memo, type Origin, type Request } from './asker.ts';
+import type { PodRequest } from './pod-link.ts';
 
 /** Only the proxy may set these fields. Some name another path, with which a client could get past the rules. */
 const OURS = new Set([

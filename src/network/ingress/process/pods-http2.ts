@@ -6,8 +6,8 @@ import { messageOf } from '#src/base/fault.ts';
 import { HeadFields, type Field } from '#src/network/ingress/head.ts';
 import type { Endpoint } from './balance.ts';
 import { fieldsOf, headersOf } from './answers.ts';
-import type { Caller, Link, PodRequest } from './asker.ts';
-import type { PodTls } from './client-certificates.ts';
+import type { Caller, Link, PodRequest } from './pod-link.ts';
+import type { PodTls } from './pod-tls.ts';
 
 /** The most requests at once on a session; the Pod may allow fewer. */
 const STREAMS_MAX = 100;

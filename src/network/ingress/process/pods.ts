@@ -1,13 +1,15 @@
 /** HTTP/1 connections to Pods: each serves one request at a time, and is kept for the next one. Read next: pods-http2.ts. */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { isRefusal, parseResponse, HeadFields, type Refusal } from '#src/network/ingress/head.ts';
+import { HeadFields, isRefusal, parseResponse, type Refusal } from '#src/network/ingress/head.ts';
 import type { Pool } from '#src/network/ingress/route.ts';
-import { pace, readingTo, type Answer, type Caller, type Link, type PodRequest } from './asker.ts';
-import type { Endpoint, Balancer } from './balance.ts';
+import type { Answer } from './asker.ts';
+import type { Endpoint } from './balance.ts';
 import { Body, LAST_CHUNK, writeSlice } from './body.ts';
+import { type Caller, type Link, pace, type PodRequest } from './pod-link.ts';
+import { type PodTls, podTlsOf } from './pod-tls.ts';
 import type { Sessions } from './pods-http2.ts';
-import { podTlsOf, type PodTls } from './client-certificates.ts';
+import { readingTo } from './read-buffer.ts';
 
 /** Many servers close a connection after 5 s of silence, possibly while the next request is on its way, so the proxy closes it earlier. */
 const IDLE_MS_MAX = 4000;
@@ -263,87 +265,4 @@ export class Pods {
       else this.#idle.set(key, kept);
     }
   }
-}
-
-export interface Copy {
-  write(slice: Buffer): void;
-  end(): void;
-  /** Aborts the copy, since the request itself was not sent completely. */
-  drop(): void;
-}
-
-export interface Copies {
-  /** Returns undefined if the pool has no Pod, or if too many copies are under way. */
-  send(balancer: Balancer, pool: string, request: PodRequest): Copy | undefined;
-  /** Called every second. */
-  check(nowMs: number): void;
-}
-
-export function createCopies(pods: Pods): Copies {
-  const under = new Map<Copy, number>();
-
-  return {
-    send(balancer, pool, request) {
-      const target = under.size < COPIES_MAX ? balancer.any(pool) : undefined;
-      if (target === undefined) return undefined;
-      let link: Link | undefined;
-      try {
-        link = pods.take(target.endpoint, target.pool, request.host, true);
-      } catch {
-        return undefined; // The pool cannot be reached. Requests to the pool itself report that.
-      }
-      const copy = follow(link, request, () => under.delete(copy));
-      under.set(copy, performance.now());
-      return copy;
-    },
-    check(nowMs) {
-      for (const [copy, beganMs] of under) if (nowMs - beganMs > COPY_MS_MAX) copy.drop();
-    },
-  };
-}
-
-// Sends copies of requests to other Services. Their answers are dropped, and a copy never delays the request itself.
-
-const COPIES_MAX = 1000;
-
-const COPY_MS_MAX = 60_000;
-
-/** The most bytes of a body that wait for a slow Pod; beyond that the copy is aborted. */
-const WAITING_BYTES_MAX = 1024 ** 2;
-
-function follow(link: Link, request: PodRequest, over: () => void): Copy {
-  let waitingBytes = 0;
-  let isSent = request.length === 0;
-  let isOpen = true;
-  const close = (mayServe: boolean): void => {
-    if (!isOpen) return;
-    isOpen = false;
-    link.release(mayServe);
-    over();
-  };
-  const caller: Caller = {
-    method: request.method,
-    connected: () => undefined,
-    head: () => undefined,
-    informed: () => undefined,
-    slice: () => undefined,
-    pausing: () => undefined,
-    done: () => close(isSent),
-    failed: () => close(false),
-    podDrained: () => void (waitingBytes = 0),
-  };
-  link.caller = caller;
-  link.ask(request);
-  return {
-    write(slice) {
-      if (!isOpen) return;
-      waitingBytes = link.write(slice) ? 0 : waitingBytes + slice.length;
-      if (waitingBytes > WAITING_BYTES_MAX) close(false);
-    },
-    end() {
-      isSent = true;
-      if (isOpen) link.end();
-    },
-    drop: () => close(false),
-  };
 }

@@ -4,10 +4,12 @@
  * Imports: std, Node. Never: the API, the node's ports.
  * Read next: ../announce.ts (what the node tells it), serving.ts (what a worker does), crew.ts (several workers).
  */
-import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/announce.ts';
+import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';
-import { createRates, type Crew } from './crew.ts';
-import { createDoors, type Ports } from './doors.ts';
+import type { Crew } from './crew.ts';
+import { createDoors } from './doors.ts';
+import type { Ports } from './listen.ts';
+import { createRates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
 
 type Listen = Extract<ToProxy, { type: 'listen' }>;

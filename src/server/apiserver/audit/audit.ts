@@ -4,11 +4,11 @@
  * Read next: policy.ts (what is recorded).
  */
 import type { ApiError } from '#src/api/api-error.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Clock, Random, Log } from '#src/base/ports/clock.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { userInfoOf, type Identity } from '#src/client/client.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { RequestInfo } from '../request-info.ts';
 import { statusOf } from '../status.ts';

@@ -4,7 +4,6 @@
  * when a write is planned anew.
  * Owns: the order. Read next: attributes.ts (the interface of a plugin), then a file per plugin.
  */
-import type { StoreView } from '#src/base/store/command.ts';
 import type { RegistryCore } from '../core.ts';
 import {
   isPodKind,
@@ -39,6 +38,7 @@ import { classOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
 import { forbidden } from '../refusals.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { defaultIngressClass } from './default-ingress-class.ts';
 
 /**

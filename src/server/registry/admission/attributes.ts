@@ -1,6 +1,7 @@
 /** The description of a write that admission gets, and the interface of a plugin. */
 import { findKind, type Kind } from '#src/api/kinds.ts';
-import type { Condition, Operation, StoreView, Key } from '#src/base/store/command.ts';
+import type { Condition, Key, Operation } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { RegistryCore, Likeness } from '../core.ts';
 import type { NamedObject } from '../raw.ts';

@@ -13,7 +13,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { API_ADDRESS_ANNOTATION, isNodesOwnLabel, MIRROR_ANNOTATION, SERVER_LABEL } from '#src/api/well-known.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
-import type { StoreView } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { limitedNodeOf, nodeNameOf } from '../authorize.ts';
 import type { RegistryCore } from '../core.ts';

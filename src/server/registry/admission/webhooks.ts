@@ -12,7 +12,7 @@ import type {
   ValidatingWebhookConfiguration,
 } from '#src/api/objects/admission.ts';
 import { reviewVersionOf } from '#src/api/review-versions.ts';
-import { parseExactJson } from '#src/base/strict-json.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { withConversions } from '../webhook-client.ts';
 import { FinalRefusal, RefusalOfObject } from '../core.ts';

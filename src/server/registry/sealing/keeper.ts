@@ -10,16 +10,16 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import {
-  SEALED_KEY,
-  type Proposer,
   type Condition,
   type Key,
   type Operation,
+  type Proposer,
+  SEALED_KEY,
   type Transaction,
   type Value,
-  type StoreView,
 } from '#src/base/store/command.ts';
 import { messageOf } from '#src/base/fault.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import {
   FIRST_RESOURCES,
   keysIn,

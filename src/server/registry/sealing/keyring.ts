@@ -13,14 +13,8 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Random } from '#src/base/ports/clock.ts';
 import { messageOf, assert } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
-import {
-  OWN_KEY,
-  type Condition,
-  type Key,
-  type Operation,
-  type Value,
-  type StoreView,
-} from '#src/base/store/command.ts';
+import { type Condition, type Key, type Operation, OWN_KEY, type Value } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 
 export const SETTINGS = '/kontiki/sealing/settings';
 export const SEALING_KEY = '/kontiki/sealing/key/';

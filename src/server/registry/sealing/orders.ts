@@ -1,7 +1,8 @@
 /** What an operator can see and ask of the encryption (`kontiki secrets`). An order is a record of the store; the leader carries it out. */
-import type { Reader, Operation, Transaction, StoreView } from '#src/base/store/command.ts';
+import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Slices } from '#src/base/slices.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { rotation, retired, unchanged, VERSION, type KeeperOptions } from './keeper.ts';
 import {
   keysIn,

@@ -9,16 +9,8 @@
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type {
-  Proposer,
-  Reader,
-  StoreView,
-  Condition,
-  Key,
-  Operation,
-  Transaction,
-  TransactionResult,
-} from '#src/base/store/command.ts';
+import type { Condition, Key, Operation, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { createKeeper, type KeeperOptions, type SealingKeeper } from './keeper.ts';
 import {
   Keyring,

@@ -2,9 +2,10 @@
  * ID tokens of an OpenID issuer, as kube-apiserver takes them with its --oidc flags: who signed the token, for whom, and the user
  * and groups that its claims name. Source: Kubernetes 1.36 apiserver/plugin/pkg/authenticator/token/oidc.
  */
+import type { WebAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { WebAlgorithm, WebKey, WebKeys, Http } from '#src/base/ports/http.ts';
+import type { Http } from '#src/base/ports/http.ts';
 import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
 import { decodeJwt, API_AUDIENCES, type TokenJudge } from './tokens.ts';
 import { messageOf } from '#src/base/fault.ts';

@@ -2,10 +2,11 @@
  * Tokens of people who use the dashboard. A page in a browser has no certificate of its own, so a node signs what a certificate
  * said: the name and the groups. A login only opens a session, a session is accepted by the API.
  */
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock, Random } from '#src/base/ports/clock.ts';
 import { decodeJwt, encodeJwt, type Jwt, type TokenKeys } from './tokens.ts';
-import type { Proposer, Operation, StoreView } from '#src/base/store/command.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { utf8 } from '../bytes.ts';
 
 export type PersonUse = 'login' | 'session';

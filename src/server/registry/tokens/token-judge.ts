@@ -2,7 +2,7 @@
  * Decides whether a token is valid. First it checks the signature and the times, and remembers the result. Then it looks up the
  * bound objects in the local state each time, so that the deletion of one ends the token at once.
  */
-import type { StoreView } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 import { viewOf, type RegistryCore } from '../core.ts';
 import {
   lookUp,

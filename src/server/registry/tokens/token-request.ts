@@ -2,7 +2,6 @@
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import { requireOwnToken } from '../admission/node-restriction.ts';
 import { judged, type RegistryCore } from '../core.ts';
 import { admitBody, type AdmittedBody } from '../binding.ts';
@@ -21,6 +20,7 @@ import {
   type Claims,
 } from './tokens.ts';
 import type { TokenRequest } from '#src/api/endpoints.ts';
+import type { StoreView } from '#src/base/store/view.ts';
 
 export type { TokenRequest } from '#src/api/endpoints.ts';
 

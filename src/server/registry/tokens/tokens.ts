@@ -4,10 +4,10 @@
  * Owns: the claims and their rules. `TokenKeys` has the key, whose private half stays on the server nodes.
  * Imports: std, ports, api, the registry's core and keys. Never: HTTP, certificates.
  */
+import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { utf8 } from '../bytes.ts';
 import { findKind } from '#src/api/kinds.ts';
-import type { StoreView } from '#src/base/store/command.ts';
 import type { DecodedCache } from '../raw.ts';
 import { objectKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';

@@ -5,15 +5,17 @@
  */
 import { statSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pods.ts';
-import { LINE_CHARS_MAX, type ContainerRun, type Line } from '../line.ts';
-import type { History } from '../store/history.ts';
-import { createFolderWatch, createFollower, newBuffer, type Followed, type Taken, type Follower } from './follower.ts';
-import { sieveOf, type Sieve } from './leave-out.ts';
-import { createTimes } from './raw-lines.ts';
+import type { Log } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
+import type { ContainerRun } from '../line.ts';
+import type { History } from '../store/history.ts';
+import { createAskedFollower } from './engine-follower.ts';
+import { createFolderWatch, type Followed } from './folder.ts';
+import { createFollower, newBuffer, type Taken } from './follower.ts';
+import { createKnownPods, type KnownPods } from './known-pods.ts';
+import { sieveOf } from './leave-out.ts';
 
 const UNREADABLE: ExpiringProblemKind = {
   part: 'log-history',
@@ -241,136 +243,4 @@ function birthOf(path: string): number | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** The interval of the questions: each costs the engine more than a look at a file. */
-const ASK_MS = 5000;
-
-interface Position {
-  /** The time of the last line that was read, as the engine writes it. */
-  since: string;
-  /** The number of lines with exactly this time that were read. */
-  count: number;
-}
-
-/**
- * Reads the output of a container whose file this process may not read, as with Docker on a node that is not root: the node asks the engine
- * for it. Output of the last seconds before the container's removal may be missing.
- */
-export function createAskedFollower(options: {
-  /** Asks for the lines from a time on, or from the first one when `since` is undefined. */
-  ask: (since: string | undefined) => Promise<AskedOutput>;
-  known: string | undefined;
-  nowMs: () => number;
-}): Follower {
-  const { ask, known, nowMs } = options;
-  const timeOf = createTimes();
-  // A position in a file is of no use here: then the output is read from its beginning.
-  const given = known === undefined ? undefined : (JSON.parse(known) as Partial<Position>);
-  let at: Position = { since: given?.since ?? '', count: given?.count ?? 0 };
-  let nextMs = 0;
-  return {
-    async read() {
-      if (nowMs() < nextMs) return undefined;
-      nextMs = nowMs() + ASK_MS;
-      const output = await ask(at.since === '' ? undefined : at.since);
-      const lines: Line[] = [];
-      let skip = at.count;
-      for (const [isError, row] of output.rows) {
-        const end = row.indexOf(' ');
-        const time = end < 0 ? row : row.slice(0, end);
-        const atUs = timeOf(time);
-        if (Number.isNaN(atUs) || time < at.since) continue;
-        if (time === at.since && skip > 0) {
-          skip -= 1;
-          continue;
-        }
-        at = time === at.since ? { since: time, count: at.count + 1 } : { since: time, count: 1 };
-        skip = 0;
-        const text = end < 0 ? '' : row.slice(end + 1, end + 1 + LINE_CHARS_MAX);
-        lines.push({ atUs, stream: isError ? 'stderr' : 'stdout', text });
-      }
-      if (lines.length === 0) return undefined;
-      if (output.isCut) nextMs = 0;
-      return { lines, position: JSON.stringify(at), hasMore: output.isCut, isGone: false, hasLost: false };
-    },
-    close: () => undefined,
-  };
-}
-
-/** The interval at which the facts about running Pods are asked again: their labels and annotations may change. */
-const REFRESH_MS = 60_000;
-/** The number of restarts that are remembered for each Pod; the newest are kept. */
-const RESTARTS_MAX = 50;
-
-interface KnownPod {
-  facts: PodFacts;
-  sieve: Sieve;
-  /** The expressions that the sieve is made of. */
-  patterns: string;
-}
-
-interface KnownPods {
-  get(uid: string): KnownPod | undefined;
-  /** Asks the node about the Pods of new logs, and now and then about all. */
-  learn(logs: Iterable<Followed>): Promise<void>;
-}
-
-/** The interval at which the node is asked whether a container with a line that was begun has ended. */
-const END_MS = 5000;
-
-function asksForEnd(log: Followed, nowMs: number): boolean {
-  if (log.follower?.isWithinLine !== true || nowMs < (log.askEndMs ?? 0)) return false;
-  log.askEndMs = nowMs + END_MS;
-  return true;
-}
-
-/** Remembers what the node knows of the Pods whose logs are read: their labels, how their containers ended, and which lines to leave out. */
-function createKnownPods(options: {
-  /** Asks the node for facts about Pods. The answer leaves out Pods that the node does not know. */
-  factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
-  /** The expressions for lines that are left out of the logs of all Pods. */
-  leaveOut: () => string;
-  /** Called when the labels of a Pod have changed. */
-  changed: (facts: PodFacts) => void;
-  nowMs: () => number;
-}): KnownPods {
-  const { factsOf, leaveOut, changed, nowMs } = options;
-  const pods = new Map<string, KnownPod>();
-  let refreshedMs = nowMs();
-  let usedForAll = leaveOut();
-
-  function take(now: PodFacts): void {
-    const known = pods.get(now.uid);
-    // A container may have ended more than once between two looks.
-    const restarts = [...now.restarts, ...(known?.facts.restarts ?? [])].slice(0, RESTARTS_MAX);
-    const facts = { ...now, restarts };
-    const patterns = `${usedForAll}\n${facts.leaveOut ?? ''}`;
-    const sieve = known?.patterns === patterns ? known.sieve : sieveOf(patterns);
-    pods.set(facts.uid, { facts, patterns, sieve });
-    if (known !== undefined && JSON.stringify(known.facts.labels) !== JSON.stringify(facts.labels)) changed(facts);
-  }
-
-  return {
-    get: (uid) => pods.get(uid),
-    async learn(logs) {
-      const forAll = leaveOut();
-      const isDue = nowMs() - refreshedMs >= REFRESH_MS || forAll !== usedForAll;
-      usedForAll = forAll;
-      const here = new Set<string>();
-      const asked = new Map<string, PodName>();
-      for (const log of logs) {
-        const { run, noteUntilMs } = log;
-        here.add(run.podUid);
-        if (pods.has(run.podUid) && !isDue && noteUntilMs < nowMs() && !asksForEnd(log, nowMs())) continue;
-        asked.set(run.podUid, { uid: run.podUid, namespace: run.namespace, name: run.pod });
-      }
-      if (isDue) {
-        refreshedMs = nowMs();
-        for (const uid of pods.keys()) if (!here.has(uid)) pods.delete(uid);
-      }
-      if (asked.size === 0) return;
-      for (const facts of await factsOf([...asked.values()])) take(facts);
-    },
-  };
 }

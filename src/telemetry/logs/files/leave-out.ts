@@ -1,7 +1,7 @@
 /** Leaves out lines that must not be kept, such as those with passwords, before anything is stored or sent. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Line } from '../line.ts';
-import { expressionOf } from '../store/search.ts';
+import { expressionOf } from '../store/line-match.ts';
 
 const PATTERNS_MAX = 50;
 

@@ -1,28 +1,17 @@
 /** Creates a sender for each destination of the settings. */
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { History } from '../store/history.ts';
-import { nameOf, revealed, type Secrets, type SendSettings } from '../settings.ts';
-import { PORT_DEFAULT, toFluentd } from './fluentd.ts';
-import { toOtlp } from './otlp.ts';
-import {
-  outcomeOf,
-  post,
-  comesAgain,
-  nanosOf,
-  textOf,
-  idOf,
-  recordOf,
-  type Destination,
-  type Target,
-  type Outcome,
-  type Posted,
-  type SentLine,
-} from './outcome.ts';
-import { createSender, type Sender } from './sender.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { nameOf, revealed, type Secrets, type SendSettings } from '../settings.ts';
+import type { History } from '../store/history.ts';
+import { toElasticsearch } from './elasticsearch.ts';
+import { PORT_DEFAULT, toFluentd } from './fluentd.ts';
+import { toLoki } from './loki.ts';
+import { toOtlp } from './otlp.ts';
+import type { Destination, Target } from './outcome.ts';
+import { createSender, type Sender } from './sender.ts';
 
 const WRONG_DESTINATION: ProblemKind = {
   part: 'log-forwarding',
@@ -128,111 +117,4 @@ function lookupWith(addressOf: SendingOptions['addressOf']): LookupFunction {
       (error: Error) => done(error, ''),
     );
   };
-}
-
-/** Loki's operator has blocked these lines: they are not taken, and must not come again. */
-const BLOCKED = 260;
-const APP_LABELS = ['app.kubernetes.io/name', 'app'];
-
-/** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
-export function toLoki(target: Target): Destination {
-  return {
-    send: (lines) =>
-      outcomeOf(
-        lines,
-        () =>
-          post(target, '/loki/api/v1/push', {
-            type: 'application/json',
-            body: JSON.stringify({ streams: streamsOf(lines) }),
-          }),
-        ({ status, body }) =>
-          status === BLOCKED
-            ? { state: 'done', refused: { count: lines.length, why: body.trim() } }
-            : { state: 'done' },
-      ),
-    close: () => undefined,
-  };
-}
-
-interface Stream {
-  stream: Record<string, string>;
-  /** The lines: their times in nanoseconds, and their texts. */
-  values: [string, string][];
-}
-
-function streamsOf(lines: readonly SentLine[]): Stream[] {
-  const streams = new Map<string, Stream>();
-  for (const line of lines) {
-    const { run, node, stream } = line;
-    const app = APP_LABELS.map((name) => run.labels[name]).find((value) => value !== undefined && value !== '');
-    const labels = {
-      ...{ namespace: run.namespace, pod: run.pod, container: run.container, node, stream },
-      ...(app === undefined ? {} : { app }),
-    };
-    const key = JSON.stringify(labels);
-    const found: Stream = streams.get(key) ?? { stream: labels, values: [] };
-    streams.set(key, found);
-    found.values.push([nanosOf(line), textOf(line)]);
-  }
-  return [...streams.values()];
-}
-
-/** The default index. By its own templates, Elasticsearch makes a data stream of this name. */
-const INDEX_DEFAULT = 'logs-kontiki-default';
-const THERE_ALREADY = 409;
-
-interface Item {
-  status?: number;
-  error?: { type?: string; reason?: string };
-}
-
-/** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
-export function toElasticsearch(target: Target, index = INDEX_DEFAULT): Destination {
-  return {
-    send: (lines) =>
-      outcomeOf(
-        lines,
-        () =>
-          post(target, `/${encodeURIComponent(index)}/_bulk`, { type: 'application/x-ndjson', body: bulkOf(lines) }),
-        (answer) => judge(lines, answer),
-      ),
-    close: () => undefined,
-  };
-}
-
-function bulkOf(lines: readonly SentLine[]): string {
-  const rows = lines.flatMap((line) => [
-    // Data streams accept only `create`.
-    { create: { _id: idOf(line) } },
-    { '@timestamp': new Date(line.atUs / 1000).toISOString(), ...recordOf(line) },
-  ]);
-  return rows.map((row) => `${JSON.stringify(row)}\n`).join('');
-}
-
-/** Checks each line's result: the request may succeed while some of its lines fail. */
-function judge(lines: readonly SentLine[], { body }: Posted): Outcome {
-  let items: Item[];
-  try {
-    const answer = JSON.parse(body) as { items?: Record<string, Item>[] };
-    items = (answer.items ?? []).flatMap((item) => Object.values(item));
-  } catch (error) {
-    return { state: 'again', lines, why: `the answer is none of Elasticsearch: ${messageOf(error)}` };
-  }
-  if (items.length !== lines.length)
-    return { state: 'again', lines, why: `${items.length} answers came for ${lines.length} lines` };
-  const again: SentLine[] = [];
-  const refused: string[] = [];
-  let why = '';
-  for (const [at, { status = 0, error }] of items.entries()) {
-    const line = lines[at];
-    if (line === undefined || (status >= 200 && status < 300) || status === THERE_ALREADY) continue;
-    const reason = `${error?.type ?? `status ${status}`}: ${error?.reason ?? ''}`;
-    // An index that is missing or may not be written (403, 404) is for somebody to mend: until then its lines wait.
-    if (comesAgain(status) || status >= 500) {
-      again.push(line);
-      why = reason;
-    } else refused.push(reason);
-  }
-  const lost = refused[0] === undefined ? {} : { refused: { count: refused.length, why: refused[0] } };
-  return again.length > 0 ? { state: 'again', lines: again, why, ...lost } : { state: 'done', ...lost };
 }

@@ -7,9 +7,10 @@ import { hostname } from 'node:os';
 import { connect as connectSecurely } from 'node:tls';
 import { trustIn } from '#src/drivers/trust.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { pingOf, wrongPong } from '../forward/server.ts';
+import { pingOf, wrongPong } from '../forward/handshake.ts';
 import { EventTime, pack, unpack, type Packable, type Unpacked } from '../forward/msgpack.ts';
-import { recordOf, type SentLine, type Destination } from './outcome.ts';
+import type { Destination } from './outcome.ts';
+import { recordOf, type SentLine } from './sent-line.ts';
 
 export const PORT_DEFAULT = 24_224;
 /** The time to wait for a confirmation, as long as Fluentd itself waits. */

@@ -4,17 +4,8 @@
  */
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
 import type { Run } from '../store/history.ts';
-import {
-  nanosOf,
-  textOf,
-  outcomeOf,
-  post,
-  type SentLine,
-  type Destination,
-  type Outcome,
-  type Posted,
-  type Target,
-} from './outcome.ts';
+import { type Destination, type Outcome, outcomeOf, post, type Posted, type Target } from './outcome.ts';
+import { nanosOf, type SentLine, textOf } from './sent-line.ts';
 
 export function toOtlp(target: Target): Destination {
   return {

@@ -3,10 +3,9 @@ import { request as requestPlainly } from 'node:http';
 import { request as requestSecurely } from 'node:https';
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { trustIn } from '#src/drivers/trust.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { FoundLine } from '../line.ts';
-import type { Run } from '../store/history.ts';
+import { trustIn } from '#src/drivers/trust.ts';
+import type { SentLine } from './sent-line.ts';
 
 /** The lines that the receiver will never take. */
 interface Refused {
@@ -114,37 +113,4 @@ export async function outcomeOf(
   if (comesAgain(status) || status < 400)
     return { state: 'again', lines, why, ...(retryAfterMs === undefined ? {} : { afterMs: retryAfterMs }) };
   return { state: 'done', refused: { count: lines.length, why } };
-}
-
-// A line as it is sent, with all that is known of its container.
-
-export interface SentLine extends FoundLine {
-  run: Run;
-  node: string;
-}
-
-/** The id of a line, which stays the same however often the line is sent. */
-export const idOf = ({ run, number }: SentLine): string => `${run.podUid}-${run.container}-${run.attempt}-${number}`;
-
-/** The time of a line in nanoseconds. Lines of one microsecond keep their order, and their times differ. */
-export const nanosOf = ({ atUs, number }: SentLine): string => `${atUs}${String(number % 1000).padStart(3, '0')}`;
-
-export const textOf = ({ text }: SentLine): string => text.replaceAll('\u2028', '\n');
-
-/** The fields that Fluentd and Fluent Bit give a container's line, so that dashboards for them work here, too. */
-export function recordOf(line: SentLine): Record<string, unknown> {
-  const { run, node, stream } = line;
-  return {
-    message: textOf(line),
-    stream,
-    kubernetes: {
-      namespace_name: run.namespace,
-      pod_name: run.pod,
-      pod_id: run.podUid,
-      container_name: run.container,
-      host: node,
-      // Elasticsearch makes an object of a name with a dot, and `app` cannot be a text beside `app.kubernetes.io/name` then.
-      labels: Object.fromEntries(Object.entries(run.labels).map(([name, value]) => [name.replaceAll('.', '_'), value])),
-    },
-  };
 }

@@ -8,7 +8,8 @@ import { messageOf } from '#src/base/fault.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { History, Source } from '../store/history.ts';
 import { linesFrom } from '../store/ranges.ts';
-import type { SentLine, Destination } from './outcome.ts';
+import type { Destination } from './outcome.ts';
+import type { SentLine } from './sent-line.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
 const DESTINATION_DOWN: ProblemKind = {

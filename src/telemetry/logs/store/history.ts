@@ -4,25 +4,15 @@
  * neither loses nor doubles a line.
  * Read next: segment.ts (one file), search.ts, ranges.ts (all lines in order, for senders).
  */
-import { statSync, renameSync, utimesSync, readdirSync, rmSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import type { Log } from '#src/base/ports/clock.ts';
-import type { ContainerRun, Line, Micros } from '../line.ts';
-import { createGrams, type Grams } from './match.ts';
-import {
-  openSegment,
-  troubleOf,
-  addSource,
-  keyOf,
-  sourcesIn,
-  copySources,
-  type Segment,
-  type Run,
-  type Source,
-} from './segment.ts';
-import { isEnough, writeLines } from './writing.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { join } from 'node:path';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ContainerRun, Line, Micros } from '../line.ts';
+import { complete, fileOf, filesIn, nextSegment, removeFile, setAside } from './files.ts';
+import { createGrams, type Grams } from './match.ts';
+import { openSegment, type Segment, troubleOf } from './segment.ts';
+import { addSource, keyOf, type Run, type Source, sourcesIn } from './sources.ts';
+import { isEnough, writeLines } from './writing.ts';
 
 const SET_ASIDE: ExpiringProblemKind = {
   part: 'log-history',
@@ -282,80 +272,4 @@ function forgetOld(options: { directory: string; limits: Limits; nowMs: number; 
     removeFile(file.path);
     bytes -= file.bytes;
   }
-}
-
-/** How one file of the history follows the other. */
-
-/** Makes the next file, with the rows of the runs that go on. Faults: errors of SQLite. */
-function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
-  // The file gets its name only when it has the rows: without them all logs would be read again.
-  const path = fileOf(directory, (filesIn(directory).at(-1)?.number ?? 0) + 1);
-  const begun = `${path}.new`;
-  removeFile(begun);
-  const made = openSegment(begun, { isReadOnly: false });
-  try {
-    copySources(before, made, kept);
-    made.complete();
-  } finally {
-    made.close();
-  }
-  renameSync(begun, path);
-  return openSegment(path, { isReadOnly: false });
-}
-
-/** Closes a file to which no more lines come. */
-function complete(segment: Segment, { nowMs, log }: { nowMs: () => number; log: Log }): void {
-  try {
-    segment.complete();
-  } catch (error) {
-    log.warn('a part of the log history stays in several files', { path: segment.path, why: messageOf(error) });
-  }
-  segment.close();
-  // The time of the file becomes that of its last line.
-  utimesSync(segment.path, nowMs() / 1000, nowMs() / 1000);
-}
-
-/** The files of the history in their folder: `lines-000001.db` and so on, the newest last. A damaged file gets another name. */
-
-const FILE = /^lines-(\d{6,})\.db$/;
-const DAMAGED = /^lines-(\d{6,})\.db\.damaged$/;
-/** The endings of the files that SQLite keeps beside one that is being written. */
-const BESIDE = ['-wal', '-shm', '-journal'];
-
-interface StoredFile {
-  path: string;
-  number: number;
-  bytes: number;
-  /** The time when the file was last written. */
-  atMs: number;
-  isDamaged: boolean;
-}
-
-/** Lists the files, the oldest first. */
-function filesIn(directory: string): StoredFile[] {
-  return readdirSync(directory)
-    .flatMap((name) => {
-      const [, number] = FILE.exec(name) ?? DAMAGED.exec(name) ?? [];
-      if (number === undefined) return [];
-      const path = join(directory, name);
-      const facts = statSync(path, { throwIfNoEntry: false });
-      if (facts === undefined) return [];
-      const { size: bytes, mtimeMs: atMs } = facts;
-      return [{ path, number: Number(number), bytes, atMs, isDamaged: DAMAGED.test(name) }];
-    })
-    .toSorted((a, b) => a.number - b.number);
-}
-
-const fileOf = (directory: string, number: number): string =>
-  join(directory, `lines-${String(number).padStart(6, '0')}.db`);
-
-function removeFile(path: string): void {
-  for (const end of ['', ...BESIDE]) rmSync(path + end, { force: true });
-}
-
-/** Renames a damaged file. It stays until its age is over, for people who can repair it. */
-function setAside(path: string, nowMs: number): void {
-  for (const end of BESIDE) rmSync(path + end, { force: true });
-  renameSync(path, `${path}.damaged`);
-  utimesSync(`${path}.damaged`, nowMs / 1000, nowMs / 1000);
 }

@@ -1,6 +1,7 @@
 /** Reads the lines of one run in order, whatever file they are in, for senders and other readers that need every line. */
 import type { FoundLine } from '../line.ts';
-import { linesOf, unpackBlock, type Segment } from './segment.ts';
+import { linesOf, unpackBlock } from './block.ts';
+import type { Segment } from './segment.ts';
 import type { History, Source } from './history.ts';
 
 /** Reads about `linesMax` lines from a number on. Lines that are no longer kept are skipped, which their numbers show. */

@@ -1,7 +1,9 @@
 /** Writes lines as rows and blocks. */
 import type { Line } from '../line.ts';
-import { packBlock, type Segment, type Source } from './segment.ts';
+import { packBlock } from './block.ts';
+import type { Segment } from './segment.ts';
 import type { Grams } from './match.ts';
+import type { Source } from './sources.ts';
 
 /** The number of new lines at which a run gets a block. */
 const BLOCK_LINES = 500;

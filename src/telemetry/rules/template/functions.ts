@@ -3,7 +3,7 @@
  * Sources: Prometheus 3, template/template.go; text/template of Go 1.25.
  */
 import { compileRegexp } from '#src/base/re2.ts';
-import { durationMsOf } from '#src/telemetry/settings.ts';
+import { durationMsOf } from '#src/telemetry/durations.ts';
 import { GO, listOf, queryEscaped, replaced, type Call, type Found, type Functions } from './go.ts';
 import { timeOf, isMap, numberOf, printed, Struct, TemplateProblem, floatText, type Value } from './values.ts';
 

@@ -1,7 +1,7 @@
 /** What every Datagrams promises. `make` gives another process of the same machine each time. */
 import type { TestFn } from 'ava';
 
-import type { Datagrams } from '#src/base/ports/transport.ts';
+import type { Datagrams } from '#src/base/ports/datagrams.ts';
 
 export function datagramsContract(
   test: TestFn,

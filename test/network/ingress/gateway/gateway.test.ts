@@ -6,7 +6,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Gateway, GatewayClass, HttpRoute } from '#src/network/ingress/gateway/objects.ts';
 import { createIngress } from '#src/network/ingress/ingress.ts';
-import type { ToProxy } from '#src/network/ingress/announce.ts';
+import type { ToProxy } from '#src/network/ingress/messages.ts';
 import type { Table } from '#src/network/ingress/route.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';

@@ -4,7 +4,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { createObjectReader } from '#src/network/ingress/gateway/stock.ts';
+import { createObjectReader } from '#src/network/ingress/gateway/reader.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 test('a Secret that is made while it is asked for is read again', async (t) => {

@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch, isFields } from '#src/api/patch/merge-patch.ts';
 import { CHANGES_ANNOTATION, TAKEN_ANNOTATION } from '#src/api/well-known.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import { OBJECTS } from '#src/federation/own-records.ts';
+import { OBJECTS } from '#src/federation/shared-records.ts';
 import { patchOf } from '#src/federation/workloads/edit-log.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
 import { writeOf } from '../../sites/sites.ts';

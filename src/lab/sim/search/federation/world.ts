@@ -9,7 +9,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Authority } from '#src/base/ports/crypto.ts';
-import { OBJECTS } from '#src/federation/own-records.ts';
+import { OBJECTS } from '#src/federation/shared-records.ts';
 import { giveKinds } from '#src/federation/workloads/cluster-objects.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { createSimCrypto } from '../../crypto.ts';

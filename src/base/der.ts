@@ -1,0 +1,40 @@
+/** The parts of DER (X.690) that certificates and requests for them are made of; everything else reads as bytes. */
+
+export interface Element {
+  readonly tag: number;
+  readonly content: Uint8Array;
+  /** The element with its tag and length. */
+  readonly whole: Uint8Array;
+}
+
+export const SEQUENCE = 0x30;
+export const SET = 0x31;
+
+/** Splits bytes into their elements. @throws RangeError when they are no DER. */
+export function elementsOf(bytes: Uint8Array): Element[] {
+  const elements: Element[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const tag = bytes[at] ?? 0;
+    const first = bytes[at + 1];
+    if (first === undefined || (tag & 0x1f) === 0x1f) throw new RangeError(`no DER at byte ${at}`);
+    const lengthBytes = first < 0x80 ? 0 : first & 0x7f;
+    // Four bytes are lengths past 2 GB; an indefinite length is BER.
+    if (first === 0x80 || lengthBytes > 3) throw new RangeError(`no length of DER at byte ${at + 1}`);
+    let length = lengthBytes === 0 ? first : 0;
+    for (let i = 0; i < lengthBytes; i += 1) length = length * 256 + (bytes[at + 2 + i] ?? 0);
+    const start = at + 2 + lengthBytes;
+    if (start + length > bytes.length) throw new RangeError(`the element at byte ${at} is cut off`);
+    elements.push({ tag, content: bytes.subarray(start, start + length), whole: bytes.subarray(at, start + length) });
+    at = start + length;
+  }
+  return elements;
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes);
+}
+
+/** Compares an identifier with its bytes in hex, so no dotted numbers are needed. */
+export function isSame(bytes: Uint8Array, hex: string): boolean {
+  return bytes.toHex() === hex;
+}

@@ -1,0 +1,81 @@
+/**
+ * Integers past 2^53, which a number would round. JSON has them (an int64 of another client), so from parsing on they are
+ * bigint; smaller ones stay numbers. `typeof` says which, comparisons work between both, arithmetic needs `Number(…)`.
+ */
+
+/**
+ * Integers past 2^53, which a number would round. JSON has them (an int64 of another client), so from parsing on they are
+ * bigint; smaller ones stay numbers. `typeof` says which, comparisons work between both, arithmetic needs `Number(…)`.
+ */
+const INT64_MIN = -(2n ** 63n);
+const INT64_MAX = 2n ** 63n - 1n;
+
+/** No integer of fewer digits is past 2^53. */
+const LONG_DIGITS = 16;
+const ZERO = 0x30;
+const NINE = 0x39;
+
+// Without this method JSON.stringify refuses bigint. It is set for the whole program, because every part writes objects.
+Object.defineProperty(BigInt.prototype, 'toJSON', {
+  value(this: bigint): unknown {
+    return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(this.toString());
+  },
+  configurable: true,
+  writable: true,
+});
+
+/** The exact integer within int64; beyond it the nearest double, as in Go. */
+export function exactInteger(digits: string): number | bigint {
+  const value = Number(digits);
+  if (Number.isSafeInteger(value)) return value === 0 ? 0 : value;
+  // Much longer numbers would only cost time.
+  if (digits.length > 20) return value;
+  const exact = BigInt(digits);
+  return exact >= INT64_MIN && exact <= INT64_MAX ? exact : value;
+}
+
+export function isInt64(value: unknown): value is number | bigint {
+  return typeof value === 'bigint' ? value >= INT64_MIN && value <= INT64_MAX : Number.isSafeInteger(value);
+}
+
+const decoder = new TextDecoder();
+
+/**
+ * JSON that this program wrote, with exact integers. Costs JSON.parse and a look at every sixteenth byte. `without`: bytes to
+ * leave out, a whole member with its comma.
+ */
+export function parseExactJson(bytes: Uint8Array, without?: { from: number; to: number }): unknown {
+  const text =
+    without === undefined
+      ? decoder.decode(bytes)
+      : decoder.decode(bytes.subarray(0, without.from)) + decoder.decode(bytes.subarray(without.to));
+  return hasLongInteger(bytes) ? JSON.parse(text, exactMember) : JSON.parse(text);
+}
+
+function exactMember(_key: string, value: unknown, context?: { source?: string }): unknown {
+  const source = context?.source;
+  const isLong = typeof value === 'number' && !Number.isSafeInteger(value) && source !== undefined;
+  return isLong && /^-?\d+$/.test(source) ? exactInteger(source) : value;
+}
+
+/** Returns true if the text has a long row of digits, also inside of a string. */
+function hasLongInteger(bytes: Uint8Array): boolean {
+  const { length } = bytes;
+  for (let at = LONG_DIGITS - 1; at < length; at += LONG_DIGITS) {
+    const code = bytes[at] as number;
+    if (code >= ZERO && code <= NINE && digitsAround(bytes, at) >= LONG_DIGITS) return true;
+  }
+  return false;
+}
+
+function digitsAround(bytes: Uint8Array, at: number): number {
+  const isDigit = (place: number): boolean => {
+    const code = bytes[place] ?? 0;
+    return code >= ZERO && code <= NINE;
+  };
+  let from = at;
+  let to = at + 1;
+  while (isDigit(from - 1)) from -= 1;
+  while (isDigit(to)) to += 1;
+  return to - from;
+}

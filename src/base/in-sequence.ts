@@ -1,0 +1,17 @@
+/** Work with the same key is done in sequence, in the order of asking. */
+
+/** Work with the same key is done in sequence, in the order of asking. */
+export type InSequence = <T>(key: string, work: () => Promise<T>) => Promise<T>;
+
+export function createSequences(): InSequence {
+  const last = new Map<string, Promise<unknown>>();
+  return async (key, work) => {
+    const own = (last.get(key) ?? Promise.resolve()).then(work, work);
+    last.set(key, own);
+    try {
+      return await own;
+    } finally {
+      if (last.get(key) === own) last.delete(key);
+    }
+  };
+}

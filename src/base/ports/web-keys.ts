@@ -1,0 +1,23 @@
+/** Signatures by the keys that other issuers of tokens publish (RFC 7517). A port, because the runtime verifies them. */
+
+/** The algorithms that kube-apiserver knows (--oidc-signing-algs). None is symmetric: the keys are public. */
+export const WEB_ALGORITHMS = [
+  'RS256',
+  'RS384',
+  'RS512',
+  'ES256',
+  'ES384',
+  'ES512',
+  'PS256',
+  'PS384',
+  'PS512',
+] as const;
+export type WebAlgorithm = (typeof WEB_ALGORITHMS)[number];
+
+/** One entry of a key set. */
+export type WebKey = Readonly<Record<string, unknown>>;
+
+export interface WebKeys {
+  /** False also for a key that does not fit the algorithm, or is none. */
+  verify(key: WebKey, algorithm: WebAlgorithm, bytes: Uint8Array, signature: Uint8Array): boolean;
+}

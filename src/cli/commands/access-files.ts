@@ -1,0 +1,56 @@
+/** Replaces the files that the settings `authentication` and `authorization` name by what is in them. */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { readTextFile } from '#src/host/user-files.ts';
+import { credentialsIn } from '../local/user-kubeconfig.ts';
+
+type Fields = Record<string, unknown>;
+
+/** What is wrong with the other settings is told later, by those who know them. Faults: CONFIG_INVALID. */
+export function withAccessFiles(settings: unknown): unknown {
+  const caFile = inlined(settings, ['authentication', 'oidc', 'caFile'], 'a PEM file with the authority', (file) => ({
+    authorityPem: readTextFile(file),
+  }));
+  const secret = inlined(
+    caFile,
+    ['authentication', 'oidc', 'clientSecretFile'],
+    "a file with the client's secret",
+    (file) => ({ clientSecret: readTextFile(file).trim() }),
+  );
+  return ['authentication', 'authorization'].reduce<unknown>(
+    (all, section) =>
+      inlined(all, [section, 'webhook', 'kubeconfigFile'], 'a kubeconfig that names the webhook', (file) => ({
+        server: reviewServerIn(file),
+      })),
+    secret,
+  );
+}
+
+function reviewServerIn(file: string): object {
+  const { server, token, authorityPem, certificatePem, privateKeyPem } = credentialsIn(file);
+  if (!server.startsWith('https://')) throw new Error(`its server ${JSON.stringify(server)} is no https:// address`);
+  const all = { url: server, token, authorityPem, certificatePem, privateKeyPem };
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
+}
+
+function inlined(
+  settings: unknown,
+  [section, part, name]: readonly [string, string, string],
+  want: string,
+  read: (file: string) => object,
+): unknown {
+  const outer = (settings as Record<string, Fields | undefined> | null)?.[section];
+  const inner = outer?.[part] as Fields | undefined;
+  const file = inner?.[name];
+  if (file === undefined) return settings;
+  const wrong = (why: string, error?: unknown): Fault => {
+    const field = `${section}.${part}.${name}`;
+    return new Fault('CONFIG_INVALID', `setting '${field}' is ${JSON.stringify(file)}; ${why}`, 'never', error);
+  };
+  if (typeof file !== 'string' || file === '') throw wrong(`it must be ${want}`);
+  const { [name]: _file, ...others } = inner ?? {};
+  try {
+    return { ...(settings as Fields), [section]: { ...outer, [part]: { ...others, ...read(file) } } };
+  } catch (error) {
+    throw wrong(`it must be ${want}: ${messageOf(error)}`, error);
+  }
+}

@@ -1,0 +1,53 @@
+/** The file with the key of a backup: beside the backup, with the name of that and `.key`. */
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import { isThere } from '#src/host/cluster-files.ts';
+import { readUnlocked } from '#src/host/locked-keys.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import { backupKeyId, readBackupKey } from '#src/node/backup-key.ts';
+import type { BackupHeader } from '#src/node/backup.ts';
+
+const SUFFIX = '.key';
+
+/** Returns the path. Faults: CLI_FILE_EXISTS when a file with another key is there. */
+export async function saveBackupKey(backup: string, key: string): Promise<string> {
+  const path = `${backup}${SUFFIX}`;
+  if (!isThere(path)) await writeOutput(path, key, { isSecret: true });
+  // The key of an earlier backup is the same, also of a cluster from which this one was restored.
+  else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
+    const next = "move it away, then 'kontiki secrets key FILE' writes that of this backup";
+    throw new Fault('CLI_FILE_EXISTS', `the backup is saved, but ${path} is there with another key; ${next}`, 'never');
+  }
+  return path;
+}
+
+/** Faults: BACKUP_KEY, KEY_FILE. */
+const keyIn = (path: string, keyId?: string): string =>
+  readBackupKey(new TextDecoder().decode(readUnlocked(path, createCrypto())), path, keyId);
+
+function isSameKey(path: string, key: string): boolean {
+  try {
+    return keyIn(path) === readBackupKey(key, path);
+  } catch (error) {
+    if (isFault(error)) return false; // The file is something else.
+    throw error;
+  }
+}
+
+/** `given`: the file that the operator names, or ''. Faults: BACKUP_KEY, KEY_FILE. */
+export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader, given: string): string {
+  const path = given === '' ? `${backup}${SUFFIX}` : resolve(given);
+  const where =
+    `name it with --key FILE: 'snapshot save' wrote it to a file that ends with ${SUFFIX}, 'kontiki secrets key FILE' writes it ` +
+    `while the cluster runs, and pki.json in the data directory of each member of cluster ${clusterId} has it, too`;
+  if (!isThere(path) || statSync(path).isDirectory())
+    throw new Fault('BACKUP_KEY', `the backup is encrypted, and ${path} is no file with its key; ${where}`, 'never');
+  const key = keyIn(path, keyId);
+  if (backupKeyId(key) !== keyId) {
+    const why = 'has another key than this backup: that of another cluster, or of another time';
+    throw new Fault('BACKUP_KEY', `${path} ${why}; ${where}`, 'never');
+  }
+  return key;
+}

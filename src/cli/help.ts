@@ -1,0 +1,49 @@
+/** The text of `--help`, made from the tables with which the commands read their flags. */
+import type { Flag, FlagTable } from './usage.ts';
+
+/** One way to call a command. */
+export interface Form {
+  /** The words after the command's name: `save FILE`. */
+  names: string;
+  flags: FlagTable;
+  /** Printed below the flags. */
+  notes?: readonly string[];
+}
+
+const wordOf = ([name, { type, short, value = 'VALUE' }]: [string, Flag]): string =>
+  `${short === undefined ? '' : `-${short}, `}--${name}${type === 'boolean' ? '' : ` ${value}`}`;
+
+export function flagLines(flags: FlagTable): string[] {
+  const rows = Object.entries(flags);
+  const width = Math.max(0, ...rows.map((row) => wordOf(row).length));
+  return rows.map((row) => {
+    const [, { meaning, default: standard }] = row;
+    return `  ${wordOf(row).padEnd(width)}  ${meaning}${standard === undefined ? '' : ` (default ${standard})`}`;
+  });
+}
+
+export function usageLine(command: string, { names, flags }: Form): string {
+  return ['usage: kontiki', command, names, ...(Object.keys(flags).length > 0 ? ['[flags]'] : [])]
+    .filter((word) => word !== '')
+    .join(' ');
+}
+
+export function commandHelp(command: string, summary: string, forms: readonly Form[]): string {
+  const parts = forms.map((form) =>
+    [usageLine(command, form), ...flagLines(form.flags), ...(form.notes ?? []).map((note) => `\n${note}`)].join('\n'),
+  );
+  return [`kontiki ${command}: ${summary}`, ...parts].join('\n\n');
+}
+
+/** Rows of text in columns, as kubectl prints them. */
+export function tableOf(rows: string[][]): string {
+  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
+  return rows
+    .map((row) =>
+      row
+        .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+        .join('   ')
+        .trimEnd(),
+    )
+    .join('\n');
+}

@@ -1,0 +1,34 @@
+/** What the agent of a data directory says of itself: it has no right to ask the cluster for more. */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { problemText } from '#src/base/problems.ts';
+import { nodeOf } from '#src/cluster/record-data.ts';
+import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import type { AgentStatus } from '#src/node/agent/agent.ts';
+import { startTimeOf } from './processes.ts';
+
+export interface WrittenStatus extends AgentStatus {
+  pid: number;
+}
+
+/** Undefined: no agent has run there. */
+export function agentStatusIn(directory: string): WrittenStatus | undefined {
+  const file = join(directory, AGENT_STATUS);
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as WrittenStatus) : undefined;
+}
+
+/** `kontiki status` on the machine of an agent. The exit code is 0 only while a server answers the agent. */
+export function tellAgentStatus(agent: WrittenStatus, isJson: boolean): number {
+  const isRunning = startTimeOf(agent.pid) !== undefined;
+  const { name, server, apis } = agent;
+  if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
+  else if (!isRunning) console.log(`${name} is an agent, and does not run`);
+  else {
+    const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
+    console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it asks ${server}`}`);
+    for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
+    const places = Object.entries(apis).map(([member, address]) => `${nodeOf(member)} at https://${address}`);
+    console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);
+  }
+  return isRunning && server !== undefined ? 0 : 1;
+}

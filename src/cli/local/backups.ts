@@ -1,0 +1,101 @@
+/** What became of the scheduled backups, as the cluster keeps it (docs/operations.md). */
+import { humanDuration } from '#src/api/usage.ts';
+import {
+  type ClusterSettings,
+  type Section,
+  SECTIONS,
+  SETTINGS,
+  SETTINGS_NAME,
+  SETTINGS_NAMESPACE,
+  whichCounts,
+} from '#src/client/cluster-settings.ts';
+import { type BackupRecord, STATUS_NAME } from '#src/node/backups/record.ts';
+import { asTyped } from '../self.ts';
+import { askNode, readCredentials } from './admin.ts';
+import type { Layout, Shape } from './layout.ts';
+
+const ANSWER_MS_MAX = 3000;
+
+export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
+
+/** Undefined: there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
+export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
+  const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
+  if (asked === undefined) return undefined;
+  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${STATUS_NAME}`;
+  const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
+  const { data } = (found ?? {}) as { data?: BackupRecord };
+  if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
+  const { settings: _, bytes, ...told } = data;
+  return { ...told, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
+}
+
+/** Which place counts, for each section of the cluster's settings that is set in two. `node`: as above. */
+export async function settingsTwice(layout: Layout, shape: Shape, node: string): Promise<string[]> {
+  const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
+  if (asked === undefined) return [];
+  const get = async (path: string): Promise<unknown> =>
+    await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
+  const { group, version, resource } = SETTINGS;
+  const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
+  const sections = Object.keys(own?.spec ?? {}) as Section[];
+  const told = sections.map(async (section) => {
+    const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SECTIONS[section].name}`);
+    return whichCounts(section, { own, map: map as { data?: Record<string, string> } | undefined });
+  });
+  return (await Promise.all(told)).flat();
+}
+
+export function describeBackups(backups: Backups | undefined, nowMs: number): string[] {
+  if (backups === undefined) return [];
+  const { goodAt, place, bytes, error, trouble, triedAt, next, disk } = backups;
+  const age = (time: string): string => humanDuration(Math.max(0, nowMs - Date.parse(time)));
+  const then = next === undefined ? '' : `; the next at ${next}`;
+  return [
+    goodAt === undefined
+      ? `backup: there is no good one yet${then}`
+      : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
+    // Nothing else tells of it before somebody needs a backup.
+    ...(goodAt === undefined
+      ? []
+      : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),
+    ...(goodAt !== undefined && disk === 'data'
+      ? ['BACKUP lies on the disk of the data, and is lost with it: mount another disk or a share there, or use S3']
+      : []),
+    ...(error === undefined ? [] : [`BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`]),
+    ...volumesOf(backups),
+    ...uncoveredOf(backups),
+    ...rehearsalOf(backups, age),
+    ...(trouble === undefined ? [] : [`BACKUP older ones were not removed: ${trouble}`]),
+  ];
+}
+
+const mebibytes = (bytes = '0'): string => `${(Number(bytes) / 1024 ** 2).toFixed(1)} MiB`;
+
+function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string[] {
+  const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it had to be written`;
+  return [
+    ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
+    ...(missing === undefined ? [] : [`BACKUP without volumes, which are tried again: ${missing}`]),
+  ];
+}
+
+function uncoveredOf({ uncovered, uncoveredClaims = '' }: Backups): string[] {
+  if (uncovered === undefined) return [];
+  const more = Number(uncovered) - uncoveredClaims.split(', ').length;
+  return [
+    `BACKUP does not cover the content of ${uncoveredClaims}${more > 0 ? ` and ${more} more claims` : ''}`,
+    'backup: annotate a local-path claim with kontiki/backup=files to copy its files, or any claim with kontiki/backup=none if it needs no backup',
+  ];
+}
+
+function rehearsalOf(
+  { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError }: Backups,
+  age: (time: string) => string,
+): string[] {
+  if (rehearsedAt === undefined) return [];
+  const what = `the namespace ${rehearsed} was restored for a trial ${age(rehearsedAt)} ago`;
+  if (rehearsalError?.startsWith('not tried') === true) return [`backup: ${rehearsed} was ${rehearsalError}`];
+  if (rehearsalError !== undefined) return [`BACKUP not proven: ${what}, and not all was ready: ${rehearsalError}`];
+  return rehearsed === undefined ? [] : [`backup: ${what}, and all its Pods were ready after ${rehearsalSeconds} s`];
+}

@@ -1,0 +1,60 @@
+/**
+ * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:
+ * with the settings of its first start it would begin another cluster at the same addresses.
+ */
+import { existsSync } from 'node:fs';
+import { stringify } from 'yaml';
+import { Fault } from '#src/base/fault.ts';
+import { isWritten } from '#src/host/cluster-files.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import { readSettings } from '#src/host/user-files.ts';
+import { type NodeTimes, parseTimes } from '#src/node/config.ts';
+import type { Layout, Shape, ShapeNode } from './layout.ts';
+import { runningPid } from './processes.ts';
+
+interface Settings {
+  join?: { server: string; token: string };
+  times?: unknown;
+}
+
+const settingsOf = (layout: Layout, name: string): Settings => readSettings(layout.settings(name)) as Settings;
+
+/** The times in the settings of the leader, which judges the other nodes by them; of the first node if another machine leads. */
+export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null): NodeTimes {
+  const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as ShapeNode);
+  return parseTimes(settingsOf(layout, name).times);
+}
+
+/**
+ * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:
+ * with the settings of its first start it would begin another cluster at the same addresses.
+ */
+export const hasData = (layout: Layout, { name }: ShapeNode): boolean =>
+  existsSync(`${layout.data(name)}/identity.json`);
+
+/** Does nothing for a node with data. Faults: CLI_EMPTY_NODE when no running node can admit it. */
+export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNode): Promise<void> {
+  const others = shape.nodes.filter((one) => one !== node);
+  // Only a cluster that has run before can have lost data.
+  if (others.length === 0 || !isWritten(layout.kubeconfig) || hasData(layout, node)) return;
+  if (!others.some((one) => hasData(layout, one))) {
+    throw new Fault(
+      'CLI_EMPTY_NODE',
+      `no node of the cluster in ${layout.directory} has its data any more; begin a new one with 'kontiki up --fresh'`,
+      'never',
+    );
+  }
+  const token = others.map(({ name }) => settingsOf(layout, name).join?.token).find((one) => one !== undefined);
+  const own = settingsOf(layout, node.name);
+  const through = others.find(({ name }) => runningPid(layout, name) !== undefined);
+  const known = token ?? own.join?.token;
+  if (through === undefined || known === undefined) {
+    throw new Fault(
+      'CLI_EMPTY_NODE',
+      `${node.name} has no data (${layout.data(node.name)}), and alone it would begin another cluster; start the other nodes first`,
+      'later',
+    );
+  }
+  const join = { server: `https://127.0.0.1:${through.apiPort}`, token: known };
+  await writeOutput(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
+}

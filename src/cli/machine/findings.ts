@@ -1,0 +1,41 @@
+/** Findings as people read them: what was measured, what it means, what changes it. */
+import type { Finding } from '#src/cluster/findings.ts';
+import { listOf } from '#src/cluster/voters.ts';
+import { asTyped } from '../self.ts';
+
+const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
+
+/** `width` is that of the names, so that the lines of several nodes are one table. */
+export function findingLines({ check, level, measured, effect, remedy }: Finding, width: number): string[] {
+  const indent = ' '.repeat(width + 5);
+  return [
+    `  ${MARKS[level]} ${check.padEnd(width)} ${measured}`,
+    ...(effect === undefined ? [] : [`${indent}${effect}`]),
+    ...(remedy === undefined ? [] : [`${indent}→ ${asTyped(remedy)}`]),
+  ];
+}
+
+export const hasErrors = (findings: readonly Finding[]): boolean => findings.some(({ level }) => level === 'error');
+
+/** By the names of machines. What several have alike comes once, behind what each has alone; of good news each has its own. */
+export function gathered(nodes: Readonly<Record<string, readonly Finding[]>>): Map<string, Finding[]> {
+  const names = Object.keys(nodes).toSorted();
+  const holders = new Map<string, string[]>();
+  const keyOf = (finding: Finding): string => JSON.stringify(finding);
+  for (const name of names)
+    for (const finding of nodes[name] ?? []) {
+      const known = holders.get(keyOf(finding));
+      if (known === undefined) holders.set(keyOf(finding), [name]);
+      else if (!known.includes(name)) known.push(name);
+    }
+  const [alone, shared] = [new Map<string, Finding[]>(), new Map<string, Finding[]>()];
+  const add = (to: Map<string, Finding[]>, title: string, finding: Finding): void =>
+    void to.set(title, [...(to.get(title) ?? []), finding]);
+  for (const name of names)
+    for (const finding of nodes[name] ?? []) {
+      const having = holders.get(keyOf(finding)) ?? [];
+      if (finding.level === 'ok' || having.length < 2) add(alone, name, finding);
+      else if (having[0] === name) add(shared, listOf(having), finding);
+    }
+  return new Map([...alone, ...shared]);
+}

@@ -1,0 +1,52 @@
+/** Flags that name files for what a command writes: each file is tried before the work. */
+import { messageOf } from '#src/base/fault.ts';
+import { outputTo } from '#src/host/output-file.ts';
+import { type Flags, textFlag, UsageError } from './usage.ts';
+
+/** A file that a flag names, or the standard output. */
+export interface Output {
+  flag: string;
+  /** The flag's value is `-`: the command prints nothing else. */
+  isStdout: boolean;
+  write(text: string): Promise<void>;
+}
+
+/** The outputs for those of the flags that are given, after a test that each can be written. Faults: UsageError. */
+export async function outputFlags(flags: Flags, names: readonly string[]): Promise<Output[]> {
+  const found: Output[] = [];
+  const places = new Map<string, string>();
+  for (const flag of names) {
+    const path = textFlag(flags, flag, '');
+    if (path === '') continue;
+    if (path === '-') {
+      found.push({ flag, isStdout: true, write: async (text) => void process.stdout.write(text) });
+      continue;
+    }
+    const file = await outputTo(path).catch((error: unknown) => {
+      throw new UsageError(`--${flag} ${messageOf(error)}`);
+    });
+    const other = file.isPlain ? places.get(file.path) : undefined;
+    if (other !== undefined) throw new UsageError(`--${other} and --${flag} name one file, ${path}; name two`);
+    places.set(file.path, flag);
+    found.push({ flag, isStdout: false, write: (text) => file.write(text) });
+  }
+  return found;
+}
+
+/** Writes every output that can be written, also after one has failed. False: at least one failed, and its error was printed. */
+export async function writeAll(
+  outputs: readonly Output[],
+  texts: Readonly<Record<string, () => string>>,
+): Promise<boolean> {
+  let isDone = true;
+  for (const output of outputs) {
+    const { flag } = output;
+    try {
+      await output.write(texts[flag]?.() ?? '');
+    } catch (error) {
+      isDone = false;
+      console.error(`--${flag}: ${messageOf(error)}`);
+    }
+  }
+  return isDone;
+}

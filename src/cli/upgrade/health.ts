@@ -1,0 +1,42 @@
+/** Whether a node may be restarted now: the cluster must go on without it, and survive the loss of one more voter before and after. */
+import { lossesSurvived, survivalNow } from '#src/cluster/survival.ts';
+import { LIVE_MS } from '#src/cluster/voters.ts';
+import { troublesIn } from '#src/node/overview.ts';
+import type { Layout, Shape } from '../local/layout.ts';
+import { type View, viewOf } from '../local/view.ts';
+
+export interface Health {
+  /** Why no node should be restarted now; undefined: one may. */
+  trouble?: string;
+  leader?: string;
+  voters: number;
+}
+
+/** From three voters on, one of them may restart while the others are a quorum. Fewer voters have no spare one. */
+const VOTERS_WITH_SPARE = 3;
+
+export const healthOf = async (layout: Layout, shape: Shape): Promise<Health> => judge(await viewOf(layout, shape));
+
+export function judge({
+  leader,
+  voice,
+  answers,
+  silent,
+}: Pick<View, 'leader' | 'voice' | 'answers' | 'silent'>): Health {
+  const named = voice?.replica.leader;
+  const voters = voice?.replica.voters.length ?? 0;
+  if (leader === undefined)
+    // A leader with an older program does not report its view.
+    return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
+  const troubles = troublesIn(leader.replica, [...answers.values()], Object.keys(silent));
+  const known = { leader: leader.replica.self, voters };
+  const spare = lossesSurvived(leader.replica, troubles);
+  const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;
+  if (!isFit) return { ...known, trouble: survivalNow(leader.replica, troubles) };
+  // A standby that is gone keeps nobody from going on.
+  const behind = leader.replica.learners.filter((id) => {
+    const its = leader.replica.progress[id];
+    return its !== undefined && its.lastContactMs <= LIVE_MS && !its.caughtUp;
+  });
+  return behind.length === 0 ? known : { ...known, trouble: `${behind.join(', ')} has not caught up` };
+}

@@ -1,0 +1,92 @@
+/** The program that is installed on this machine: replaced by another release, and brought back when that one fails. */
+import { execFile } from 'node:child_process';
+import {
+  closeSync,
+  copyFileSync,
+  cpSync,
+  existsSync,
+  fsyncSync,
+  linkSync,
+  openSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import type { Release } from './release-file.ts';
+
+/** Where the Debian package has the program. */
+const PACKAGE_HOME = '/usr/lib/kontiki';
+const INSTALL_MS = 300_000;
+
+interface Installed {
+  /** The command that people call. */
+  file: string;
+  form: Release['form'];
+}
+
+/** Faults: CLI_NOT_INSTALLED for a checkout and an npm package, which have their own ways. */
+export function installedProgram(file = process.env['KONTIKI_FILE']): Installed {
+  if (file === undefined)
+    throw new Fault(
+      'CLI_NOT_INSTALLED',
+      "this program is no single file and no Debian package; see 'Upgrade' in docs/repair.md for a checkout",
+      'never',
+    );
+  const whole = resolve(file);
+  return { file: whole, form: whole === '/usr/bin/kontiki' && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
+}
+
+/** Puts the release in place. Returns a function that brings the old one back. Faults: CLI_CANNOT_INSTALL. */
+export async function install({ file, form }: Installed, release: Release): Promise<() => void> {
+  if (form !== release.form)
+    throw new Fault(
+      'CLI_CANNOT_INSTALL',
+      `${file} is ${form === 'package' ? 'of the Debian package' : 'one file'}, and ${release.path} is ${form === 'package' ? 'one file' : 'a package'}; give the same form`,
+      'never',
+    );
+  return form === 'package' ? await installPackage(release.path) : replaceFile(file, release.path);
+}
+
+/** At every moment one of the two whole files has the name. */
+function replaceFile(file: string, source: string): () => void {
+  const [next, before] = ['.kontiki-next', '.kontiki-before'].map((name) => join(dirname(file), name)) as [
+    string,
+    string,
+  ];
+  try {
+    copyFileSync(source, next);
+    const handle = openSync(next, 'r+');
+    fsyncSync(handle);
+    closeSync(handle);
+    rmSync(before, { force: true });
+    linkSync(file, before);
+    renameSync(next, file);
+  } catch (error) {
+    rmSync(next, { force: true });
+    const message = `${file} cannot be replaced: ${(error as Error).message}; nothing was changed`;
+    throw new Fault('CLI_CANNOT_INSTALL', message, 'never', error);
+  }
+  return () => renameSync(before, file);
+}
+
+/** dpkg knows no way back, so the files stay beside the new ones until the next upgrade. */
+async function installPackage(path: string): Promise<() => void> {
+  const before = `${PACKAGE_HOME}.before`;
+  rmSync(before, { recursive: true, force: true });
+  cpSync(PACKAGE_HOME, before, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
+  await new Promise<void>((done, fail) => {
+    execFile('dpkg', ['--install', '--force-confold', path], { timeout: INSTALL_MS }, (error, _stdout, stderr) => {
+      if (error === null) done();
+      else
+        fail(
+          new Fault('CLI_CANNOT_INSTALL', `dpkg refuses ${path}: ${stderr.trim() || error.message}`, 'never', error),
+        );
+    });
+  });
+  return () => {
+    rmSync(PACKAGE_HOME, { recursive: true, force: true });
+    renameSync(before, PACKAGE_HOME);
+    console.error('  ! dpkg still names the new version: install the earlier package again when you have it');
+  };
+}

@@ -1,0 +1,95 @@
+/** A release as a file: the one executable, or the Debian package. What it says of itself, and whether it runs here. */
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { chmodSync, closeSync, createReadStream, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { Fault, messageOf } from '#src/base/fault.ts';
+
+const HEAD_BYTES = 8192;
+const MARK = '#### the program ####\n';
+const MACHINES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
+const DEBIAN: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
+/** The first start of a new file unpacks it. */
+const RUN_MS = 180_000;
+
+/** A release as a file: the one executable, or the Debian package. What it says of itself, and whether it runs here. */
+export interface Release {
+  path: string;
+  form: 'executable' | 'package';
+  /** As `kontiki version` prints it. */
+  version: string;
+  /** The highest version of the log's commands that it can read. */
+  commandVersionMax: number;
+}
+
+/** Faults: CLI_NO_RELEASE names what is wrong with the file. */
+export async function readRelease(path: string): Promise<Release> {
+  const head = headOf(path);
+  const form = head.startsWith('!<arch>\n') ? 'package' : 'executable';
+  const said = form === 'package' ? await ofPackage(path) : await ofExecutable(path, head);
+  const [, version = '', max = ''] = /^kontiki (\S+), .*command versions \d+ to (\d+)/.exec(said) ?? [];
+  if (version === '') throw refused(path, `it does not tell its version, but '${said.slice(0, 200).trim()}'`);
+  return { path, form, version, commandVersionMax: Number(max) };
+}
+
+const refused = (path: string, why: string, cause?: unknown): Fault =>
+  new Fault('CLI_NO_RELEASE', `${path}: ${why}; nothing was changed`, 'never', cause);
+
+function headOf(path: string): string {
+  let file: number | undefined;
+  try {
+    file = openSync(path, 'r');
+    const bytes = Buffer.alloc(HEAD_BYTES);
+    return bytes.toString('latin1', 0, readSync(file, bytes, 0, HEAD_BYTES, 0));
+  } catch (error) {
+    throw refused(path, messageOf(error), error);
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
+/** The head of the file (.ci/one-file.sh) has the machine and the beginning of the hash of all that follows. */
+async function ofExecutable(path: string, head: string): Promise<string> {
+  const [, machine] = /^# Kontiki \S+ for Linux on (\w+):/m.exec(head) ?? [];
+  const [, hash = ''] = /^home="\$programs\/([0-9a-f]+)"$/m.exec(head) ?? [];
+  const begin = head.indexOf(MARK);
+  if (machine === undefined || begin < 0)
+    throw refused(path, "this is neither the one file that 'npm run build' makes, nor its Debian package");
+  if (machine !== MACHINES[process.arch])
+    throw refused(path, `it is for ${machine}, and this machine is ${MACHINES[process.arch] ?? process.arch}`);
+  const found = createHash('sha256');
+  await pipeline(createReadStream(path, { start: begin + MARK.length }), found);
+  if (!found.digest('hex').startsWith(hash)) throw refused(path, 'the file is not whole: copy it again');
+  chmodSync(path, 0o755);
+  return await output(path, path, ['version']);
+}
+
+async function ofPackage(path: string): Promise<string> {
+  const told = await output(path, 'dpkg-deb', ['--field', path, 'Package', 'Architecture']);
+  const field = (name: string): string => new RegExp(`^${name}: (.*)$`, 'm').exec(told)?.[1] ?? '';
+  if (field('Package') !== 'kontiki') throw refused(path, `it is the package '${field('Package')}'`);
+  if (field('Architecture') !== DEBIAN[process.arch])
+    throw refused(
+      path,
+      `it is for ${field('Architecture')}, and this machine is ${DEBIAN[process.arch] ?? process.arch}`,
+    );
+  const folder = mkdtempSync(join(tmpdir(), 'kontiki-release-'));
+  try {
+    await output(path, 'dpkg-deb', ['--extract', path, folder]);
+    const home = join(folder, 'usr/lib/kontiki');
+    return await output(path, join(home, 'bin/node'), [join(home, 'app/src/main.js'), 'version']);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+async function output(path: string, program: string, args: string[]): Promise<string> {
+  return await new Promise((resolve, reject) => {
+    execFile(program, args, { timeout: RUN_MS }, (error, stdout, stderr) => {
+      if (error === null) resolve(stdout);
+      else reject(refused(path, `it does not run here: ${stderr.trim() || error.message}`, error));
+    });
+  });
+}

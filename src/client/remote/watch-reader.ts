@@ -1,0 +1,91 @@
+/** Reads the events of a watch from an answer of the API: one JSON object in each line. */
+import type { ApiError } from '#src/api/api-error.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { parseExactJson } from '#src/base/exact-integers.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { HttpAnswer } from '#src/base/ports/http.ts';
+import type { ObjectWatch, WatchEvent } from '../client.ts';
+
+const LINE_END = 0x0a;
+/** An object has at most 3 MB, and the event is a little more. */
+const LINE_BYTES_MAX = 8 * 1024 * 1024;
+const INITIAL_END = 'k8s.io/initial-events-end';
+
+interface Line {
+  type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
+  object: KubeObject & { code?: number };
+}
+
+/** Reads the events of a watch from an answer of the API: one JSON object in each line. */
+export function readWatch<T extends KubeObject>(
+  answer: HttpAnswer,
+  {
+    refusalIn,
+    isLean,
+  }: {
+    refusalIn: (status: number, value: unknown) => ApiError;
+    isLean: boolean | undefined;
+  },
+): ObjectWatch<T> {
+  const lines = linesOf(answer);
+  let isCancelled = false;
+  return {
+    async next() {
+      let line: Uint8Array | undefined;
+      try {
+        line = await lines();
+      } catch (error) {
+        if (isCancelled) return undefined;
+        throw error;
+      }
+      if (line === undefined || isCancelled) return undefined;
+      const { type, object } = parseExactJson(line) as Line;
+      if (type === 'ERROR') {
+        answer.cancel();
+        throw refusalIn(object.code ?? 500, object);
+      }
+      return eventOf<T>(type, isLean ? lean(object) : object);
+    },
+    // Servers send one about once a minute. Only duties of the leader wait for more.
+    requestBookmark: () => undefined,
+    cancel() {
+      isCancelled = true;
+      answer.cancel();
+    },
+  };
+}
+
+/** The object without managedFields, which are half of it. */
+export function lean<T extends KubeObject>(object: T): T {
+  if (object.metadata?.managedFields === undefined) return object;
+  const { managedFields: _theirs, ...metadata } = object.metadata;
+  return { ...object, metadata };
+}
+
+function eventOf<T extends KubeObject>(type: Exclude<Line['type'], 'ERROR'>, object: KubeObject): WatchEvent<T> {
+  if (type !== 'BOOKMARK') return { type, object: object as T };
+  const { resourceVersion = '', annotations } = object.metadata ?? {};
+  return { type, resourceVersion, initialEventsEnd: annotations?.[INITIAL_END] === 'true' };
+}
+
+/** Returns a function that gives the next line, without its end; undefined: the answer has ended. */
+function linesOf(answer: HttpAnswer): () => Promise<Uint8Array | undefined> {
+  let rest: Uint8Array = new Uint8Array();
+  return async () => {
+    let from = 0;
+    for (;;) {
+      const end = rest.indexOf(LINE_END, from);
+      if (end >= 0) {
+        const line = rest.subarray(0, end);
+        rest = rest.subarray(end + 1);
+        return line;
+      }
+      if (rest.length > LINE_BYTES_MAX)
+        throw new Fault('AGENT_WATCH', `an event of more than ${LINE_BYTES_MAX} bytes`, 'never');
+      from = rest.length;
+      const part = await answer.read();
+      if (part === undefined) return undefined;
+      rest = rest.length === 0 ? part : Buffer.concat([rest, part]);
+    }
+  };
+}

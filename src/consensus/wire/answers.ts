@@ -1,0 +1,65 @@
+/** Answers the requests that come over one peer link. */
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { estimateBytes, type Outbox } from './outbox.ts';
+
+const HANDLER_FAILS: ExpiringProblemKind = {
+  part: 'links',
+  effect: 'Requests of other nodes to this one fail.',
+  remedy: "This is a bug: please report it with 'kontiki report'.",
+  expiresMs: 60_000,
+};
+
+interface AnswersOptions {
+  outbox: Outbox;
+  log: Log;
+  /** The name of the other side. */
+  peer: string;
+  onRequest: (method: string, payload: unknown) => Promise<unknown>;
+  /** Requests answered at the same time; above, they are refused. */
+  servesMax: number;
+}
+
+/** Returns the function that answers one request. */
+export function createAnswers({
+  outbox,
+  log,
+  peer,
+  onRequest,
+  servesMax,
+}: AnswersOptions): (id: number, method: string, payload: unknown) => void {
+  let serving = 0;
+
+  function refuse(id: number, method: string, error: unknown): void {
+    if (!isFault(error)) log.error('a request handler failed', { method, error: messageOf(error) }, HANDLER_FAILS);
+    const fault = isFault(error) ? error : new Fault('WIRE_HANDLER', `${method} failed: ${messageOf(error)}`, 'never');
+    outbox.post(['f', id, fault.code, fault.message, fault.retry], 256);
+  }
+
+  return (id, method, payload) => {
+    if (serving >= servesMax) {
+      const why = `${servesMax} requests of ${peer} are under way; wait for answers`;
+      refuse(id, method, new Fault('WIRE_OVERLOADED', why, 'later'));
+      return;
+    }
+    let answer: Promise<unknown>;
+    try {
+      answer = onRequest(method, payload);
+    } catch (error) {
+      refuse(id, method, error);
+      return;
+    }
+    serving += 1;
+    answer.then(
+      (result) => {
+        serving -= 1;
+        outbox.post(['r', id, result], estimateBytes(result));
+      },
+      (error: unknown) => {
+        serving -= 1;
+        refuse(id, method, error);
+      },
+    );
+  };
+}

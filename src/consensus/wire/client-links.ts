@@ -1,0 +1,167 @@
+/**
+ * Links of clients: processes that are no members, with a certificate of the peers' authority that says
+ * so (organization `kontiki:clients`). They may ask the methods opened to clients and nothing else: no
+ * consensus message, no other request, no stream. Bounded in links, and in requests under way a link.
+ * Owns: the client side's link too (`connectClient`), so that both ends share one handshake.
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Link, LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import { FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
+import { createPeerLink, type PeerLink } from './peer-link.ts';
+
+export const CLIENT_ORGANIZATION = 'kontiki:clients';
+/** Links of clients at the same time; above, a new one is closed. */
+const CLIENT_LINKS_MAX = 256;
+/** Requests of one client being answered; above, they are refused. */
+const CLIENT_REQUESTS_MAX = 4096;
+/** A client that comes before this node has read its disk waits so long: less than until it takes the link for dead (SILENCE_MAX_MS). */
+const START_MS = 4000;
+const CONNECT_TIMEOUT_MS = 1500;
+
+export type ClientHandler = (client: string, payload: unknown) => Promise<unknown>;
+
+export function isClient(link: Link): boolean {
+  return link.peer.organizations.includes(CLIENT_ORGANIZATION);
+}
+
+/** The rules of a client's hello; WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
+function admitClient(link: Link, own: Hello, other: Hello): void {
+  const refuse = (code: string, text: string): never => {
+    throw new Fault(code, text, 'never');
+  };
+  if (other.protocol !== PROTOCOL_VERSION)
+    refuse('WIRE_PROTOCOL', `client ${other.node} speaks wire protocol ${other.protocol}, not ${PROTOCOL_VERSION}`);
+  if (other.clusterId !== own.clusterId)
+    refuse(
+      'WIRE_FOREIGN_CLUSTER',
+      `client ${other.node} asks for cluster ${other.clusterId}, this is ${own.clusterId}`,
+    );
+  if (other.node !== link.peer.commonName)
+    refuse('WIRE_NAME', `the certificate of ${link.peer.address} names '${link.peer.commonName}', not '${other.node}'`);
+}
+
+export interface ClientLinks {
+  on(method: string, handle: ClientHandler): void;
+  adopt(link: Link): void;
+  close(): void;
+}
+
+export function createClientLinks(options: {
+  clock: Clock;
+  log: Log;
+  hello: Hello;
+  /** Whether the certificate with this fingerprint was withdrawn. */
+  isWithdrawn?: ((fingerprint: string) => boolean) | undefined;
+}): ClientLinks {
+  const { clock, log, hello, isWithdrawn } = options;
+  const handlers = new Map<string, ClientHandler>();
+  const links = new Set<PeerLink>();
+  /** Links that came before the first method was opened. */
+  const early = new Map<Link, Timer>();
+
+  /** A client that was refused while this node starts would try again and again, and each try is a TLS handshake. */
+  function adopt(link: Link): void {
+    if (links.size + early.size >= CLIENT_LINKS_MAX) {
+      link.close(`${CLIENT_LINKS_MAX} clients are connected already`);
+      return;
+    }
+    if (handlers.size > 0) {
+      serve(link);
+      return;
+    }
+    early.set(
+      link,
+      clock.after(START_MS, () => serveEarly(link)),
+    );
+  }
+
+  function serveEarly(link: Link): void {
+    early.get(link)?.cancel();
+    if (early.delete(link)) serve(link);
+  }
+
+  function serve(link: Link): void {
+    const client = link.peer.commonName;
+    const peerLink = createPeerLink({
+      link,
+      clock,
+      log,
+      hello,
+      admit: (other) => admitClient(link, hello, other),
+      onMessage: () => undefined, // Fire and forget is between members; dropped unread.
+      onRequest(method, payload) {
+        if (isWithdrawn?.(link.peer.fingerprint ?? '') === true) {
+          link.close('the certificate of this client was withdrawn');
+          return Promise.reject(new Fault('WIRE_REFUSED', `the certificate of ${client} was withdrawn`, 'never'));
+        }
+        const handle = handlers.get(method);
+        if (!handle) {
+          const why = `${hello.node} opens no method '${method}' to clients`;
+          return Promise.reject(new Fault('WIRE_NO_METHOD', why, handlers.size === 0 ? 'later' : 'never'));
+        }
+        return handle(client, payload);
+      },
+      servesMax: CLIENT_REQUESTS_MAX,
+      onClose: (_reason, closed) => void links.delete(closed),
+    });
+    links.add(peerLink);
+  }
+
+  return {
+    on(method, handle) {
+      handlers.set(method, handle);
+      // All methods are opened in one turn.
+      if (early.size > 0) clock.endOfTurn(() => [...early.keys()].forEach(serveEarly));
+    },
+    adopt,
+    close() {
+      for (const timer of early.values()) timer.cancel();
+      for (const link of [...links, ...early.keys()]) link.close('stopping');
+    },
+  };
+}
+
+export interface WireClient {
+  request(method: string, payload: unknown, timeoutMs: number): Promise<unknown>;
+  close(): void;
+}
+
+/** A client's own end. Faults: NETWORK_*, and what the server says of the hello as a lost link. */
+export async function connectClient(options: {
+  transport: Transport;
+  clock: Clock;
+  log: Log;
+  identity: LinkIdentity;
+  clusterId: string;
+  /** The common name of the certificate. */
+  name: string;
+  incarnation: string;
+  address: string;
+  /** The node expected there. */
+  node: string;
+}): Promise<WireClient> {
+  const { transport, clock, log, identity, clusterId, name, incarnation } = options;
+  const link = await transport.connect({
+    address: options.address,
+    kind: 'peer',
+    identity,
+    expectedCommonName: options.node,
+    frameBytesMax: FRAME_BYTES_MAX,
+    timeoutMs: CONNECT_TIMEOUT_MS,
+  });
+  const peerLink = createPeerLink({
+    link,
+    clock,
+    log,
+    hello: { protocol: PROTOCOL_VERSION, clusterId, node: name, incarnation, version: 'client' },
+    admit: () => undefined, // The certificate has named the server already.
+    onMessage: () => undefined, // Nodes send no requests to clients.
+    onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
+    onClose: (reason) => log.debug('disconnected', { node: options.node, reason: messageOf(reason) }),
+  });
+  return {
+    request: (method, payload, timeoutMs) => peerLink.request(method, payload, timeoutMs),
+    close: () => peerLink.close('done'),
+  };
+}

@@ -1,0 +1,78 @@
+/** Gathers the messages of one turn of the event loop into frames. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Link } from '#src/base/ports/transport.ts';
+import { encodeFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
+
+/** A rough size of a value in a frame, so that frames can be cut without encoding twice. */
+export function estimateBytes(value: unknown, depth = 0): number {
+  if (value instanceof Uint8Array) return value.length + 4;
+  if (typeof value === 'string') return value.length + 4;
+  if (typeof value !== 'object' || value === null || depth > 6) return 8;
+  let size = 8;
+  if (Array.isArray(value)) for (const inner of value) size += estimateBytes(inner, depth + 1);
+  else for (const key in value) size += estimateBytes((value as Record<string, unknown>)[key], depth + 1);
+  return size;
+}
+
+/** Requests and answers are not dropped: a peer that lets so much of them wait does not read, and the link ends. */
+const UNREAD_BYTES_MAX = 64 * 1024 * 1024;
+/** A frame is begun anew above this, so that a heartbeat does not wait behind a large one. */
+const FRAME_BYTES_TARGET = 256 * 1024;
+/** A frame up to this is as quick as a ping alone, also on a slow link. */
+const SMALL_FRAME_BYTES = 1024;
+
+/** Gathers the messages of one turn of the event loop into frames. */
+export class Outbox {
+  readonly #link: Link;
+  readonly #clock: Clock;
+  readonly #onUnread: (reason: string) => void;
+  readonly #onSmallFrame: () => void;
+  #messages: PeerMessage[] = [];
+  #bytes = 0;
+  #isDue = false;
+  #isClosed = false;
+  readonly #flushNow = (): void => this.#flush();
+
+  constructor(options: {
+    link: Link;
+    clock: Clock;
+    /** Called when the other side does not read. */
+    onUnread: (reason: string) => void;
+    /** Called before a small frame leaves: what is posted then goes with it. */
+    onSmallFrame: () => void;
+  }) {
+    this.#link = options.link;
+    this.#clock = options.clock;
+    this.#onUnread = options.onUnread;
+    this.#onSmallFrame = options.onSmallFrame;
+  }
+
+  /** Sends the message at the end of this turn. `bytes` is its size, roughly. */
+  post(message: PeerMessage, bytes: number): void {
+    if (this.#isClosed) return;
+    const isFull = this.#messages.length >= FRAME_MESSAGES_MAX;
+    if (isFull || (this.#messages.length > 0 && this.#bytes + bytes > FRAME_BYTES_TARGET)) this.#flush();
+    this.#messages.push(message);
+    this.#bytes += bytes;
+    if (this.#isDue) return;
+    this.#isDue = true;
+    this.#clock.endOfTurn(this.#flushNow);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  #flush(): void {
+    if (this.#messages.length > 0 && this.#bytes <= SMALL_FRAME_BYTES) this.#onSmallFrame();
+    this.#isDue = false;
+    if (this.#isClosed || this.#messages.length === 0) return;
+    const messages = this.#messages;
+    this.#messages = [];
+    this.#bytes = 0;
+    this.#link.send(encodeFrame(messages));
+    const unread = this.#link.bufferedBytes();
+    if (unread > UNREAD_BYTES_MAX)
+      this.#onUnread(`${this.#link.peer.commonName} does not read: ${unread} bytes wait for it`);
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * containerd needs a plug-in of the container network interface (CNI) for each Pod's network. A machine without one gets a
+ * plug-in that does nothing: Kontiki's own data plane connects the network namespace then.
+ */
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const NAME = 'kontiki';
+const CONFIG = `10-${NAME}.conflist`;
+
+/** The address is never used; containerd insists on one. */
+const PLUGIN = `#!/bin/sh
+# Kontiki connects Pods itself: containerd is told that all is well.
+case "$CNI_COMMAND" in
+VERSION) echo '{"cniVersion":"0.4.0","supportedVersions":["0.3.1","0.4.0"]}' ;;
+ADD | CHECK) echo '{"cniVersion":"0.4.0","interfaces":[{"name":"'"$CNI_IFNAME"'","sandbox":"'"$CNI_NETNS"'"}],"ips":[{"version":"4","interface":0,"address":"169.254.1.2/32"}]}' ;;
+esac
+`;
+
+export interface CniPlaces {
+  configs: string;
+  programs: string;
+}
+
+/** Returns true if another plug-in connects the Pods of this machine. */
+export function hasOtherNetwork({ configs }: CniPlaces): boolean {
+  const [first] = existsSync(configs)
+    ? readdirSync(configs)
+        .filter((name) => /\.(conf|conflist|json)$/.test(name))
+        .toSorted()
+    : [];
+  return first !== undefined && first !== CONFIG;
+}
+
+export function installPlugin({ configs, programs }: CniPlaces): void {
+  for (const directory of [configs, programs]) mkdirSync(directory, { recursive: true });
+  // containerd calls one named loopback for each sandbox, too.
+  for (const name of [NAME, 'loopback']) {
+    const path = join(programs, name);
+    if (existsSync(path) && (name !== NAME || readFileSync(path, 'utf8') === PLUGIN)) continue;
+    writeFileSync(path, PLUGIN);
+    chmodSync(path, 0o755);
+  }
+  const config = { cniVersion: '0.4.0', name: NAME, plugins: [{ type: NAME }] };
+  if (!existsSync(join(configs, CONFIG))) writeFileSync(join(configs, CONFIG), `${JSON.stringify(config, null, 2)}\n`);
+}

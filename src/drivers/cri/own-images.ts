@@ -1,0 +1,66 @@
+/** The images that are made here for containerd, without a registry: kontiki/demo, and the one that sandboxes are made of. */
+import { createHash } from 'node:crypto';
+import { createWriteStream, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Log } from '#src/base/ports/clock.ts';
+import { importImages } from '../engines/ctr.ts';
+import { demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
+import { pauseImage } from '../engines/pause-image.ts';
+import { tarStream } from '../engines/tar.ts';
+
+/** Makes the image kontiki/demo of the files of this program. */
+export async function makeDemo(socketPath: string, log: Log): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), 'kontiki-demo-'));
+  const layer = join(directory, 'layer.tar');
+  try {
+    const hash = createHash('sha256');
+    const hashed = async function* (source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+      for await (const chunk of source) {
+        hash.update(chunk);
+        yield chunk;
+      }
+    };
+    await pipeline(hashed(tarStream(demoEntries())), createWriteStream(layer));
+    await importImages(socketPath, demoArchive(layer, hash.digest('hex')));
+    log.info('made the image kontiki/demo', { bytes: statSync(layer).size });
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+/** Loads the image of sandboxes under the name that the engine wants. */
+export async function loadPause(socketPath: string, name: string): Promise<void> {
+  const { archive } = await pauseImage(name);
+  await importImages(
+    socketPath,
+    (async function* () {
+      yield await Promise.resolve(archive);
+    })(),
+  );
+}
+
+async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffer> {
+  const config = Buffer.from(
+    JSON.stringify({
+      architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
+      os: 'linux',
+      config: {
+        Env: ['PATH=/usr/local/bin:/usr/bin:/bin'],
+        WorkingDir: '/',
+        Entrypoint: ['node', '/kontiki/demo-server.js'],
+        Labels: { 'kontiki.demo': demoVersion() },
+      },
+      rootfs: { type: 'layers', diff_ids: [`sha256:${diffId}`] },
+    }),
+  );
+  const manifest = [
+    { Config: 'config.json', RepoTags: [`docker.io/${referenceOf('kontiki/demo')}`], Layers: ['layer.tar'] },
+  ];
+  yield* tarStream([
+    { path: 'config.json', type: 'file', content: config, mode: 0o644 },
+    { path: 'manifest.json', type: 'file', content: Buffer.from(JSON.stringify(manifest)), mode: 0o644 },
+    { path: 'layer.tar', type: 'copy', source: layer, mode: 0o644 },
+  ]);
+}

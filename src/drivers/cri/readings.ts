@@ -1,0 +1,111 @@
+/** Containers as containerd and the machine tell of them: their states, last words and what they use. */
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ContainerState, ContainerUsage } from '#src/base/ports/runtime.ts';
+import { cgroupUsage } from '../engines/cgroup.ts';
+import { isOfContainer } from '../engines/container-processes.ts';
+import { openLog } from '../engines/log-files.ts';
+import { readMessageFile } from '../engines/message-files.ts';
+import { LABEL } from '../engines/security.ts';
+import { fileBytes } from '../volumes/volumes.ts';
+import type { CriEngine } from './client.ts';
+import { createLogRotation } from './log-rotation.ts';
+import { containerState, type CriStatus, unlessGone } from './states.ts';
+
+const LOG_LINES_MAX = 80;
+const LOG_BYTES_MAX = 2048;
+
+interface Nanos {
+  usageCoreNanoSeconds: { value: number } | null;
+}
+
+interface Bytes {
+  workingSetBytes: { value: number } | null;
+}
+
+/** The usage of a container from its control group: the CRI does not report disks and processes. */
+export const countedOf = ({ id, pid = 0 }: ContainerState): ContainerUsage | undefined =>
+  isOfContainer(pid, id) ? cgroupUsage(pid, id) : undefined;
+
+async function terminationMessageOf(status: CriStatus, state: ContainerState): Promise<{ message?: string }> {
+  if (state.message !== undefined) return {};
+  const file = status.annotations[LABEL.message];
+  const said = file === undefined ? '' : readMessageFile(file);
+  if (said !== '') return { message: said };
+  if (status.annotations[LABEL.messageOrLogs] !== 'true' || state.exitCode === 0) return {};
+  let text = '';
+  await openLog(status.logPath, { follow: false, timestamps: false, tailLines: LOG_LINES_MAX }, () => true).pump(
+    (chunk) => void (text = (text + Buffer.from(chunk).toString()).slice(-LOG_BYTES_MAX)),
+  );
+  return text === '' ? {} : { message: text };
+}
+
+export interface CriReadings {
+  inspect: (id: string) => Promise<ContainerState>;
+  /** The states of all containers with these labels. */
+  list: (labels: Record<string, string>) => Promise<ContainerState[]>;
+  /** The usage of a container; undefined: it does not run (any more). */
+  usage: (id: string) => Promise<ContainerUsage | undefined>;
+  diskParts: (id: string) => Promise<{ writtenBytes: number; logBytes: number }>;
+  /** Drop what is known of a removed container. */
+  forget: (id: string) => void;
+}
+
+export function createReadings(engine: CriEngine, log: Log): CriReadings {
+  const rotateLog = createLogRotation(engine);
+  /** The states of ended containers, which do not change any more. */
+  const over = new Map<string, ContainerState>();
+
+  async function inspect(id: string): Promise<ContainerState> {
+    const known = over.get(id);
+    if (known) return known;
+    const { status, info } = await engine.call<{ status: CriStatus; info: Record<string, string> }>('ContainerStatus', {
+      containerId: id,
+      verbose: true,
+    });
+    const told = JSON.parse(info['info'] ?? '{}') as { sandboxID?: string; pid?: number };
+    const state = containerState(status, { sandboxId: told.sandboxID ?? '', pid: told.pid });
+    if (state.state === 'running')
+      await rotateLog(id, status.logPath).catch((error: unknown) =>
+        log.debug('a log grows on', { container: id, error: messageOf(error) }),
+      );
+    if (state.state !== 'exited') return state;
+    const whole = { ...state, ...(await terminationMessageOf(status, state)) };
+    over.set(id, whole);
+    return whole;
+  }
+
+  return {
+    inspect,
+    async list(labelSelector) {
+      const { containers } = await engine.call<{ containers: { id: string }[] }>('ListContainers', {
+        filter: { labelSelector },
+      });
+      const there = new Set(containers.map(({ id }) => id));
+      for (const id of over.keys()) if (!there.has(id)) over.delete(id);
+      const found = await Promise.all(containers.map(({ id }) => inspect(id).catch(unlessGone)));
+      return found.flatMap((state) => state ?? []);
+    },
+    async usage(id) {
+      const state = await inspect(id).catch(() => undefined); // It has been removed.
+      if (state?.state !== 'running') return undefined;
+      const counted = countedOf(state);
+      if (counted !== undefined) return counted;
+      const answer = await engine
+        .call<{ stats: { cpu: Nanos | null; memory: Bytes | null } | null }>('ContainerStats', { containerId: id })
+        .catch(() => undefined); // It has ended.
+      const cpuNanos = answer?.stats?.cpu?.usageCoreNanoSeconds?.value ?? 0;
+      const memoryBytes = answer?.stats?.memory?.workingSetBytes?.value ?? 0;
+      return cpuNanos === 0 ? undefined : { containerId: id, cpuMicros: Math.round(cpuNanos / 1000), memoryBytes };
+    },
+    async diskParts(id) {
+      const { stats } = await engine.call<{ stats: { writableLayer: { usedBytes: { value: number } | null } | null } }>(
+        'ContainerStats',
+        { containerId: id },
+      );
+      const { status } = await engine.call<{ status: CriStatus }>('ContainerStatus', { containerId: id });
+      return { writtenBytes: stats.writableLayer?.usedBytes?.value ?? 0, logBytes: fileBytes(status.logPath) };
+    },
+    forget: (id) => void over.delete(id),
+  };
+}

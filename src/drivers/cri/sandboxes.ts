@@ -1,0 +1,134 @@
+/** Sandboxes of containerd, each with a file that keeps what it was made from. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
+import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
+import { LABEL } from '../engines/security.ts';
+import type { HostPorts } from '../host-ports/host-ports.ts';
+import type { CriEngine } from './client.ts';
+import type { CriImages } from './images.ts';
+import { type Owner, ownerLabels, sandboxConfig } from './specs.ts';
+import { type CriSandbox, orFreeName, sandboxState, unlessGone } from './states.ts';
+
+interface Kept {
+  spec: SandboxSpec;
+}
+
+const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');
+
+export interface CriSandboxes {
+  at: (id: string) => Promise<{ raw: CriSandbox; state: SandboxState }>;
+  /** Opens the host ports of those that are ready, and closes those of sandboxes that are gone. */
+  list: () => Promise<SandboxState[]>;
+  run: (spec: SandboxSpec) => Promise<SandboxState>;
+  stop: (id: string) => Promise<void>;
+  /** Remove a sandbox with its containers. */
+  remove: (id: string) => Promise<void>;
+  /** The directory of a sandbox, and the spec that it was made from. */
+  kept: (state: SandboxState) => { place: string; spec: SandboxSpec };
+  /** Remove what a Pod that is gone has left: directories of sandboxes that the engine had lost before they were removed. */
+  sweep: (podUid: string) => void;
+}
+
+/** Sandboxes of containerd, each with a file that keeps what it was made from. */
+export function createSandboxes(options: {
+  engine: CriEngine;
+  owner: Owner;
+  network: 'netns' | 'bridge';
+  directory: string;
+  hostPorts: HostPorts;
+  images: CriImages;
+  removeContainer: (id: string) => Promise<void>;
+}): CriSandboxes {
+  const { engine, owner, network, hostPorts, images, removeContainer } = options;
+  const placeOf = (podUid: string, attempt: number): string => join(options.directory, `${podUid}-${attempt}`);
+
+  async function sandboxAt(id: string): Promise<{ raw: CriSandbox; state: SandboxState }> {
+    const { status, info } = await engine.call<{
+      status: CriSandbox & { network: { ip: string } | null };
+      info: Record<string, string>;
+    }>('PodSandboxStatus', { podSandboxId: id, verbose: true });
+    const { pid } = JSON.parse(info['info'] ?? '{}') as { pid?: number };
+    const ip = network === 'netns' ? status.annotations[LABEL.ip] : status.network?.ip;
+    return {
+      raw: status,
+      state: sandboxState(status, { pid: network === 'netns' ? pid : undefined, ip: ip || undefined }),
+    };
+  }
+
+  async function openPorts({ annotations }: CriSandbox, state: SandboxState): Promise<string[]> {
+    const ports = JSON.parse(annotations[LABEL.hostPorts] ?? '[]') as HostPort[];
+    if (ports.length === 0 || state.state !== 'ready' || state.ip === undefined) return [];
+    return await hostPorts.open(state.id, { ip: state.ip, ports });
+  }
+
+  async function removeSandbox(id: string): Promise<void> {
+    hostPorts.close(id);
+    const found = await sandboxAt(id).catch(unlessGone);
+    if (!found) return;
+    await engine.call('StopPodSandbox', { podSandboxId: id }).catch(unlessGone);
+    const members = await engine.call<{ containers: { id: string }[] }>('ListContainers', {
+      filter: { podSandboxId: id },
+    });
+    for (const { id: member } of members.containers) await removeContainer(member);
+    await engine.call('RemovePodSandbox', { podSandboxId: id }).catch(unlessGone);
+    rmSync(placeOf(found.state.podUid, found.state.attempt), { recursive: true, force: true });
+  }
+
+  return {
+    at: sandboxAt,
+    async list() {
+      const filter = { labelSelector: ownerLabels(owner) };
+      const { items } = await engine.call<{ items: CriSandbox[] }>('ListPodSandbox', { filter });
+      hostPorts.keepOnly(new Set(items.map(({ id }) => id)));
+      const states: SandboxState[] = [];
+      for (const { id } of items) {
+        const found = await sandboxAt(id).catch(unlessGone);
+        if (!found) continue;
+        states.push(found.state);
+        await openPorts(found.raw, found.state);
+      }
+      return states;
+    },
+    async run(spec) {
+      if (spec.userNamespace)
+        throw new Fault('RUNTIME_UNSUPPORTED', 'spec.hostUsers: with containerd no user namespaces are made', 'never');
+      const place = placeOf(spec.podUid, spec.attempt);
+      mkdirSync(join(place, 'logs'), { recursive: true });
+      writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec } satisfies Kept));
+      const config = sandboxConfig(spec, owner, join(place, 'logs'));
+      const run = (): Promise<{ podSandboxId: string }> =>
+        engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
+      const running = run().catch(async (error: unknown) => {
+        // From version 2 on only this message tells which image the engine wants for sandboxes.
+        const missing = /failed to get sandbox image "([^"]+)"/.exec(messageOf(error))?.[1];
+        if (missing === undefined) throw error;
+        await images.ensurePause(missing);
+        return await run();
+      });
+      const { podSandboxId } = await orFreeName(running, removeSandbox);
+      const { raw, state } = await sandboxAt(podSandboxId);
+      writeFileSync(join(place, 'hosts.made'), hostsFile(spec, { ip: state.ip, host: textOf('/etc/hosts') }));
+      if (spec.dns) writeFileSync(join(place, 'resolv.conf'), resolvFile(spec.dns, podsResolvConf(spec)));
+      const notes = await openPorts(raw, state);
+      return notes.length > 0 ? { ...state, notes } : state;
+    },
+    async stop(id) {
+      hostPorts.close(id);
+      await engine.call('StopPodSandbox', { podSandboxId: id }).catch(unlessGone);
+    },
+    remove: removeSandbox,
+    kept({ podUid, attempt }) {
+      const place = placeOf(podUid, attempt);
+      return { place, ...(JSON.parse(readFileSync(join(place, 'sandbox.json'), 'utf8')) as Kept) };
+    },
+    sweep(podUid) {
+      const all = existsSync(options.directory) ? readdirSync(options.directory) : [];
+      for (const name of all.filter(
+        (one) => one.startsWith(`${podUid}-`) && /^\d+$/.test(one.slice(podUid.length + 1)),
+      ))
+        rmSync(join(options.directory, name), { recursive: true, force: true });
+    },
+  };
+}

@@ -1,0 +1,121 @@
+/**
+ * The elements that one Service port adds to the maps and sets of the table, as claims on addresses. Pure. If several Services
+ * claim one address, service-table.ts decides. Node ports have maps and chains of their own, beginning with n, since they have
+ * no address.
+ */
+import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { Family } from './family.ts';
+import { type Target, type Targets, targetsOf } from './targets.ts';
+
+/**
+ * Elements are written as shortly as nft takes them, protocols as numbers: to read them letter by letter, and to look up names, is
+ * what it does for the most of its time with 10,000 Services.
+ */
+const PROTOCOL: Record<ServicePort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
+
+const NODE_PORT = 'inet_proto . inet_service';
+type Container = readonly [kind: string, name: string, type: string];
+
+const mapsOf = (type: string, prefix: string, address: string): Container[] => [
+  ['map', `${prefix}cnt`, `${type} : verdict`],
+  ['map', `${prefix}out`, `${type} : verdict`],
+  ['map', `${prefix}ep`, `${type} . mark : ${address} . inet_service`],
+  ['map', `${prefix}pick`, `${type} . mark : mark`],
+];
+
+/** All maps and sets that hold elements. */
+export function containersOf({ address }: Family): readonly Container[] {
+  const key = `${address} . inet_proto . inet_service`;
+  return [
+    ...mapsOf(key, '', address),
+    ...mapsOf(NODE_PORT, 'n', address),
+    ['map', 'pods', `${address} . ${key} : verdict; flags interval`],
+    ['set', 'nport', NODE_PORT],
+    ['set', 'noep', key],
+    ['set', 'hairpin', `${address} . ${address}`],
+    ['set', 'hosts', address],
+    ['set', 'closed', key],
+    ['set', 'allowed', `${address} . ${key}; flags interval`],
+  ];
+}
+
+export interface Claim {
+  /** The lowest has it: no external address takes a ClusterIP away. */
+  rank: 0 | 1;
+  /** Passes each element to `tell`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
+  elements: (tell: Tell) => void;
+  chains: string[];
+}
+
+type Tell = (container: string, element: string) => void;
+
+/** By what only one Service port can have. To be made anew rather than kept: texts are most of what a table would hold. */
+export type Claims = ReadonlyMap<string, Claim>;
+
+interface Way {
+  target: Target;
+  pods: Targets['pods'];
+  outside: Target | undefined;
+}
+
+export type IsPod = (ip: string) => boolean;
+
+export function claimsOf(service: ServicePort, isPod: IsPod): Claims {
+  const targets = targetsOf(service);
+  const { port, nodePort, clusterIps, externalIps = [], restricted } = service;
+  const protocol = PROTOCOL[service.protocol];
+  const keyOf = (ip: string): string => `${ip}. ${protocol}. ${port}`;
+  const inner: Way = { target: targets.host ?? targets.all, pods: targets.pods, outside: undefined };
+  const outer: Way = { target: targets.all, pods: [], outside: targets.outside };
+  const claims = new Map<string, Claim>();
+  if (nodePort !== undefined) {
+    const key = `${protocol}. ${nodePort}`;
+    claims.set(`n${key}`, addressClaim(key, outer, 'n', 1));
+  }
+  for (const key of externalIps.map(keyOf)) claims.set(key, addressClaim(key, outer, '', 1));
+  for (const key of clusterIps.map(keyOf)) claims.set(key, addressClaim(key, inner, '', 0));
+  for (const key of (restricted?.ips ?? []).map(keyOf)) {
+    const elements = (tell: Tell): void => {
+      tell('closed', key);
+      for (const range of restricted?.ranges ?? []) tell('allowed', `${range}. ${key}`);
+    };
+    claims.set(`closed ${key}`, { rank: 0, elements, chains: [] });
+  }
+  // Only a Pod of this machine can come back to itself through it.
+  for (const all of [service.endpoints, service.internal?.host ?? [], service.outside ?? []])
+    for (const { ip, away } of all)
+      if (!away)
+        claims.set(`hairpin ${ip}`, { rank: 0, elements: (tell) => tell('hairpin', `${ip}. ${ip}`), chains: [] });
+  // Another machine, or a Pod in its network, would answer past this one.
+  for (const { ip, node, away } of service.endpoints)
+    if ((away !== undefined || node === undefined) && !isPod(ip))
+      claims.set(`host ${ip}`, { rank: 0, elements: (tell) => tell('hosts', ip), chains: [] });
+  return claims;
+}
+
+function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): Claim {
+  const chains = targetsIn(way).flatMap(({ chain }) => (chain ? [`${prefix}${chain}`] : []));
+  return { rank, elements: (tell) => tellElements(key, way, prefix, tell), chains };
+}
+
+const targetsIn = ({ target, pods, outside }: Way): Target[] => [
+  target,
+  ...pods.map((one) => one.target),
+  ...(outside ? [outside] : []),
+];
+
+function tellElements(key: string, way: Way, prefix: '' | 'n', tell: Tell): void {
+  const { target, pods, outside } = way;
+  const verdict = ({ chain }: Target): string => (chain === undefined ? 'return' : `goto ${prefix}${chain}`);
+  const all = targetsIn(way);
+  if (target.chain !== undefined) tell(`${prefix}cnt`, `${key}: ${verdict(target)}`);
+  if (target.chain !== undefined && prefix === 'n') tell('nport', key);
+  if (outside) tell(`${prefix}out`, `${key}: ${verdict(outside)}`);
+  for (const { endpoints, ids, offset } of all) {
+    endpoints.forEach(({ ip, port }, i) => tell(`${prefix}ep`, `${key}. ${ids[i] ?? offset + i}: ${ip}. ${port}`));
+    ids.forEach((id, i) => tell(`${prefix}pick`, `${key}. ${offset + i}: ${id}`));
+  }
+  for (const { podCidr, target: own } of pods) tell('pods', `${podCidr}. ${key}: ${verdict(own)}`);
+  // Node ports are never refused: they share their addresses with the machine.
+  if (prefix === '' && all.some(({ chain }) => chain === undefined)) tell('noep', key);
+}

@@ -1,0 +1,117 @@
+/**
+ * The data plane without privileges: Pods have loopback or engine addresses, and this process
+ * listens on each ClusterIP and copies bytes to a ready endpoint, in turn.
+ * A Service port below 1024 that may not be bound moves to an announced high port.
+ * Read next: service-listeners.ts (which addresses), service-address.ts (which endpoint), userspace-tcp.ts, userspace-udp.ts.
+ */
+import { isIPv4 } from 'node:net';
+import { assert } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { Carrier, Dataplane, NodeNetwork } from '#src/base/ports/dataplane.ts';
+import { isLoopback } from '../host-ports/places.ts';
+import { createHealthChecks } from './health-checks.ts';
+import type { HostPortRules } from './host-port-rules.ts';
+import { createOwnership, type Ownership } from './ownership.ts';
+import { testFromHost } from './self-test.ts';
+import { createServiceListeners } from './service-listeners.ts';
+
+/** The address of the machine in the settings of the node, if it is an address. */
+function machineIpOf({ hostIp = '' }: Partial<NodeNetwork> = {}): string | undefined {
+  return isIPv4(hostIp) && hostIp !== '0.0.0.0' ? hostIp : undefined;
+}
+
+/** Connections are carried. Pods listen on addresses of the loopback: all together would be their port, too. */
+const hostPortsOf = (network: () => NodeNetwork | undefined): HostPortRules => ({
+  lead: () => Promise.resolve(),
+  isForNames: () => false,
+  isLimited: () => false,
+  places() {
+    const known = network();
+    if (!known) return undefined;
+    const ip = machineIpOf(known);
+    return { own: ip === undefined || isLoopback(ip) ? known.nodeIp : ip, shared: () => ['127.0.0.1'] };
+  },
+});
+
+/**
+ * The data plane without privileges: Pods have loopback or engine addresses, and this process
+ * listens on each ClusterIP and copies bytes to a ready endpoint, in turn.
+ * A Service port below 1024 that may not be bound moves to an announced high port.
+ */
+export function createUserspaceDataplane(options: {
+  log: Log;
+  /** Why this machine has no routed data plane, for the node's condition. */
+  reason: string;
+  connectTimeoutMs?: number;
+}): Dataplane & {
+  hostPorts: HostPortRules;
+} {
+  const { log, reason, connectTimeoutMs } = options;
+  let network: NodeNetwork | undefined;
+  let ownership: Ownership | undefined;
+  let carrier: Carrier | undefined;
+  let hasPolicies = false;
+  let hasBalancers = false;
+  const health = createHealthChecks(log);
+  const listeners = createServiceListeners({ log, connectTimeoutMs, carrier: () => carrier });
+  const owns = (): boolean => ownership?.owns() ?? false;
+
+  async function closeAll(): Promise<void> {
+    health.close();
+    await listeners.close();
+  }
+
+  return {
+    hostPorts: hostPortsOf(() => network),
+    capabilities() {
+      const limits = [
+        reason,
+        ...(hasPolicies ? ['NetworkPolicies select Pods here and keep nobody from them'] : []),
+        ...(hasBalancers ? ['no machine without nftables answers for the addresses of load balancers'] : []),
+        ...listeners.moved(),
+      ];
+      return Promise.resolve({ mode: 'userspace', limits, ipv6: false, subnets: [] });
+    },
+    prepareNode(next) {
+      network = next;
+      ownership ??= createOwnership(next.clusterId);
+      return Promise.resolve();
+    },
+    async acquire() {
+      assert(network && ownership, 'prepareNode comes before acquire');
+      await ownership.acquire();
+    },
+    owns,
+    // All of 127.0.0.0/8 is this host's.
+    claimAddress: () => Promise.resolve(),
+    useCarrier(given) {
+      carrier = given;
+      return true;
+    },
+    attachPod: () => Promise.resolve(),
+    detachPod: () => Promise.resolve(),
+    async applyServices(services, ofNodes = []) {
+      assert(ownership?.owns() === true, 'only the owner of the data plane applies rules');
+      const nodeIps = ['127.0.0.1', machineIpOf(network) ?? '127.0.0.1', ...ofNodes];
+      await ownership.during(() => listeners.apply(services, nodeIps, owns));
+    },
+    selfTest: testFromHost,
+    applyRoutes: () => Promise.resolve(),
+    applyPolicies(policies) {
+      hasPolicies = policies.length > 0;
+      return Promise.resolve();
+    },
+    announce(ips) {
+      hasBalancers = ips.length > 0;
+      return Promise.resolve();
+    },
+    applyHealthChecks(checks) {
+      health.apply(owns() ? checks : []);
+      return Promise.resolve();
+    },
+    async release() {
+      await (ownership ? ownership.release(closeAll) : closeAll());
+    },
+    removeAll: closeAll,
+  };
+}

@@ -1,0 +1,60 @@
+/**
+ * Room for a start on a full disk, where a node could else not even write down that it holds its directory.
+ * Owns: the file `lock/room`. A start that finds too little space gives it up; a node that runs makes it again as soon as
+ * there is space, and leaves a part to the start that may still be under way.
+ */
+import { randomBytes } from 'node:crypto';
+import { constants, rmSync, statfsSync, statSync } from 'node:fs';
+import { open, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createLoop } from '#src/base/loop.ts';
+import { quietClock } from '../clock.ts';
+
+/** The size of the reserve: enough for several starts, should the disk be filled anew after each. */
+export const START_ROOM_BYTES = 1024 * 1024;
+/** The space that a start needs before the log is open, with a reserve: it is never taken for the room. */
+const LEFT_BYTES_MIN = 128 * 1024;
+/** The least growth that is worth a write. */
+const GROWTH_BYTES_MIN = 64 * 1024;
+/** The interval at which the reserve is completed if there is space. */
+const LOOK_MS = 5000;
+
+const roomOf = (root: string): string => join(root, 'lock', 'room');
+
+/** Frees the reserve, before anything is written there or beside it on the same disk. */
+export function makeSpaceToStart(root: string): void {
+  try {
+    const { bavail, bsize } = statfsSync(root);
+    if (bavail * bsize < START_ROOM_BYTES) rmSync(roomOf(root), { force: true });
+  } catch {
+    // The directory does not exist yet, or cannot be written: the next write has a better message.
+  }
+}
+
+/** Keeps the reserve while a node holds `root`. Returns a function that ends this. */
+export function keepStartRoom(root: string): () => void {
+  const loop = createLoop({ clock: quietClock, look: () => growRoom(root), pauseMs: LOOK_MS });
+  loop.start(0);
+  return () => loop.stop();
+}
+
+/** Fill the file with noise, since some file systems compress. The node also runs without it, so nothing here is an error. */
+export async function growRoom(root: string): Promise<void> {
+  const path = roomOf(root);
+  try {
+    // A machine that loses its power may leave the file empty.
+    const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+    if (size >= START_ROOM_BYTES) return;
+    const { bavail, bsize } = await statfs(root);
+    const growth = Math.min(START_ROOM_BYTES - size, bavail * bsize - LEFT_BYTES_MIN);
+    if (growth < GROWTH_BYTES_MIN) return;
+    const file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
+    try {
+      await file.write(randomBytes(growth), 0, growth, size);
+    } finally {
+      await file.close();
+    }
+  } catch {
+    // The space was taken by others, or the directory is gone.
+  }
+}

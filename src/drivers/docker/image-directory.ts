@@ -1,0 +1,46 @@
+/** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
+import { hostname } from 'node:os';
+import { runCtr } from '../engines/ctr.ts';
+import { call, type Engine } from './engine.ts';
+
+/** The parts of `docker info` that are used here. */
+interface EngineInfo {
+  /** The name of its machine. */
+  Name?: string;
+  DockerRootDir?: string;
+  /** The driver of its storage. */
+  Driver?: string;
+  DriverStatus?: [string, string][] | null;
+  /** The field exists from API 1.46 on. */
+  Containerd?: { Address?: string } | null;
+}
+
+/** Images that the engine leaves to containerd lie in a directory that only that knows. */
+type ImagePlace = { directory: string } | { containerd: string; snapshotter: string };
+
+/** The place of the images; undefined: its paths are not those of this machine, or unknown. */
+export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: string }): ImagePlace | undefined {
+  // A socket, too, may lead into a virtual machine or, forwarded, to another one.
+  if (!machine.where.startsWith('unix://') || info.Name !== machine.name) return undefined;
+  if (info.DriverStatus?.some(([key, value]) => key === 'driver-type' && value === 'io.containerd.snapshotter.v1')) {
+    const { Driver: snapshotter, Containerd } = info;
+    return snapshotter && Containerd?.Address ? { containerd: Containerd.Address, snapshotter } : undefined;
+  }
+  return info.DockerRootDir ? { directory: info.DockerRootDir } : undefined;
+}
+
+/** The directory of a snapshotter; undefined: unknown. Faults: of `ctr`. */
+export async function snapshotDirectory(containerd: string, snapshotter: string): Promise<string | undefined> {
+  const filter = `type==io.containerd.snapshotter.v1,id==${snapshotter}`;
+  const told = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);
+  return /^\s+root\s+(\/.*?)\s*$/m.exec(told)?.[1];
+}
+
+/** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
+export async function readImageDirectory(engine: Engine): Promise<string | undefined> {
+  const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
+  const place = imagePlaceOf(info, { where: engine.where, name: hostname() });
+  if (!place || 'directory' in place) return place?.directory;
+  // Only root may use containerd's socket.
+  return process.getuid?.() === 0 ? await snapshotDirectory(place.containerd, place.snapshotter) : undefined;
+}

@@ -1,0 +1,44 @@
+/** The contents of an image as a volume (KEP-4639): a copy for each Pod, since the engine mounts images only from API 1.48 on. */
+import { spawn } from 'node:child_process';
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { Fault } from '#src/base/fault.ts';
+import { findProgram } from '../system/commands.ts';
+import { call, type Engine, opened } from './engine.ts';
+
+const SAID_CHARACTERS_MAX = 1000;
+
+/** `image`: as the engine is asked for it; present. Faults: RUNTIME_VOLUME. */
+export async function copyImage(engine: Engine, image: string, target: string): Promise<void> {
+  if (existsSync(target)) return;
+  const part = `${target}.part`;
+  rmSync(part, { recursive: true, force: true });
+  mkdirSync(part, { recursive: true });
+  // Never started: the engine shows an image's files only of a container.
+  const made = await call(engine, `volume of ${image}`, engine.calls.createContainer({ Image: image, Cmd: ['none'] }));
+  try {
+    await unpack(await opened(engine, `volume of ${image}`, engine.streams.getContainer(made.id).export()), part);
+    mkdirSync(dirname(target), { recursive: true });
+    renameSync(part, target);
+  } finally {
+    rmSync(part, { recursive: true, force: true });
+    await made.remove({ force: true });
+  }
+}
+
+/** GNU tar keeps links and `..` of the archive from leading out of the directory. */
+async function unpack(archive: NodeJS.ReadableStream, directory: string): Promise<void> {
+  const child = spawn(findProgram('tar') ?? 'tar', ['-x', '-C', directory, '--exclude=dev/*'], {
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
+  let said = '';
+  child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-SAID_CHARACTERS_MAX)));
+  const ended = new Promise<number | null>(
+    (resolve, reject) => void child.once('close', resolve).once('error', reject),
+  );
+  ended.catch(() => undefined); // Awaited below.
+  // A program that stops reading says why when it ends.
+  await pipeline(archive, child.stdin).catch(() => undefined);
+  if ((await ended) !== 0) throw new Fault('RUNTIME_VOLUME', `the image cannot be unpacked: ${said.trim()}`, 'later');
+}

@@ -1,0 +1,48 @@
+/** The Docker network of a cluster, for nodes that may not make network devices themselves. */
+import type { Log } from '#src/base/ports/clock.ts';
+import { call, callOr, type Engine, engineFault, statusOf } from './engine.ts';
+import { onceOnEngine } from './once.ts';
+
+interface Networks {
+  ensure(): Promise<void>;
+  /** Removes the network with its last Pod: the engine has few ranges. */
+  removeWhenEmpty(): Promise<void>;
+}
+
+/** Nodes with the same label share the network of this name. */
+export const networkName = (clusterLabel: string): string => `kontiki-${clusterLabel}`;
+
+export function createNetworks(options: {
+  engine: Engine;
+  clusterLabel: string;
+  /** Any image that is present. */
+  image: () => Promise<string>;
+  log: Log;
+}): Networks {
+  const { engine, clusterLabel, image, log } = options;
+  const name = networkName(clusterLabel);
+  const wanted = { Name: name, Driver: 'bridge', CheckDuplicate: true, Labels: { 'kontiki.cluster': clusterLabel } };
+  const look = (): Promise<object | undefined> =>
+    callOr(engine, `network ${name}`, engine.calls.getNetwork(name).inspect() as Promise<object>, undefined);
+  return {
+    async ensure() {
+      await onceOnEngine(engine, log, {
+        name: `${name}-network`,
+        image,
+        done: look,
+        work: async () => void (await call(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
+      });
+    },
+    async removeWhenEmpty() {
+      const filters = { network: [name] };
+      const users = await call(engine, 'list', engine.calls.listContainers({ all: true, filters }));
+      if (users.length > 0) return;
+      try {
+        await engine.calls.getNetwork(name).remove();
+      } catch (error) {
+        // The network is gone, or a Pod came meanwhile.
+        if (statusOf(error) === undefined) throw engineFault(engine, error, `network ${name}`);
+      }
+    },
+  };
+}

@@ -1,0 +1,100 @@
+/** The images that are made here when the engine has none: kontiki/pause for sandboxes, and kontiki/demo. */
+import { Readable } from 'node:stream';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { EnsuredImage } from '#src/base/ports/runtime.ts';
+import { demoChanges, demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
+import { DEMO_IMAGE } from '../engines/demo-name.ts';
+import { pauseImage } from '../engines/pause-image.ts';
+import { tarStream } from '../engines/tar.ts';
+import { call, type Engine, opened, saidBy } from './engine.ts';
+import { onceOnEngine, WORK_MS_MAX } from './once.ts';
+import { finishProgress } from './pull.ts';
+
+const BUILD_LOCK = 'kontiki-demo-build';
+/** Demo images of other versions, older than this and without a container, are removed. */
+const OLD_MS = 24 * 60 * 60_000;
+
+interface SandboxImage {
+  image: string;
+  /** The command, where the image has none for sandboxes. */
+  command?: string[];
+}
+
+export interface OwnImages {
+  /** The sandbox image, present. */
+  pause(): Promise<SandboxImage>;
+  /** The demo image, present. */
+  demo(): Promise<EnsuredImage>;
+}
+
+/** `look` finds an image of the engine. */
+export function createOwnImages(
+  engine: Engine,
+  log: Log,
+  look: (image: string) => Promise<EnsuredImage | undefined>,
+): OwnImages {
+  const { calls, streams } = engine;
+  let sandboxImage: Promise<SandboxImage> | undefined;
+
+  async function loadedPause(): Promise<string> {
+    const { reference, archive } = await pauseImage();
+    if (await look(reference)) return reference;
+    log.debug('loading the sandbox image', { image: reference });
+    const loading = streams.loadImage(Readable.from([archive]));
+    await finishProgress(await opened(engine, 'load', loading), reference);
+    return reference;
+  }
+
+  async function loadPause(): Promise<SandboxImage> {
+    const { Arch } = await call(engine, 'version', calls.version());
+    if (Arch !== 'amd64') {
+      // There is no pause program for other processors yet; a sleeping node does the same with more memory.
+      await demo();
+      const sleep = 'process.on("SIGTERM",()=>process.exit(0));setInterval(()=>{},1e9)';
+      return { image: referenceOf(DEMO_IMAGE), command: ['node', '-e', sleep] };
+    }
+    return { image: await loadedPause() };
+  }
+
+  const demo = (): Promise<EnsuredImage> =>
+    onceOnEngine(engine, log, {
+      name: BUILD_LOCK,
+      image: loadedPause,
+      done: () => look(DEMO_IMAGE),
+      async work() {
+        const begun = Date.now();
+        const content = Readable.from(tarStream(demoEntries()), { objectMode: false });
+        // Podman does not heed a tag beside the name.
+        const repo = `${DEMO_IMAGE}:${demoVersion()}`;
+        const importing = streams.importImage(content, { repo, changes: demoChanges() });
+        // A second on most machines; the engine says nothing before it has it all.
+        await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), DEMO_IMAGE);
+        log.info('made the image kontiki/demo', { milliseconds: Date.now() - begun });
+        await removeOldDemos(engine, log);
+      },
+    });
+
+  return {
+    demo,
+    pause() {
+      sandboxImage ??= loadPause().catch((error: unknown) => {
+        sandboxImage = undefined;
+        throw error;
+      });
+      return sandboxImage;
+    },
+  };
+}
+
+/** Remove demo images of former versions that no container uses; a young one may be about to be used. */
+async function removeOldDemos(engine: Engine, log: Log): Promise<void> {
+  const { calls } = engine;
+  const images = await call(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));
+  for (const { Id, Created, Labels } of images) {
+    if (Labels?.['kontiki.demo'] === demoVersion() || Created * 1000 > Date.now() - OLD_MS) continue;
+    await calls
+      .getImage(Id)
+      .remove()
+      .catch((error: unknown) => log.debug('an old demo image stays', { image: Id, because: saidBy(error) }));
+  }
+}

@@ -1,0 +1,61 @@
+/** One pull with one login, and the progress that an engine reports about images. */
+import { Fault } from '#src/base/fault.ts';
+import { readImageReference } from '#src/base/image-reference.ts';
+import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
+import { type Engine, engineFault, saidBy, statusOf, withDeadline } from './engine.ts';
+import { jsonLines } from './streams.ts';
+
+/** A registry that says nothing for this long has failed. */
+const PULL_IDLE_MS = 120_000;
+/** The only name under which all engines know the registry of Docker Hub. */
+const DOCKER_HUB = 'https://index.docker.io/v1/';
+
+/** The engine tells failures in its progress, after HTTP 200. Undefined: this line is none. */
+export function failureIn(line: unknown): string | undefined {
+  // Releases to come send no `error`, and the oldest sent nothing else.
+  const { error, errorDetail } = (line ?? {}) as { error?: unknown; errorDetail?: { message?: unknown } | null };
+  const told = errorDetail?.message ?? error;
+  if (typeof told === 'string' && told !== '') return told;
+  return error || errorDetail ? 'the engine failed without saying why' : undefined;
+}
+
+/** Read a progress stream to its end. Faults: RUNTIME_IMAGE_PULL. */
+export async function finishProgress(stream: NodeJS.ReadableStream, image: string): Promise<void> {
+  const lines = jsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
+  const late = (): Error =>
+    new Fault('RUNTIME_IMAGE_PULL', `image ${image}: nothing was heard for ${PULL_IDLE_MS} ms`, 'later');
+  for (;;) {
+    const next = await withDeadline(lines.next(), PULL_IDLE_MS, late);
+    if (next.done) return;
+    const why = failureIn(next.value);
+    if (why !== undefined) throw new Fault('RUNTIME_IMAGE_PULL', why, 'later');
+  }
+}
+
+/**
+ * The registry is named as the image has it: engines that keep images with containerd send a login nowhere else, and know neither
+ * patterns nor paths.
+ */
+export function authOf(
+  image: string,
+  { username, password }: RegistryCredentials,
+): { serveraddress: string; username: string; password: string } {
+  const { registry } = readImageReference(image);
+  return { serveraddress: registry === 'docker.io' ? DOCKER_HUB : registry, username, password };
+}
+
+/** Faults: RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
+export async function pullImage(engine: Engine, image: string, login: RegistryCredentials | undefined): Promise<void> {
+  // For a name without a tag the engine would pull all tags.
+  const named = /[@:][^/]*$/.test(image) ? image : `${image}:latest`;
+  const late = (): Error =>
+    new Fault('RUNTIME_IMAGE_PULL', `the registry of ${image} does not answer within ${PULL_IDLE_MS} ms`, 'later');
+  try {
+    const begun = engine.streams.pull(named, login ? { authconfig: authOf(image, login) } : {});
+    await finishProgress(await withDeadline(begun, PULL_IDLE_MS, late), image);
+  } catch (error) {
+    if (error instanceof Fault) throw error;
+    if (statusOf(error) === undefined) throw engineFault(engine, error, `pull ${image}`);
+    throw new Fault('RUNTIME_IMAGE_PULL', saidBy(error), 'later', error);
+  }
+}

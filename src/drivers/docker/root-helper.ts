@@ -1,0 +1,47 @@
+/** Work on a node's volumes that only root may do, for a node that is not: containers write there as root. */
+import { referenceOf } from '../engines/demo-image.ts';
+import { DEMO_IMAGE } from '../engines/demo-name.ts';
+import { call, type Engine } from './engine.ts';
+import type { Images } from './images.ts';
+
+const VOLUMES = '/volumes';
+
+/** The work of giveToGroup in src/drivers/volumes/volumes.ts, as a program of its own. */
+const GIVE = `const fs=require('fs'),[root,group,file]=process.argv.slice(1);const give=(path)=>{const s=fs.lstatSync(path);
+fs.lchownSync(path,s.uid,+group);if(s.isSymbolicLink())return;fs.chmodSync(path,s.mode&4095|+file|(s.isDirectory()?1096:0));
+if(s.isDirectory())for(const name of fs.readdirSync(path))give(path+'/'+name)};give(root)`;
+
+export interface RootHelper {
+  /** Remove a path below the directory of volumes. */
+  remove(path: string): Promise<void>;
+  giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
+}
+
+/** Work on a node's volumes that only root may do, for a node that is not: containers write there as root. */
+export function createRootHelper(options: { engine: Engine; images: Images; directory: string }): RootHelper {
+  const { engine, images, directory } = options;
+  async function run(command: string[]): Promise<void> {
+    await images.ensure(DEMO_IMAGE, 'IfNotPresent');
+    const helper = await call(
+      engine,
+      'create helper',
+      engine.calls.createContainer({
+        Image: referenceOf(DEMO_IMAGE),
+        Entrypoint: command,
+        User: '0',
+        HostConfig: { NetworkMode: 'none', Mounts: [{ Type: 'bind', Source: directory, Target: VOLUMES }] },
+      }),
+    );
+    try {
+      await call(engine, 'start helper', helper.start());
+      await call(engine, 'wait for helper', helper.wait());
+    } finally {
+      await call(engine, 'remove helper', helper.remove({ force: true, v: true }));
+    }
+  }
+  return {
+    remove: (path) => run(['rm', '-rf', `${VOLUMES}/${path}`]),
+    giveToGroup: (path, group, access) =>
+      run(['node', '-e', GIVE, `${VOLUMES}/${path}`, String(group), String(access === 'write' ? 0o660 : 0o440)]),
+  };
+}

@@ -1,0 +1,92 @@
+/**
+ * Starts a container that has its network to itself. The engine starts the container's program before anybody can connect that
+ * network; so it starts this one instead, which waits for the default route and then becomes the program. Its source, and how it is
+ * compiled: start-gate.c.
+ */
+import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { staticProgram } from '../engines/elf.ts';
+import { run } from '../system/commands.ts';
+
+/** The path of the gate in a container: /dev is made for each, so that nothing is left in its image. */
+export const GATE_PATH = '/dev/kontiki-start';
+
+const CODE = Buffer.from(
+  [
+    'SInnSIPk8OjbAgAAZXhlYyAAOiAACgB0aGUgbmV0d29yayBvZiB0aGlzIGNvbnRhaW5lciB3YXMgbm90IGNvbm5lY3RlZCB3aXRoaW4gdGVuIG',
+    '1pbnV0ZXMKAAJubyBzdWNoIGZpbGUgb3IgZGlyZWN0b3J5AAdhcmd1bWVudCBsaXN0IHRvbyBsb25nAAhleGVjIGZvcm1hdCBlcnJvcgANcGVy',
+    'bWlzc2lvbiBkZW5pZWQAGnRleHQgZmlsZSBidXN5AABpdCBjYW5ub3QgYmUgcnVuAEiJ/jHSgDwWAHQFSP/C6/W4AQAAAL8CAAAADwXDSYn5SY',
+    'nSQbjTAEAASQ++AITAdT+/hABAAOjF////TInP6L3///+/igBAAOiz////SY14Aeiq////v40AQADooP///zHSuDwAAABMiddIidYPBcNIOfB0',
+    'vEn/wEGAeP8AdfbrqEFXMdJJif9BVkFVQVRJifRVMe1TSIHsABAAAEyLN0GKBC6EwHQQPC8PlMBI/8UPtsBICcLr6EyJ4EiF0nRVuBUAAAC+AQ',
+    'AAADHSTIn3DwVIicNI99sPhSABAAC4OwAAAEyJ/kyJ4g8FSInDSPfbSIP48w+EAwEAALoBAAAASIne6Bf////p8QAAAIA7UHQRSIPACEiLGEiF',
+    '23Xv6dYAAACAewFBdemAewJUdeOAewNIdd2AewQ9dddIg8MFQb0AAAAAdT/prQAAAID6OnQXSD39DwAAfwaIFARI/8BI/8OKE4TSdeSA+gFIg9',
+    'v/SIXAdCBIjVQFAcYEBC9Igfr/DwAAfiKAOwB0bkiF7XRpMcDrzmbHBCQuL0iB/f0PAAB/47gBAAAASInnMdJIAfhBigwWiEwQAUj/wkg51X3w',
+    'uBUAAAC+AQAAAEyJ6g8FSIXAdbK4OwAAAEyJ/kyJ4g8FSIP483SfSPfYugEAAABIicboKP7//+uNuwIAAABIgcQAEAAASInYW11BXEFdQV5BX8',
+    'NBVkyNVxBBVUFUVVNIiftIg+wgSIsHTI1sxxBI/8h/DzHSuDwAAABIiddIidYPBTHJvwIAAAC+AgAIADHSSLgCAAAJwAACAUiJTCQISIkEJLgp',
+    'AAAADwVFMclIhcBJicBBvioAAABIjWwkEEmJ5HlU62dBgfkoIwAAD474AAAAv48AQADoZv3//zHSuDwAAAC/gAAAAEiJ1g8FuGQAAABIacBAQg',
+    '8AMdJIie9IiVQkEDHSSInWSIlEJBi4IwAAAA8FQf/BuhAAAABMifBMicdMieYPBUiFwHiZTInuTInX6Iz9//+5CgAAAEyLSxC/DwAAAEmJwEi4',
+    'c3RhcnQgZmFIiUQkEEi4aWxlZCAwMABIiUQkGEyJwEiZSPf5SInWSJlI9/mDxjC4nQAAAECIdCQeSInug8IwiFQkHTHSDwUxwEjHBCQKAAAATI',
+    'nnSInWSIlEJAi4IwAAAA8FuoAAAABMicZMic/oovz//0iDxCBbXUFcQV1BXsNBgfm3CwAAD48W////uAEAAADpEf///w==',
+  ].join(''),
+  'base64',
+);
+
+/** The kernel's names of the process before it is the gate, while it waits, and when it could not become the program. */
+const WAITING = /^(kontiki-start|runc:.*)$/;
+const FAILED = /^start failed (\d\d)$/;
+const LOOK_MS = 1;
+/** A program that is read from a slow disk is not started yet, and is not waited for any longer. */
+const LOOKS_MAX = 5000;
+
+/** Writes the gate, and returns its path on this machine; undefined: it cannot run here. */
+export async function placeGate(directory: string): Promise<string | undefined> {
+  if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
+  const path = join(directory, 'start-gate');
+  const program = staticProgram(CODE);
+  // A node that starts on a full disk has it already.
+  if (!existsSync(path) || !readFileSync(path).equals(program)) {
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(`${path}.new`, program);
+    renameSync(`${path}.new`, path);
+  }
+  // The mode is set whatever the node's umask is: a container may have any user.
+  chmodSync(path, 0o755);
+  // A disk may be mounted so that nothing on it can be run; without a program to become it ends at once.
+  return await run(path, []).then(
+    () => path,
+    () => undefined,
+  );
+}
+
+const nameOf = (pid: number): string => {
+  try {
+    return readFileSync(`/proc/${pid}/comm`, 'utf8').trimEnd();
+  } catch {
+    return ''; // It has ended.
+  }
+};
+
+/**
+ * Lets a container pass once its network is there. Resolves when the program runs or has run, with the error if it could not be
+ * started.
+ */
+export async function passGate(pid: number, program: string): Promise<string | undefined> {
+  for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
+    const name = nameOf(pid);
+    const failed = FAILED.exec(name)?.[1];
+    if (failed !== undefined) return sentence(program, Number(failed));
+    if (!WAITING.test(name)) return undefined;
+    await sleep(LOOK_MS);
+  }
+  return undefined;
+}
+
+/** The error in the words of the engine's own runtime. */
+function sentence(program: string, errno: number): string {
+  const start = `unable to start container process: exec: ${JSON.stringify(program)}:`;
+  if (!program.includes('/')) return `${start} executable file not found in $PATH`;
+  const said: Record<number, string> = { 2: 'no such file or directory', 20: 'not a directory' };
+  if (errno === 13) return `${start} permission denied`;
+  return `${start} stat ${program}: ${said[errno] ?? `error ${errno}`}`;
+}

@@ -1,0 +1,44 @@
+/** The resources that a container uses, as the engine accounts for them. */
+import type { ContainerStats } from 'dockerode';
+import type { ContainerUsage } from '#src/base/ports/runtime.ts';
+import { cgroupUsage } from '../engines/cgroup.ts';
+import { isOfContainer } from '../engines/container-processes.ts';
+import { callOr } from './engine.ts';
+import { type Host, inspectKnown } from './host.ts';
+
+/** The usage of a container; undefined: it does not run (any more). */
+export async function usageOf(host: Host, containerId: string): Promise<ContainerUsage | undefined> {
+  const { engine } = host;
+  const pid = (await inspectKnown(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
+  // The kernel adds up a whole tree for some of these files: other things may run between two containers.
+  await new Promise((resolve) => setImmediate(resolve));
+  const found = isOfContainer(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
+  if (found !== undefined) return found;
+  // Without `one-shot` the engine takes two samples, a second apart.
+  const asked = engine.calls.getContainer(containerId).stats({ stream: false, 'one-shot': true });
+  const stats = await callOr(engine, 'stats', asked, undefined);
+  return stats && readStats(containerId, stats);
+}
+
+/** A container that has ended has no numbers, or zeros. */
+export function readStats(containerId: string, stats: Partial<ContainerStats>): ContainerUsage | undefined {
+  const cpuNanos = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
+  const { usage = 0, stats: kinds } = stats.memory_stats ?? {};
+  if (cpuNanos === 0 || usage === 0) return undefined;
+  // The working set: file pages that were not read lately can be freed at once. cgroup v2, then v1.
+  const { inactive_file: inactive, total_inactive_file: totalInactive } = (kinds ?? {}) as Record<string, number>;
+  const idle = totalInactive ?? inactive ?? 0;
+  const { anon, file, total_rss: rss = anon, total_cache: cache = file } = (kinds ?? {}) as Record<string, number>;
+  const passed = (way: string): number =>
+    (stats.blkio_stats?.io_service_bytes_recursive ?? [])
+      .filter(({ op }) => op.toLowerCase() === way)
+      .reduce((sum, { value }) => sum + value, 0);
+  return {
+    containerId,
+    cpuMicros: Math.round(cpuNanos / 1000),
+    memoryBytes: Math.max(0, usage - idle),
+    ...(rss === undefined ? {} : { memory: { usageBytes: usage, rssBytes: rss, cacheBytes: cache ?? 0 } }),
+    disk: { readBytes: passed('read'), writtenBytes: passed('write') },
+    ...(stats.pids_stats?.current === undefined ? {} : { processes: stats.pids_stats.current }),
+  };
+}

@@ -1,0 +1,100 @@
+/** TCP connections into Pods, as the Runtime port hands them out. */
+import { connect } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect as connectTls } from 'node:tls';
+import { Fault } from '#src/base/fault.ts';
+import type { DialedConnection, Runtime } from '#src/base/ports/runtime.ts';
+import { writeTo } from '../system/pipes.ts';
+import { dialInside } from './dial-inside.ts';
+import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
+
+/** The error in the words of connect(2), as Kubernetes' clients know them. */
+function dialFailure(error: NodeJS.ErrnoException): string {
+  const known: Record<string, string> = {
+    ECONNREFUSED: 'connect: connection refused',
+    EHOSTUNREACH: 'connect: no route to host',
+    ENETUNREACH: 'connect: network is unreachable',
+    ETIMEDOUT: 'connect: connection timed out',
+  };
+  return known[error.code ?? ''] ?? error.message;
+}
+
+/** Faults: RUNTIME_DIAL. */
+export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port, timeout: DIAL_TIMEOUT_MS, allowHalfOpen: true });
+    socket.once('timeout', () => socket.destroy(new Error('i/o timeout')));
+    socket.once('error', (error) =>
+      reject(new Fault('RUNTIME_DIAL', `dial tcp ${host}:${port}: ${dialFailure(error)}`, 'later', error)),
+    );
+    socket.once('connect', () => {
+      socket.setTimeout(0);
+      socket.removeAllListeners('timeout');
+      resolve(connectionOf(socket));
+    });
+  });
+}
+
+/** A server of a Pod may listen on the loopback address only, where Kubernetes' port-forward looks first. */
+export function dialSandbox(
+  target: { ip: string | undefined; netnsPath: string | undefined },
+  port: number,
+): ReturnType<Runtime['dial']> {
+  const { ip, netnsPath } = target;
+  if (netnsPath === undefined) return dialTcp(ip ?? '127.0.0.1', port);
+  return dialInside(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
+}
+
+/** A TLS session inside a connection. The certificate is not verified. Faults: RUNTIME_DIAL. */
+export function overTls(connection: DialedConnection): Promise<DialedConnection> {
+  let readMore: (() => void) | undefined;
+  const carrier = new Duplex({
+    read: () => readMore?.(),
+    write: (chunk: Buffer, _encoding, done) => void connection.write(chunk).then(() => done(), done),
+    final: (done) => {
+      connection.end();
+      done();
+    },
+  });
+  connection.output
+    .pump(async (chunk) => {
+      if (!carrier.push(chunk)) await new Promise<void>((resolve) => (readMore = resolve));
+    })
+    .then(
+      () => carrier.push(null),
+      (error: unknown) => carrier.destroy(error instanceof Error ? error : undefined),
+    );
+  const socket = connectTls({ socket: carrier, rejectUnauthorized: false });
+  const cancel = (): void => {
+    socket.destroy();
+    connection.output.cancel();
+    readMore?.();
+  };
+  return new Promise((resolve, reject) => {
+    const fail = (why: string): void => {
+      cancel();
+      reject(new Fault('RUNTIME_DIAL', `tls: ${why}`, 'later'));
+    };
+    const timer = setTimeout(() => fail('handshake timeout'), DIAL_TIMEOUT_MS);
+    socket.once('close', () => clearTimeout(timer));
+    socket.once('error', (error) => fail(error.message));
+    socket.once('close', () => fail('the connection was closed'));
+    socket.once('secureConnect', () => {
+      clearTimeout(timer);
+      socket.removeAllListeners('error');
+      socket.removeAllListeners('close');
+      socket.on('error', cancel);
+      resolve({
+        output: {
+          async pump(handle) {
+            for await (const chunk of socket.iterator({ destroyOnReturn: false }))
+              await handle(chunk as Buffer, 'stdout');
+          },
+          cancel,
+        },
+        write: (chunk) => writeTo(socket, chunk),
+        end: () => void socket.end(),
+      });
+    });
+  });
+}

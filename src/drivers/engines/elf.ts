@@ -1,0 +1,28 @@
+/** Static programs for Linux on x86-64, made here: no compiler and no registry is needed for them. */
+
+/** Static programs for Linux on x86-64, made here: no compiler and no registry is needed for them. */
+const ADDRESS = 0x400000n;
+const HEADERS = 120;
+
+/** An ELF file with one segment, read and execute. The code begins at address 0x400078, and its first byte is run first. */
+export function staticProgram(code: Buffer): Buffer {
+  const elf = Buffer.alloc(HEADERS);
+  const size = BigInt(HEADERS + code.length);
+  elf.write('\x7fELF\x02\x01\x01', 0, 'latin1');
+  elf.writeUInt16LE(2, 16); // executable
+  elf.writeUInt16LE(0x3e, 18); // x86-64
+  elf.writeUInt32LE(1, 20);
+  elf.writeBigUInt64LE(ADDRESS + BigInt(HEADERS), 24); // entry
+  elf.writeBigUInt64LE(64n, 32); // program headers begin here
+  elf.writeUInt16LE(64, 52);
+  elf.writeUInt16LE(56, 54);
+  elf.writeUInt16LE(1, 56);
+  elf.writeUInt32LE(1, 64); // PT_LOAD
+  elf.writeUInt32LE(5, 68); // read, execute
+  elf.writeBigUInt64LE(ADDRESS, 80);
+  elf.writeBigUInt64LE(ADDRESS, 88);
+  elf.writeBigUInt64LE(size, 96);
+  elf.writeBigUInt64LE(size, 104);
+  elf.writeBigUInt64LE(0x1000n, 112);
+  return Buffer.concat([elf, code]);
+}

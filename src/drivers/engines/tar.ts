@@ -1,0 +1,58 @@
+/** Archives for images. All times are 0, so that the same contents are the same bytes. */
+import { createReadStream, statSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
+import { pack, type Pack } from 'tar-stream';
+
+export type TarEntry =
+  | { path: string; type: 'file'; content: Uint8Array; mode?: number }
+  /** Read from this host while the archive is written. */
+  | { path: string; type: 'copy'; source: string; mode?: number }
+  | { path: string; type: 'link'; target: string }
+  | { path: string; type: 'directory'; mode?: number };
+
+export function tarStream(entries: TarEntry[]): AsyncIterable<Buffer> {
+  const archive = pack();
+  fill(archive, entries).then(
+    () => archive.finalize(),
+    (error: unknown) => archive.destroy(error as Error),
+  );
+  return archive as AsyncIterable<Buffer>;
+}
+
+const READ_AT_ONCE_BYTES = 256 * 1024;
+
+async function fill(archive: Pack, entries: TarEntry[]): Promise<void> {
+  for (const entry of entries) {
+    const common = {
+      name: entry.path,
+      mtime: new Date(0),
+      mode: entry.type === 'link' ? 0o777 : (entry.mode ?? 0o755),
+    };
+    if (entry.type === 'copy') {
+      const { size } = statSync(entry.source);
+      // A stream for each of thousands of small files takes ten times as long as they.
+      if (size < READ_AT_ONCE_BYTES) {
+        await add(archive, common, await readFile(entry.source));
+        continue;
+      }
+      // A file that grows meanwhile, such as a log, is cut at its first size.
+      const source = createReadStream(entry.source, { end: size - 1, highWaterMark: 1024 * 1024 });
+      await pipeline(source, archive.entry({ ...common, size }));
+    } else if (entry.type === 'file') await add(archive, common, Buffer.from(entry.content));
+    else if (entry.type === 'directory') await add(archive, { ...common, name: `${entry.path}/`, type: 'directory' });
+    else await add(archive, { ...common, type: 'symlink', linkname: entry.target });
+  }
+}
+
+const add = (archive: Pack, header: Parameters<Pack['entry']>[0], content?: Buffer): Promise<void> =>
+  new Promise((resolve, reject) => {
+    const done = (error?: Error | null): void => (error ? reject(error) : resolve());
+    if (content) archive.entry(header, content, done);
+    else archive.entry(header, done);
+  });
+
+/** A whole archive in memory. */
+export async function tarBytes(entries: TarEntry[]): Promise<Buffer> {
+  return Buffer.concat(await Array.fromAsync(tarStream(entries)));
+}

@@ -1,0 +1,37 @@
+/** Counts the traffic of the network interfaces that a process sees. */
+import { readFileSync, readlinkSync } from 'node:fs';
+import type { InterfaceTraffic } from '#src/base/ports/runtime.ts';
+
+/** Its columns are the same since Linux 2.2; the first eight are what came in. */
+const IN = { bytes: 0, packets: 1, errors: 2, dropped: 3 };
+const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
+
+/**
+ * The traffic of a process's network; undefined: it has ended, or has no network of its own. `self`: the network of this
+ * process.
+ */
+export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined {
+  try {
+    const isOwn = pid === 'self' || readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net');
+    return isOwn ? parseTraffic(readFileSync(`/proc/${pid}/net/dev`, 'utf8')) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Pure. */
+export function parseTraffic(text: string): InterfaceTraffic[] {
+  return text.split('\n').flatMap((line) => {
+    const [, name = '', rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
+    // The host's ends of Pods' links are told by the Pods.
+    if (/^(?:$|lo$|veth|docker|kt[0-9a-f]{4})/.test(name)) return [];
+    const columns = rest.trim().split(/\s+/).map(Number);
+    const of = (places: typeof IN): InterfaceTraffic['received'] => ({
+      bytes: columns[places.bytes] ?? 0,
+      packets: columns[places.packets] ?? 0,
+      errors: columns[places.errors] ?? 0,
+      dropped: columns[places.dropped] ?? 0,
+    });
+    return [{ name, received: of(IN), sent: of(OUT) }];
+  });
+}

@@ -1,0 +1,43 @@
+/** One listener for connections, with faults that say what is in the way. */
+import type { Server } from 'node:net';
+import { Fault } from '#src/base/fault.ts';
+import type { HttpServeOptions } from '#src/base/ports/http.ts';
+
+/** Resolves with the port. Faults: HTTP_ADDRESS_IN_USE, HTTP_ADDRESS_UNAVAILABLE, HTTP_PERMISSION. */
+export function listenOn(server: Server, address: HttpServeOptions['listen'][number]): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const failed = (error: NodeJS.ErrnoException): void => {
+      const where = `${address.host}:${address.port}`;
+      if (error.code === 'EADDRINUSE')
+        reject(
+          new Fault(
+            'HTTP_ADDRESS_IN_USE',
+            `${where} is in use by another process; stop it, or choose another port (--port)`,
+            'never',
+            error,
+          ),
+        );
+      else if (error.code === 'EADDRNOTAVAIL')
+        reject(new Fault('HTTP_ADDRESS_UNAVAILABLE', `${where}: this machine has no such address`, 'never', error));
+      else if (error.code === 'EACCES')
+        reject(
+          new Fault(
+            'HTTP_PERMISSION',
+            `${where} needs privileges; choose a port from 1024 on (--port)`,
+            'never',
+            error,
+          ),
+        );
+      else reject(error);
+    };
+    server.once('error', failed);
+    server.listen(
+      { host: address.host, port: address.port, reusePort: address.shared === true, exclusive: true },
+      () => {
+        server.off('error', failed);
+        const bound = server.address();
+        resolve(typeof bound === 'object' && bound ? bound.port : address.port);
+      },
+    );
+  });
+}

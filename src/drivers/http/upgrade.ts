@@ -1,0 +1,45 @@
+/** Upgrades of HTTP/1.1 connections: to a WebSocket, or to a stream of bytes. */
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import type { WebSocketServer } from 'ws';
+import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
+import { requestOf } from './request.ts';
+import { rawStreamOf, webSocketOf } from './upgraded-connections.ts';
+
+/** Upgrades of HTTP/1.1 connections: to a WebSocket, or to a stream of bytes. */
+export function plainAnswer(status: number, headers: HttpHeaders, body: Uint8Array): Buffer {
+  const lines = [`HTTP/1.1 ${status} ${status === 101 ? 'Switching Protocols' : 'Refused'}`];
+  for (const [name, value] of Object.entries(headers)) lines.push(`${name}: ${value}`);
+  if (status !== 101) lines.push(`Content-Length: ${body.length}`, 'Connection: close');
+  return Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`), body]);
+}
+
+export function upgradeOf(
+  sockets: WebSocketServer,
+  request: IncomingMessage,
+  socket: Socket,
+  head: Buffer,
+): HttpUpgrade {
+  socket.on('error', () => socket.destroy());
+  return {
+    request: requestOf(request),
+    acceptWebSocket(protocol) {
+      return new Promise((resolve) => {
+        // ws answers with the first protocol of the request's header: leave only the chosen one.
+        if (protocol === undefined) delete request.headers['sec-websocket-protocol'];
+        else request.headers['sec-websocket-protocol'] = protocol;
+        sockets.handleUpgrade(request, socket, head, (webSocket) => resolve(webSocketOf(webSocket)));
+      });
+    },
+    acceptRaw(headers) {
+      // A stream may be silent for long; the code that relays it ends it when it is idle.
+      socket.setTimeout(0);
+      socket.write(plainAnswer(101, headers, new Uint8Array()));
+      if (head.length > 0) socket.unshift(head);
+      return rawStreamOf(socket);
+    },
+    refuse(status, headers, body) {
+      socket.end(plainAnswer(status, headers, body));
+    },
+  };
+}

@@ -1,0 +1,33 @@
+/**
+ * A log that rotates itself: FILE, and FILE.1 with the lines before. The file is copied and then emptied, not renamed: the process
+ * may have the same file as its error output, where Node itself writes when it crashes.
+ */
+import { fstatSync, ftruncateSync, openSync, readSync, writeFileSync, writeSync } from 'node:fs';
+
+/** Copied at once, in a few ms. */
+const FILE_BYTES_MAX = 8 * 1024 * 1024;
+
+/** The function by which `createLog` writes its lines. Faults: those of openSync. */
+export function createLogFile(path: string, bytesMax = FILE_BYTES_MAX): (line: string) => void {
+  const file = openSync(path, 'a+', 0o600);
+  let size = fstatSync(file).size;
+
+  function rotate(): void {
+    const all = fstatSync(file).size;
+    // The file may have grown before there was a bound.
+    const kept = Buffer.alloc(all < 2 * bytesMax ? all : bytesMax);
+    const bytes = readSync(file, kept, 0, kept.length, all - kept.length);
+    writeFileSync(`${path}.1`, kept.subarray(0, bytes), { mode: 0o600 });
+    ftruncateSync(file, 0);
+    size = 0;
+  }
+
+  return (line) => {
+    try {
+      if (size >= bytesMax) rotate();
+      size += writeSync(file, line);
+    } catch {
+      // A full disk costs lines of the log, not the node; that it is full the node tells by itself.
+    }
+  };
+}

@@ -1,0 +1,113 @@
+/** Calls to plug-ins, each at its Unix socket. */
+import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
+import { Fault } from '#src/base/fault.ts';
+import type { Followed } from '#src/base/ports/plugins.ts';
+import type { Service } from '../system/messages.ts';
+import { PLUGIN_SERVICES } from './schema.ts';
+import { shortPath } from './socket-path.ts';
+
+const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
+
+export interface PluginCalls {
+  /** `method` as csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE, PLUGIN_REFUSED. */
+  call: (path: string, method: string, request: object, timeoutMs: number) => Promise<object>;
+  /** A call that goes on; returns how to end it. */
+  follow: (path: string, method: string, followed: Followed) => () => void;
+  /** Close the connection to this socket. */
+  forget: (path: string) => void;
+  close: () => void;
+}
+
+/** Calls to plug-ins, each at its Unix socket. */
+export function createPluginCalls(): PluginCalls {
+  const clients = new Map<string, Promise<Client>>();
+
+  const clientOf = (path: string): Promise<Client> => {
+    const known = clients.get(path);
+    if (known !== undefined) return known;
+    const made = connect(path);
+    clients.set(path, made);
+    made.catch(() => clients.delete(path));
+    return made;
+  };
+  const forget = (path: string): void => {
+    void clients.get(path)?.then(
+      (client) => client.close(),
+      () => undefined,
+    );
+    clients.delete(path);
+  };
+
+  const definitionOf = (method: string): Service[string] => {
+    const [service = '', name = ''] = method.split('/');
+    const definition = PLUGIN_SERVICES[service]?.[name];
+    if (definition === undefined) throw new Fault('PLUGIN_UNKNOWN', `no plug-in is asked for ${method}`, 'never');
+    return definition;
+  };
+
+  const call = async (path: string, method: string, request: object, timeoutMs: number): Promise<object> => {
+    const definition = definitionOf(method);
+    const client = await clientOf(path);
+    return await new Promise((resolve, reject) => {
+      client.makeUnaryRequest(
+        definition.path,
+        definition.requestSerialize,
+        definition.responseDeserialize,
+        request,
+        { deadline: Date.now() + timeoutMs },
+        (error, answer) => {
+          if (error === null && answer !== undefined) resolve(answer);
+          else reject(faultOf(error, method));
+        },
+      );
+    });
+  };
+
+  const follow = (path: string, method: string, { heard, ended }: Followed): (() => void) => {
+    const { path: at, requestSerialize, responseDeserialize } = definitionOf(method);
+    let end = (): void => void (isOver = true);
+    let isOver = false;
+    const over = (error: ServiceError | null): void => {
+      if (!isOver) ended(faultOf(error, method));
+      isOver = true;
+    };
+    clientOf(path).then((client) => {
+      if (isOver) return;
+      const stream = client.makeServerStreamRequest(at, requestSerialize, responseDeserialize, {});
+      end = () => {
+        isOver = true;
+        stream.cancel();
+      };
+      stream.on('data', (message: object) => {
+        if (!isOver) heard(message);
+      });
+      stream.on('error', over);
+      stream.on('end', () => over(null));
+    }, over);
+    return () => end();
+  };
+
+  return {
+    call,
+    follow,
+    forget,
+    close() {
+      for (const path of [...clients.keys()]) forget(path);
+    },
+  };
+}
+
+async function connect(path: string): Promise<Client> {
+  // The name of a socket's path is no authority.
+  const options = { 'grpc.default_authority': 'localhost', 'grpc.max_receive_message_length': MESSAGE_BYTES_MAX };
+  return new Client(`unix://${await shortPath(path)}`, credentials.createInsecure(), options);
+}
+
+function faultOf(error: ServiceError | null, method: string): Fault {
+  const call = method.slice(method.indexOf('/') + 1);
+  const said = error?.details || error?.message || 'no answer';
+  const isSilent = error === null || [codes.UNAVAILABLE, codes.DEADLINE_EXCEEDED].includes(error.code);
+  if (isSilent) return new Fault('PLUGIN_UNAVAILABLE', `the plug-in does not answer ${call}: ${said}`, 'later', error);
+  const name = codes[error.code] ?? String(error.code);
+  return new Fault('PLUGIN_REFUSED', `rpc error: code = ${name} desc = ${said}`, 'later', error);
+}

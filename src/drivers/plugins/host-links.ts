@@ -1,0 +1,49 @@
+/**
+ * The only node of a machine can also be found where programs of the machine look for a kubelet: each folder that they use is
+ * linked to that of the node. An existing folder stays, as it may belong to a kubelet.
+ */
+import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { KUBELET_FOLDER } from './folder.ts';
+
+const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources', 'pods'];
+
+/** The target of a link; undefined: there is no link. */
+const linkText = (path: string): string | undefined =>
+  lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
+
+/**
+ * The only node of a machine can also be found where programs of the machine look for a kubelet: each folder that they use is
+ * linked to that of the node. An existing folder stays, as it may belong to a kubelet.
+ */
+export function linkFromHost(options: { directory: string; log: Log; hostFolder?: string }): void {
+  const { directory, log, hostFolder = KUBELET_FOLDER } = options;
+  const taken: string[] = [];
+  try {
+    for (const name of SHARED) {
+      const [at, own] = [join(hostFolder, name), join(directory, name)];
+      mkdirSync(own, { recursive: true, mode: 0o755 });
+      if (linkText(at) === own) continue;
+      // The link belongs to a node whose data was deleted.
+      if (linkText(at)?.endsWith(`/kubelet/${name}`) && !existsSync(at)) rmSync(at);
+      if (lstatSync(at, { throwIfNoEntry: false }) !== undefined) {
+        taken.push(at);
+        continue;
+      }
+      mkdirSync(hostFolder, { recursive: true, mode: 0o755 });
+      symlinkSync(own, at);
+    }
+    if (taken.length > 0)
+      log.info(`programs outside of the cluster find this node in ${directory}: others have ${taken.join(', ')}`);
+  } catch (error) {
+    log.info(`programs outside of the cluster find this node in ${directory} alone`, { error: messageOf(error) });
+  }
+}
+
+/** The node is gone for good. */
+export function unlinkFromHost(directory: string, hostFolder = KUBELET_FOLDER): void {
+  for (const name of SHARED)
+    if (linkText(join(hostFolder, name)) === join(directory, name)) rmSync(join(hostFolder, name), { force: true });
+}

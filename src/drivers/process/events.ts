@@ -1,0 +1,123 @@
+/** Tells when containers and sandboxes of the process runtime have ended, from the files that their shims write. */
+import { type FSWatcher, watch } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Runtime, RuntimeEvent } from '#src/base/ports/runtime.ts';
+import { quietClock } from '../clock.ts';
+import { readJson } from '../system/json-files.ts';
+import { startTimeOf } from '../system/process-identity.ts';
+import { type ContainerFile, listNames, type RuntimeFiles, type SandboxFile, type StateFile } from './files.ts';
+import { containerState, sandboxState } from './state.ts';
+
+const STATE_UNREADABLE: ExpiringProblemKind = {
+  part: 'container-runtime',
+  effect: 'Containers that exit are noticed late.',
+  remedy: 'Check the free space and the permissions of the data directory.',
+  expiresMs: 30_000,
+};
+
+/** Processes whose shim was killed as well write no file: their end is found by looking. */
+const LOOK_MS = 1000;
+
+interface Events {
+  subscribe: Runtime['onEvent'];
+  /** A container or sandbox was removed. */
+  forget(id: string): void;
+}
+
+/** Tells when containers and sandboxes of the process runtime have ended, from the files that their shims write. */
+export function createEvents(files: RuntimeFiles, log: Log): Events {
+  const listeners = new Set<(event: RuntimeEvent) => void>();
+  const reported = new Set<string>();
+  /**
+   * The processes of containers and sandboxes that ran at the last look: as long as they live, no file has to be read. Undefined: a sandbox
+   * without a process, which never ends by itself.
+   */
+  const running = new Map<string, { pid: number; started: string } | undefined>();
+  let watcher: FSWatcher | undefined;
+  const loop = createLoop({ clock: quietClock, look: () => quietly(look), pauseMs: LOOK_MS });
+
+  function report(id: string): void {
+    if (reported.has(id)) return;
+    const file = readJson<ContainerFile>(files.container(id, 'container.json'));
+    if (!file?.started) return;
+    const { state } = containerState(files, file);
+    const program = state === 'running' ? readJson<StateFile>(files.container(id, 'state.json')) : undefined;
+    if (program !== undefined) running.set(id, program);
+    if (state !== 'exited') return;
+    reported.add(id);
+    const sandbox = readJson<SandboxFile>(files.sandbox(file.sandboxId));
+    for (const listener of listeners)
+      listener({
+        type: 'containerExited',
+        podUid: sandbox?.spec.podUid ?? '',
+        sandboxId: file.sandboxId,
+        containerId: id,
+      });
+  }
+
+  function runsStill(id: string): boolean {
+    if (!running.has(id)) return false;
+    const program = running.get(id);
+    if (program === undefined || startTimeOf(program.pid) === program.started) return true;
+    running.delete(id);
+    return false;
+  }
+
+  function look(): void {
+    for (const id of listNames(files.containers)) if (!runsStill(id)) report(id);
+    for (const name of listNames(files.sandboxes)) {
+      if (runsStill(name.replace(/\.json$/, ''))) continue;
+      const file = readJson<SandboxFile>(join(files.sandboxes, name));
+      if (!file || file.stopped || reported.has(file.id)) continue;
+      if (sandboxState(file).state === 'ready') {
+        running.set(file.id, file.holder);
+        continue;
+      }
+      reported.add(file.id);
+      for (const listener of listeners)
+        listener({ type: 'sandboxExited', podUid: file.spec.podUid, sandboxId: file.id });
+    }
+  }
+
+  /** Timers and the kernel call this, and cannot handle errors: what fails now is seen at the next look. */
+  function quietly(act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      log.warn('the state of containers cannot be read; looking again', { error: messageOf(error) }, STATE_UNREADABLE);
+    }
+  }
+
+  function watchAll(): void {
+    if (watcher) return;
+    watcher = watch(files.containers, { recursive: true }, (_event, name) => {
+      if (name?.endsWith('exit.json')) quietly(() => report(name.split('/')[0] ?? ''));
+    });
+    watcher.unref();
+    // The look below finds what a failed watch does not.
+    watcher.on('error', () => undefined);
+    loop.start();
+  }
+
+  return {
+    subscribe(handle) {
+      listeners.add(handle);
+      watchAll();
+      return () => {
+        listeners.delete(handle);
+        if (listeners.size > 0) return;
+        watcher?.close();
+        watcher = undefined;
+        loop.stop();
+      };
+    },
+    forget(id) {
+      reported.delete(id);
+      running.delete(id);
+    },
+  };
+}

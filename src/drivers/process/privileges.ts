@@ -1,0 +1,78 @@
+/**
+ * Limits the rights of a container's programs: setpriv(1) gives up what the Pod does not want. Rights that a process of the host
+ * cannot have, or cannot be kept from, are refused.
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
+import { findProgram } from '../system/commands.ts';
+
+function refuse(what: string, why: string): never {
+  throw new Fault('RUNTIME_UNSUPPORTED', `${what}: ${why}; start a Docker engine for this Pod`, 'never');
+}
+
+/** Faults: RUNTIME_UNSUPPORTED. */
+export function refuseSandbox(spec: SandboxSpec): void {
+  if (spec.sysctls && Object.keys(spec.sysctls).length > 0)
+    refuse('securityContext.sysctls', 'the process runtime sets none');
+  if (spec.runtimeHandler !== undefined)
+    refuse('runtimeClassName', `the process runtime has no handler '${spec.runtimeHandler}'`);
+}
+
+interface Who {
+  uid: number;
+  gid: number;
+}
+
+const self = (): Who => ({ uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 });
+
+/** The arguments before the command. Faults: RUNTIME_UNSUPPORTED, with the field's name. */
+export function privilegesOf(spec: ContainerSpec, who: Who = self()): string[] {
+  refuseUnkept(spec);
+  const isRoot = who.uid === 0;
+  const { uid, gid } = spec.user ?? {};
+  const groups = spec.supplementalGroups ?? [];
+  const { add = [], drop = [] } = spec.capabilities ?? {};
+  if (!isRoot) {
+    const isOther = (uid !== undefined && uid !== who.uid) || (gid !== undefined && gid !== who.gid);
+    if (isOther || groups.length > 0)
+      refuse('securityContext', `this node runs as user ${who.uid}, so its processes can have no other user or group`);
+    if (add.length > 0 || spec.privileged) refuse('securityContext', 'this node is not root and has no rights to give');
+    // The process has no rights to drop, and must not get any either.
+    return spec.noNewPrivileges || drop.length > 0 ? setpriv(['--no-new-privs']) : [];
+  }
+  const args = [
+    ...(uid === undefined ? [] : [`--reuid=${uid}`]),
+    ...(gid === undefined ? [] : [`--regid=${gid}`]),
+    ...(groups.length > 0
+      ? [`--groups=${groups.join(',')}`]
+      : uid === undefined && gid === undefined
+        ? []
+        : ['--clear-groups']),
+    ...(drop.length > 0 ? capabilityArgs(add, drop) : []),
+    ...(spec.noNewPrivileges ? ['--no-new-privs'] : []),
+  ];
+  return args.length > 0 ? setpriv(args) : [];
+}
+
+function refuseUnkept(spec: ContainerSpec): void {
+  const isConfined = (profile: ContainerSpec['seccomp']): boolean =>
+    profile !== undefined && profile.type !== 'Unconfined';
+  if (spec.readOnlyRootFilesystem)
+    refuse('securityContext.readOnlyRootFilesystem', 'the process runtime runs on the file system of the host');
+  if (isConfined(spec.seccomp)) refuse('securityContext.seccompProfile', 'the process runtime has no profiles');
+  if (isConfined(spec.appArmor)) refuse('securityContext.appArmorProfile', 'the process runtime has no profiles');
+}
+
+/** Root's programs get no more than the bounding set holds. */
+function capabilityArgs(add: string[], drop: string[]): string[] {
+  const name = (capability: string): string => capability.replace(/^CAP_/i, '').toLowerCase();
+  const list = [...drop.map((one) => `-${name(one)}`), ...add.map((one) => `+${name(one)}`)].join(',');
+  return [`--bounding-set=${list}`, '--inh-caps=-all'];
+}
+
+function setpriv(args: string[]): string[] {
+  const program = findProgram('setpriv');
+  return program === undefined
+    ? refuse('securityContext', 'setpriv is needed for it (Debian: util-linux)')
+    : [program, ...args, '--'];
+}

@@ -1,0 +1,68 @@
+/** The sandboxes and containers of the process runtime, as their files say. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { Fault } from '#src/base/fault.ts';
+import { isSame } from '#src/drivers/system/process-identity.ts';
+import { readJson } from '../system/json-files.ts';
+import { type ContainerFile, listNames, type RuntimeFiles, type SandboxFile, type StateFile } from './files.ts';
+
+export interface Records {
+  readonly files: RuntimeFiles;
+  /** Faults: RUNTIME_NOT_FOUND. */
+  sandbox(id: string): SandboxFile;
+  sandboxes(): SandboxFile[];
+  /** Faults: RUNTIME_NOT_FOUND. */
+  container(id: string): ContainerFile;
+  containers(): ContainerFile[];
+  /** The state that the shim of a container has written; undefined: none yet. */
+  state(containerId: string): StateFile | undefined;
+  /** Kills a container, even if its shim was started by an earlier life of this node and has not written its state yet. */
+  kill(containerId: string): void;
+}
+
+/** The sandboxes and containers of the process runtime, as their files say. */
+export function createRecords(files: RuntimeFiles): Records {
+  const containerFile = (id: string): ContainerFile | undefined =>
+    readJson<ContainerFile>(files.container(id, 'container.json'));
+  const state = (id: string): StateFile | undefined => readJson<StateFile>(files.container(id, 'state.json'));
+  return {
+    files,
+    sandbox(id) {
+      const file = readJson<SandboxFile>(files.sandbox(id));
+      if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no sandbox ${id}`, 'never');
+      return file;
+    },
+    sandboxes: () =>
+      listNames(files.sandboxes)
+        .filter((name) => name.endsWith('.json'))
+        .flatMap((name) => readJson<SandboxFile>(join(files.sandboxes, name)) ?? []),
+    container(id) {
+      const file = containerFile(id);
+      if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no container ${id}`, 'never');
+      return file;
+    },
+    containers: () => listNames(files.containers).flatMap((id) => containerFile(id) ?? []),
+    state,
+    kill(id) {
+      // Without its spec the shim ends the container as soon as it has written its state.
+      if (!state(id)) rmSync(files.container(id, 'spec.json'), { force: true });
+      const begun = state(id);
+      if (begun) signal(begun, 'SIGKILL');
+    },
+  };
+}
+
+/** Sends a signal to the programs of a container. */
+export function signal(state: StateFile, name: NodeJS.Signals): void {
+  if (!isSame({ pid: state.pid, started: state.started, bootId: state.bootId }) || state.pid <= 1) return;
+  try {
+    // The container leads its own process group: its children get the signal too.
+    process.kill(-state.pid, name);
+  } catch {
+    try {
+      process.kill(state.pid, name);
+    } catch {
+      // The process ended between the look and the signal.
+    }
+  }
+}

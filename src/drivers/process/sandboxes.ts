@@ -1,0 +1,68 @@
+/** The sandboxes of the process runtime: with privileges a network namespace, and host ports in any case. */
+import { randomBytes } from 'node:crypto';
+import { Fault } from '#src/base/fault.ts';
+import type { Runtime } from '#src/base/ports/runtime.ts';
+import { createHostPorts } from '../host-ports/host-ports.ts';
+import { readJson, writeJson } from '../system/json-files.ts';
+import { isSame } from '../system/process-identity.ts';
+import { listNames, type SandboxFile } from './files.ts';
+import { startHolder } from './launch.ts';
+import { refuseSandbox } from './privileges.ts';
+import type { Records } from './records.ts';
+import type { ProcessRuntimeOptions } from './start.ts';
+import { sandboxState } from './state.ts';
+
+const SANDBOXES_MAX = 2000;
+
+export const newId = (): string => randomBytes(8).toString('hex');
+
+/** The sandboxes of the process runtime: with privileges a network namespace, and host ports in any case. */
+export function createSandboxes(
+  options: ProcessRuntimeOptions,
+  records: Records,
+): Pick<Runtime, 'runSandbox' | 'stopSandbox' | 'listSandboxes'> {
+  const { files } = records;
+  const hostPorts = createHostPorts(options.log, options.hostPorts);
+
+  async function openPorts(file: SandboxFile): Promise<string[]> {
+    const { ip, state } = sandboxState(file);
+    if (ip === undefined || state !== 'ready') return [];
+    // Without a namespace a Pod listens on an address of the loopback: all addresses together would be its port, too.
+    const isAmongAll = file.holder === undefined && options.hostPorts === undefined;
+    const ports = (file.spec.hostPorts ?? []).map((port) =>
+      isAmongAll && port.hostIp === '' ? { ...port, hostIp: '127.0.0.1' } : port,
+    );
+    return await hostPorts.open(file.id, { ip, ports });
+  }
+
+  return {
+    async runSandbox(spec) {
+      if (listNames(files.sandboxes).length >= SANDBOXES_MAX) {
+        const why = `${SANDBOXES_MAX} sandboxes are the limit of the process runtime`;
+        throw new Fault('RUNTIME_UNAVAILABLE', why, 'later');
+      }
+      refuseSandbox(spec);
+      const holder = options.namespaces && !spec.hostNetwork ? await startHolder(options) : undefined;
+      const created = { id: newId(), spec, createdAtMs: Date.now(), stopped: false };
+      const file: SandboxFile = { ...created, ...(holder ? { holder } : {}) };
+      writeJson(files.sandbox(file.id), file);
+      const notes = await openPorts(file);
+      return { ...sandboxState(file), ...(notes.length > 0 ? { notes } : {}) };
+    },
+    stopSandbox(id) {
+      hostPorts.close(id);
+      const file = readJson<SandboxFile>(files.sandbox(id));
+      if (!file) return Promise.resolve();
+      for (const container of records.containers()) if (container.sandboxId === id) records.kill(container.id);
+      writeJson(files.sandbox(id), { ...file, stopped: true });
+      if (file.holder && isSame(file.holder)) process.kill(file.holder.pid, 'SIGKILL');
+      return Promise.resolve();
+    },
+    async listSandboxes() {
+      const all = records.sandboxes();
+      hostPorts.keepOnly(new Set(all.map(({ id }) => id)));
+      for (const file of all) if (file.spec.hostPorts) await openPorts(file);
+      return all.map(sandboxState);
+    },
+  };
+}

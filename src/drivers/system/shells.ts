@@ -1,0 +1,180 @@
+/**
+ * Small shells that start programs for this process. When it starts one by itself, the kernel copies the page tables of all its
+ * memory, and the event loop stands still until the program has begun: with some hundred MB for a tenth of a second.
+ */
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import type { Socket } from 'node:net';
+
+/** Programs at the same time; others wait for a free shell. */
+const SHELLS_MAX = 4;
+/** The most programs that wait for a shell: many for each Pod that a node may have. */
+export const WAITING_MAX = 1_000;
+
+export interface Ended {
+  /** The exit code as a shell reports it: 128 and more for signals. */
+  code: number;
+  stdout: string;
+  stderr: string;
+}
+
+export interface Limits {
+  timeoutMs: number;
+  outputBytesMax: number;
+}
+
+/** The input of a program: a text without zero bytes, or a file. */
+export type Input = string | { file: string };
+
+interface Shell {
+  run: (command: string, input: Input, limits: Limits) => Promise<Ended>;
+  isAlive: () => boolean;
+}
+
+const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
+
+/** `mark` ends the output of the program, its errors and its input. */
+function scriptOf(command: string, given: Input, mark: string): string {
+  const from =
+    typeof given === 'string' && given !== ''
+      ? [`<<'${mark}' &`, given.replace(/\n?$/, ''), mark]
+      : [`<${quoted(given === '' ? '/dev/null' : given.file)} &`];
+  const script = [
+    `${command} 3>&- ${from.join('\n')}`,
+    'p=$!; echo $p >&3',
+    'wait $p; c=$?',
+    // A signal had ended the waiting only.
+    'while kill -0 $p 2>/dev/null; do wait $p; c=$?; done',
+    `printf '${mark}%s;' $c`,
+    `printf '${mark};' >&2`,
+  ];
+  return script.join('\n');
+}
+
+/** Ends with this process, which its input tells it; not with the terminal. Throws when there is no room for another process. */
+function startShell(): Shell {
+  const child = spawn('/bin/sh', [], { stdio: ['pipe', 'pipe', 'pipe', 'pipe'], detached: true });
+  const pipes = child.stdio as unknown as [Socket, Socket, Socket, Socket] | undefined;
+  if (pipes === undefined) {
+    child.on('error', () => undefined); // It says the same, a moment later.
+    throw new Error('no shell can be started: this process or the machine has too many open files');
+  }
+  const [input, output, errors, control] = pipes;
+  const mark = randomBytes(12).toString('hex');
+  const end = new RegExp(`${mark}(\\d*);$`);
+  let isAlive = true;
+  let current:
+    | { stdout: string; stderr: string; pid: string; look: () => void; fail: (why: Error) => void }
+    | undefined;
+
+  const hold = (isHeld: boolean): void => {
+    for (const one of [child, input, output, errors, control]) {
+      if (isHeld) one.ref();
+      else one.unref();
+    }
+  };
+  const lost = (error?: Error): void => {
+    isAlive = false;
+    current?.fail(error ?? new Error('the shell that ran it has ended'));
+  };
+  child.on('error', lost);
+  child.on('exit', () => lost());
+  for (const pipe of [input, output, errors, control]) pipe.on('error', () => undefined); // Its end is told above.
+  const collect = (pipe: Socket, into: 'stdout' | 'stderr' | 'pid'): void => {
+    pipe.setEncoding('latin1').on('data', (text: string) => {
+      if (!current) return;
+      current[into] += text;
+      current.look();
+    });
+  };
+  collect(output, 'stdout');
+  collect(errors, 'stderr');
+  collect(control, 'pid');
+  // Ending a service sends these signals to all of its processes, and the node still has to tidy up.
+  input.write('trap : TERM HUP INT\n');
+  hold(false);
+
+  return {
+    isAlive: () => isAlive,
+    run: (command, given, { timeoutMs, outputBytesMax }) =>
+      new Promise((resolve, reject) => {
+        const finish = (): void => {
+          clearTimeout(timer);
+          current = undefined;
+          hold(false);
+        };
+        // A program that the command has started may go on, and write into the answer of the next command: the shell is ended, too.
+        const kill = (why: string): void => {
+          for (const pid of [Number(one.pid), child.pid ?? 0]) {
+            try {
+              if (pid > 0) process.kill(pid, 'SIGKILL');
+            } catch {
+              // It has just ended.
+            }
+          }
+          for (const pipe of [input, output, errors, control]) pipe.destroy();
+          lost(new Error(why));
+        };
+        const timer = setTimeout(() => kill(`no end after ${timeoutMs} ms`), timeoutMs);
+        const one = {
+          stdout: '',
+          stderr: '',
+          pid: '',
+          look() {
+            if (one.stdout.length + one.stderr.length > outputBytesMax) {
+              kill(`more than ${outputBytesMax} bytes of output`);
+              return;
+            }
+            const code = end.exec(one.stdout.slice(-64))?.[1];
+            // Each comes by a pipe of its own: a number that is read later would be taken for that of the next program.
+            if (code === undefined || !end.test(one.stderr.slice(-64)) || one.pid === '') return;
+            finish();
+            const text = (from: string): string => Buffer.from(from.replace(end, ''), 'latin1').toString();
+            resolve({ code: Number(code), stdout: text(one.stdout), stderr: text(one.stderr) });
+          },
+          fail(error: Error) {
+            finish();
+            reject(error);
+          },
+        };
+        current = one;
+        hold(true);
+        input.write(`${scriptOf(command, given, mark)}\n`);
+      }),
+  };
+}
+
+const idle: Shell[] = [];
+/** Callbacks of waiting programs. One is called when a running program has ended, and takes its place. */
+const waiting: (() => void)[] = [];
+let running = 0;
+
+function takeShell(): Shell {
+  for (let shell = idle.pop(); shell; shell = idle.pop()) if (shell.isAlive()) return shell;
+  return startShell();
+}
+
+/** Rejects when it could not be run to its end. */
+export async function runInShell(
+  program: string,
+  args: readonly string[],
+  input: Input,
+  limits: Limits,
+): Promise<Ended> {
+  if (running < SHELLS_MAX) running += 1;
+  else if (waiting.length >= WAITING_MAX)
+    throw new Error(`it was not started: ${WAITING_MAX} programs wait for their turn already; try again later`);
+  else await new Promise<void>((resolve) => waiting.push(resolve));
+  try {
+    const shell = takeShell();
+    try {
+      return await shell.run([program, ...args].map(quoted).join(' '), input, limits);
+    } finally {
+      idle.push(shell);
+    }
+  } finally {
+    const next = waiting.shift();
+    if (next) next();
+    else running -= 1;
+  }
+}

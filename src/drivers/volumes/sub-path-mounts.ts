@@ -1,0 +1,126 @@
+/**
+ * A container's mounts with a subPath. The engine is told a path, which it follows itself, later, and as root. So what
+ * was opened safely is bound to a path that no container can write to; it is let go once the container has its own
+ * mounts. A node without root cannot bind: there the engine gets the path as it was found.
+ */
+import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { ContainerMount } from '#src/base/ports/runtime.ts';
+import { findProgram, run } from '../system/commands.ts';
+import { openSubPath } from './sub-path.ts';
+import { mountsBelow } from './tmpfs.ts';
+
+const MOUNT_STAYS: ExpiringProblemKind = {
+  part: 'volumes',
+  effect: 'Deleting the data directory would also delete the files behind that mount.',
+  remedy: 'Unmount it by hand.',
+  afterMs: 0,
+  expiresMs: 3_600_000,
+};
+
+export interface SubPaths {
+  /** The same mounts without subPath; `key` names them until the container has a name. */
+  open(mounts: ContainerMount[], at: { podUid: string; key: string }): Promise<ContainerMount[]>;
+  close(key: string): Promise<void>;
+  keepFor(containerId: string, key: string): void;
+  closeOf(containerId: string): Promise<void>;
+  /** Unmount what an earlier life of this node left of a Pod. */
+  clear(podUid: string): Promise<void>;
+}
+
+/**
+ * A container's mounts with a subPath. The engine is told a path, which it follows itself, later, and as root. So what
+ * was opened safely is bound to a path that no container can write to; it is let go once the container has its own
+ * mounts. A node without root cannot bind: there the engine gets the path as it was found.
+ */
+export function createSubPaths(directory: string, log: Log): SubPaths {
+  const bound = new Map<string, string[]>();
+  const keys = new Map<string, string>();
+  const mount = findProgram('mount');
+  const canBind = process.platform === 'linux' && process.getuid?.() === 0 && mount !== undefined;
+
+  async function bind(one: ContainerMount, target: string): Promise<string> {
+    const opened = openSubPath(one.hostPath, one.subPath ?? '');
+    try {
+      if (!canBind || opened.handle === undefined) return opened.path;
+      if (opened.isDirectory) mkdirSync(target, { mode: 0o700 });
+      else closeSync(openSync(target, 'w'));
+      await run(mount ?? 'mount', ['--no-canonicalize', '--bind', opened.handle, target]);
+      return target;
+    } finally {
+      opened.close();
+    }
+  }
+
+  async function release(targets: string[]): Promise<void> {
+    for (const target of targets) {
+      if (mountsBelow(target).length > 0) await run(findProgram('umount') ?? 'umount', ['-l', target]);
+      removeEmpty(target);
+    }
+  }
+
+  async function close(key: string): Promise<void> {
+    const targets = bound.get(key) ?? [];
+    bound.delete(key);
+    await release(targets);
+  }
+
+  async function clear(podUid: string): Promise<void> {
+    const own = join(directory, podUid);
+    if (!existsSync(own)) return;
+    await release(readdirSync(own).map((name) => join(own, name)));
+    removeEmpty(own);
+  }
+
+  // A node that died between making a container and starting it left these mounts. Removing its directory by hand would remove what
+  // they lead to.
+  if (canBind && existsSync(directory))
+    for (const podUid of readdirSync(directory))
+      clear(podUid).catch((error: unknown) =>
+        log.warn('a mount stays', { pod: podUid, error: messageOf(error) }, MOUNT_STAYS),
+      );
+
+  return {
+    async open(mounts, { podUid, key }) {
+      const own = join(directory, podUid);
+      const result: ContainerMount[] = [];
+      for (const [index, one] of mounts.entries()) {
+        const { subPath, ...whole } = one;
+        if (subPath === undefined || subPath === '') {
+          result.push(whole);
+          continue;
+        }
+        const target = join(own, `${key}-${index}`);
+        if (canBind) {
+          mkdirSync(own, { recursive: true, mode: 0o700 });
+          bound.set(key, [...(bound.get(key) ?? []), target]);
+        }
+        result.push({ ...whole, hostPath: await bind(one, target) });
+      }
+      return result;
+    },
+    close,
+    clear,
+    keepFor: (containerId, key) => void (bound.has(key) && keys.set(containerId, key)),
+    async closeOf(containerId) {
+      const key = keys.get(containerId);
+      keys.delete(containerId);
+      if (key !== undefined) await close(key);
+    },
+  };
+}
+
+/** Never by force: while something is mounted there, that would delete the volume. */
+function removeEmpty(path: string): void {
+  for (const remove of [rmdirSync, unlinkSync]) {
+    try {
+      remove(path);
+      return;
+    } catch {
+      // The entry is a file, in use, or gone.
+    }
+  }
+}

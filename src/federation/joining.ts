@@ -1,0 +1,63 @@
+/**
+ * The joiner's side of an admission. An invitation proves each side to the other, as a join token of nodes does:
+ *
+ *   federation1.<hex SHA-256 of the inviting cluster's serving authority>.<secret>
+ */
+import { Fault, isFault } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
+import { askWithToken, hashOf } from '#src/cluster/join.ts';
+import type { AdmitAnswer, AdmitRequest } from './requests.ts';
+
+const TIMEOUT_MS = 30_000;
+const INVITATION = /^(federation1\.([0-9a-f]{64})\.([0-9a-f]{32}))@([^:@\s]+)(?::(\d{1,5}))?$/;
+const API_PORT = 6443;
+
+export function formatInvitation(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
+  return `federation1.${hashOf(crypto, servingAuthorityPem)}.${secret}`;
+}
+
+export interface Invitation {
+  authorityHash: string;
+  secret: string;
+  /** https://HOST:PORT */
+  server: string;
+}
+
+/** Reads TOKEN@HOST:PORT. Faults: FEDERATION_REQUEST. */
+export function parseInvitation(text: unknown): Invitation {
+  const [, , authorityHash, secret, host, port = String(API_PORT)] =
+    (typeof text === 'string' && INVITATION.exec(text)) || [];
+  if (authorityHash !== undefined && secret !== undefined && Number(port) <= 65_535)
+    return { authorityHash, secret, server: `https://${host}:${port}` };
+  const message =
+    "the invitation must be TOKEN@HOST:PORT, as 'kontiki federation invite' prints it on the other cluster";
+  throw new Fault('FEDERATION_REQUEST', message, 'never');
+}
+
+/** The faults of the handshake, as they are called here. */
+const CODES: Readonly<Record<string, string>> = {
+  CLUSTER_TOKEN: 'FEDERATION_INVITATION',
+  CLUSTER_JOIN_REFUSED: 'FEDERATION_REFUSED',
+};
+
+/** Faults: FEDERATION_UNREACHABLE, FEDERATION_INVITATION, FEDERATION_REFUSED with the reason of the other side. */
+export async function askToJoin(
+  { http, crypto }: Pick<Ports, 'http' | 'crypto'>,
+  { server, ...proof }: Invitation,
+  request: Omit<AdmitRequest, 'secret'>,
+): Promise<AdmitAnswer> {
+  try {
+    return (await askWithToken({ http, crypto, server }, proof, {
+      ...{ path: '/cluster/v1/federation/admit', body: request, timeoutMs: TIMEOUT_MS },
+      // One of the names in every serving certificate: behind address translation a cluster has addresses that it does not know.
+      serverName: 'kubernetes',
+    })) as AdmitAnswer;
+  } catch (error) {
+    if (!isFault(error)) throw error;
+    throw new Fault(CODES[error.code] ?? 'FEDERATION_UNREACHABLE', error.message, error.retry, error);
+  }
+}
+
+/** Whether the request may be repeated: the answer may have been lost. */
+export const mayAskAgain = (error: unknown): boolean => isFault(error) && error.retry !== 'never';

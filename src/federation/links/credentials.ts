@@ -1,0 +1,60 @@
+/** The certificates of this node for links to other clusters: issued by the cluster's authority, which the others have pinned. */
+import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
+import type { LinkIdentity } from '#src/base/ports/transport.ts';
+import { hex, unhex } from '#src/cluster/join.ts';
+
+/** Of the sealed private key. */
+export const CONTEXT = 'kontiki federation v1';
+const DAYS = 3650;
+
+export interface SealedAuthority {
+  certificatePem: string;
+  sealedAuthority: string;
+}
+
+/** A new authority for the links of a cluster. `clusterKey`: hex; it opens the private key, as that of the other roots. */
+export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<SealedAuthority> {
+  const authority = await crypto.createAuthority({ commonName: 'kontiki-federation-ca', validityDays: DAYS });
+  const text = new TextEncoder().encode(JSON.stringify(authority));
+  const sealed = await crypto.seal(unhex(clusterKey), text, CONTEXT);
+  return { certificatePem: authority.certificatePem, sealedAuthority: hex(sealed) };
+}
+
+export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
+
+/** A certificate for this process, with a key that is never stored. Of several keys one fits. Faults: SEAL_BROKEN. */
+export async function issueLinkCredentials(
+  crypto: Crypto,
+  clusterKeys: string | readonly string[],
+  { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
+): Promise<LinkCredentials> {
+  const authority = await openLinkAuthority(crypto, clusterKeys, { sealedAuthority });
+  const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
+  const certificatePem = await crypto.issueCertificate(authority, {
+    publicKeyPem,
+    commonName: 'kontiki-federation',
+    usages: ['server', 'client'],
+    validityDays: DAYS,
+  });
+  return { certificatePem, privateKeyPem };
+}
+
+/** Of several keys one fits. Faults: SEAL_BROKEN. */
+export async function openLinkAuthority(
+  crypto: Crypto,
+  clusterKeys: string | readonly string[],
+  { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
+): Promise<Authority> {
+  const text = await openWithAny(crypto, [clusterKeys].flat(), unhex(sealedAuthority));
+  return JSON.parse(new TextDecoder().decode(text)) as Authority;
+}
+
+async function openWithAny(crypto: Crypto, keys: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {
+  const [key = '', ...others] = keys;
+  try {
+    return await crypto.open(unhex(key), sealed, CONTEXT);
+  } catch (error) {
+    if (others.length === 0) throw error;
+    return await openWithAny(crypto, others, sealed);
+  }
+}

@@ -1,0 +1,88 @@
+/** A link of another cluster that came in at a node which does not lead: its frames go through a stream to the leader. */
+import { messageOf } from '#src/base/fault.ts';
+import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import type { ByteStream } from '#src/base/ports/peers.ts';
+import type { Link, LinkKind } from '#src/base/ports/transport.ts';
+import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
+
+/** Frames that the other end does not take. Consensus sends again, and streams have windows of their own. */
+const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+const DRAIN_ABOVE_BYTES = 1024 * 1024;
+
+/** The first message of the stream. */
+export interface RelayHeader {
+  kind: LinkKind;
+  serverName: string;
+  /** The dialing side's HOST:PORT, as the first node sees it. */
+  address: string;
+}
+
+/** Carries the frames both ways until one side closes. */
+export function relay(link: Link, stream: ByteStream): void {
+  const onward = linkOver(stream, link.peer.address);
+  link.onFrame((frame) => onward.send(frame));
+  onward.onFrame((frame) => link.send(frame));
+  link.onClose((reason) => onward.close(reason));
+  onward.onClose((reason) => link.close(reason));
+}
+
+/** The stream as a link. */
+export function linkOver(stream: ByteStream, address: string): Link {
+  const reader = new LengthFrameReader(FRAME_BYTES_MAX);
+  let handleFrame: ((frame: Uint8Array) => void) | undefined;
+  let handleClose: ((reason: string) => void) | undefined;
+  let handleDrain: (() => void) | undefined;
+  let closedWith: string | undefined;
+  let waiting = 0;
+  let wasFull = false;
+  let writing: Promise<void> = Promise.resolve();
+
+  function end(reason: string): void {
+    if (closedWith !== undefined) return;
+    closedWith = reason;
+    stream.cancel(reason);
+    handleClose?.(reason);
+  }
+  async function read(): Promise<void> {
+    try {
+      for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
+        for (const frame of reader.push(chunk)) handleFrame?.(frame);
+      end('the other side has ended the link');
+    } catch (error) {
+      end(messageOf(error));
+    }
+  }
+  async function write(frame: Uint8Array): Promise<void> {
+    await stream.write(frame);
+    waiting -= frame.length;
+    if (!wasFull || waiting > 0) return;
+    wasFull = false;
+    handleDrain?.();
+  }
+
+  return {
+    peer: { commonName: '', organizations: [], address },
+    send(frame) {
+      if (closedWith !== undefined) return;
+      const bytes = encodeLengthFrame(frame);
+      waiting += bytes.length;
+      wasFull ||= waiting > DRAIN_ABOVE_BYTES;
+      if (waiting > WAITING_BYTES_MAX) end('the other side takes no more');
+      else writing = writing.then(() => write(bytes)).catch((error: unknown) => end(messageOf(error)));
+    },
+    bufferedBytes: () => waiting,
+    onFrame(handle) {
+      const isFirst = handleFrame === undefined;
+      handleFrame = handle;
+      if (isFirst) void read();
+    },
+    onClose(handle) {
+      handleClose = handle;
+      if (closedWith !== undefined) handle(closedWith);
+    },
+    onDrain(handle) {
+      handleDrain = handle;
+    },
+    close: end,
+  };
+}

@@ -1,0 +1,165 @@
+/**
+ * The Transport of the wire between clusters. It finds a cluster by the member's name: at one of its nodes, whichever answers. A cluster
+ * that cannot be dialed, behind address translation, dials itself; when a stream to it is needed, it is asked to dial for that.
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Link, LinkKind, LinkListener, Transport } from '#src/base/ports/transport.ts';
+import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
+import type { Other } from '../own-records.ts';
+import type { LinkCredentials } from './credentials.ts';
+import { formatLinkName, type LinkName } from './names.ts';
+
+/** A far cluster has this long for the handshake. */
+const CONNECT_MS = 5000;
+/** Of two clusters the one with the lower name dials. The other does so, too, if no link has come after this. */
+const YIELD_MS = 1000;
+/** A cluster that was asked to dial has this long. */
+const BACK_MS = 15_000;
+
+interface WideTransportOptions {
+  transport: Transport;
+  clock: Clock;
+  self: string;
+  federationId: string;
+  credentials: LinkCredentials;
+  other: (member: string) => Other | undefined;
+  /** Asks this member to dial, over a link that it has made. */
+  askBack: (member: string, back: number) => Promise<void>;
+}
+
+type Accept = (link: Link, kind: LinkKind) => void;
+
+/**
+ * The Transport of the wire between clusters. It finds a cluster by the member's name: at one of its nodes, whichever answers. A cluster
+ * that cannot be dialed, behind address translation, dials itself; when a stream to it is needed, it is asked to dial for that.
+ */
+export class WideTransport implements Transport {
+  readonly #options: WideTransportOptions;
+  #accept: Accept | undefined;
+  /** When each member was last let in, monotonic ms. */
+  readonly #came = new Map<string, number>();
+  readonly #awaited = new Map<number, { member: string; resolve: (link: Link) => void; timer: Timer }>();
+  #lastBack = 0;
+
+  constructor(options: WideTransportOptions) {
+    this.#options = options;
+  }
+
+  /** Links come from the node's door, see `take`. */
+  listen({ accept }: { accept: Accept }): Promise<LinkListener> {
+    this.#accept = accept;
+    const close = (): Promise<void> => {
+      this.#accept = undefined;
+      for (const { timer } of this.#awaited.values()) timer.cancel();
+      this.#awaited.clear();
+      return Promise.resolve();
+    };
+    // Each opening of the member has new certificates.
+    return Promise.resolve({ port: 0, renew: () => undefined, close });
+  }
+
+  /** A link that another cluster has dialed; its certificate is that of the member in its name. */
+  take(link: Link, kind: LinkKind, { member, back }: LinkName): void {
+    const named = linkOf(link, member);
+    if (this.#accept === undefined) {
+      link.close('this node does not speak for its cluster');
+      return;
+    }
+    if (back === undefined) {
+      if (kind === 'peer') this.#came.set(member, this.#options.clock.monotonicMs());
+      this.#accept(named, kind);
+      return;
+    }
+    const awaited = this.#awaited.get(back);
+    if (awaited?.member !== member) {
+      link.close('nobody waits for this link');
+      return;
+    }
+    this.#awaited.delete(back);
+    awaited.timer.cancel();
+    awaited.resolve(named);
+  }
+
+  /** Another cluster needs a stream to this one, and cannot dial it. */
+  async dialBack(member: string, back: number): Promise<void> {
+    this.#accept?.(await this.#dial(member, { kind: 'bulk', back }), 'bulk');
+  }
+
+  async connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
+    const { kind, expectedCommonName: member = '' } = options;
+    if (kind === 'peer') await this.#yield(member);
+    try {
+      return await this.#dial(member, { kind });
+    } catch (error) {
+      if (kind === 'peer') throw error;
+      return await this.#askToDial(member);
+    }
+  }
+
+  /** Two links made at the same time would end each other. */
+  async #yield(member: string): Promise<void> {
+    const { clock, self } = this.#options;
+    if (self < member) return;
+    const sinceMs = clock.monotonicMs();
+    await pause(clock, YIELD_MS);
+    if ((this.#came.get(member) ?? -Infinity) >= sinceMs)
+      throw new Fault('NETWORK_UNREACHABLE', `${member} has dialed meanwhile`, 'later');
+  }
+
+  async #dial(member: string, { kind, back }: { kind: LinkKind; back?: number }): Promise<Link> {
+    const { transport, self, federationId, credentials, other } = this.#options;
+    const known = other(member);
+    if (known === undefined || known.isRemoved === true)
+      throw new Fault('NETWORK_UNREACHABLE', `the federation has no member ${member}`, 'later');
+    const troubles: string[] = [];
+    for (const address of known.addresses) {
+      try {
+        const link = await transport.connect({
+          address,
+          kind,
+          identity: { ...credentials, authorityPem: known.certificatePem },
+          serverName: formatLinkName({ member: self, federationId, back }),
+          frameBytesMax: FRAME_BYTES_MAX,
+          timeoutMs: CONNECT_MS,
+        });
+        return linkOf(link, member);
+      } catch (error) {
+        troubles.push(messageOf(error));
+      }
+    }
+    const why = troubles.length === 0 ? 'it has told no address' : troubles.join('; ');
+    throw new Fault('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
+  }
+
+  #askToDial(member: string): Promise<Link> {
+    const { clock, askBack } = this.#options;
+    const back = (this.#lastBack += 1);
+    return new Promise((resolve, reject) => {
+      const fail = (why: string): void => {
+        if (this.#awaited.delete(back))
+          reject(new Fault('NETWORK_UNREACHABLE', `${member} cannot be dialed, and ${why}`, 'later'));
+      };
+      const timer = clock.after(BACK_MS, () => fail('did not dial when it was asked to'));
+      this.#awaited.set(back, { member, resolve, timer });
+      askBack(member, back).catch((error: unknown) => {
+        timer.cancel();
+        fail(`could not be asked to dial: ${messageOf(error)}`);
+      });
+    });
+  }
+}
+
+/** The pinned certificate has proved the member's name. The names in certificates say nothing here. */
+function linkOf(link: Link, member: string): Link {
+  return {
+    peer: { commonName: member, organizations: [], address: link.peer.address },
+    send: (frame) => link.send(frame),
+    bufferedBytes: () => link.bufferedBytes(),
+    onFrame: (handle) => link.onFrame(handle),
+    onClose: (handle) => link.onClose(handle),
+    onDrain: (handle) => link.onDrain(handle),
+    close: (reason) => link.close(reason),
+  };
+}

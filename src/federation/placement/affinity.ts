@@ -1,0 +1,29 @@
+/** Whether a cluster is one of those that an affinity, a weight or an override names. */
+import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import type { Member } from './member.ts';
+import type { ClusterAffinity, FieldRequirement } from './policy.ts';
+
+/** All that is given must match, and what is excluded never does. Nothing given matches every cluster. */
+export function matchesCluster(affinity: ClusterAffinity | undefined, member: Member): boolean {
+  if (affinity === undefined) return true;
+  const { exclude, clusterNames, labelSelector, fieldSelector } = affinity;
+  if (exclude?.includes(member.name) === true) return false;
+  if (clusterNames !== undefined && clusterNames.length > 0 && !clusterNames.includes(member.name)) return false;
+  if (labelSelector !== undefined && !labelSelectorMatcher(labelSelector).matches(member.labels)) return false;
+  return (fieldSelector?.matchExpressions ?? []).every((one) => matchesField(one, member));
+}
+
+/** A cluster may have several zones: `In` wants one of them, `NotIn` none. */
+function matchesField({ key, operator, values = [] }: FieldRequirement, member: Member): boolean {
+  const has = fieldValues(member, key);
+  const isIn = has.some((value) => values.includes(value));
+  return operator === 'NotIn' ? !isIn : isIn;
+}
+
+/** Whether a cluster is one of those that an affinity, a weight or an override names. */
+export function fieldValues(member: Member, field: string): string[] {
+  if (field === 'cluster') return [member.name];
+  if (field === 'zone') return member.zones;
+  const value = field === 'region' ? member.region : field === 'provider' ? member.provider : undefined;
+  return value === undefined || value === '' ? [] : [value];
+}

@@ -1,0 +1,178 @@
+/** Which clusters a placement may use, in which order, and how many of them: filters and spread constraints. */
+import { fieldValues, matchesCluster } from './affinity.ts';
+import type { Member } from './member.ts';
+import type { ClusterAffinity, Placement, SpreadConstraint, SpreadField } from './policy.ts';
+import { isTolerated } from './taints.ts';
+
+/** A region is worth this much for each cluster in it that holds all replicas, so that scores of single clusters only break ties. */
+const REGION_WEIGHT = 1000;
+/** More combinations of regions than this are not tried: then the best regions are taken one by one. */
+const COMBINATIONS_MAX = 20_000;
+
+export interface Candidate {
+  member: Member;
+  /** Replicas that it could hold, with those that it has. */
+  room: number;
+  /** The object runs there already. */
+  isHolder: boolean;
+  /** The overflow tier that it belongs to; 0: none. */
+  tier: number;
+}
+
+export interface Wanted {
+  placement: Placement;
+  /** `apiVersion/kind` of the object. */
+  type: string;
+  /** Undefined for objects without replicas, and where each cluster gets all of them. */
+  divided: number | undefined;
+  /** Clusters that the object had to leave. */
+  left: ReadonlySet<string>;
+}
+
+/** Why a cluster cannot have the object; undefined when it can. Where it runs already, taints and a missing API do not count. */
+export function reasonAgainst(
+  member: Member,
+  affinity: ClusterAffinity | undefined,
+  wanted: Wanted,
+  isHolder: boolean,
+): string | undefined {
+  const { placement, type, left } = wanted;
+  if (member.isLeaving) return 'it is leaving the federation';
+  if (left.has(member.name)) return 'the object had to leave it, or is not accepted there';
+  if (!matchesCluster(affinity, member)) return 'the affinity does not match it';
+  const lacking = constraintFields(placement).find((field) => fieldValues(member, field).length === 0);
+  if (lacking !== undefined) return `it has no ${lacking}, which spreadConstraints name`;
+  if (isHolder) return undefined;
+  const taint = member.taints.find((one) => !isTolerated(one, placement.clusterTolerations));
+  if (taint !== undefined) return `its taint ${taint.key}:${taint.effect} is not tolerated`;
+  if (member.serves !== undefined && !member.serves.has(type)) return `it does not serve ${type}`;
+  return undefined;
+}
+
+const constraintFields = ({ spreadConstraints = [] }: Placement): SpreadField[] =>
+  spreadConstraints.map(({ spreadByField = 'cluster' }) => spreadByField);
+
+/** The best first: by overflow tier, those that have it already, room, name. */
+export function inOrder(candidates: Candidate[]): Candidate[] {
+  return candidates.toSorted(
+    (a, b) =>
+      a.tier - b.tier ||
+      Number(b.isHolder) - Number(a.isHolder) ||
+      b.room - a.room ||
+      (a.member.name < b.member.name ? -1 : 1),
+  );
+}
+
+interface Groups {
+  min: number;
+  max: number;
+}
+
+function groupsOf(constraints: SpreadConstraint[] | undefined, field: SpreadField): Groups | undefined {
+  const found = constraints?.find(({ spreadByField = 'cluster' }) => spreadByField === field);
+  if (found === undefined) return undefined;
+  // Karmada selects nothing when maxGroups is left out; people who leave it out mean "no limit".
+  return {
+    min: found.minGroups ?? 1,
+    max: found.maxGroups === undefined || found.maxGroups === 0 ? Infinity : found.maxGroups,
+  };
+}
+
+/** The clusters that spread constraints leave, or a text that says which constraint cannot be kept. */
+export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | string {
+  const constraints = wanted.placement.spreadConstraints;
+  const byCluster = groupsOf(constraints, 'cluster') ?? { min: 1, max: Infinity };
+  const byRegion = groupsOf(constraints, 'region');
+  const ordered = inOrder(candidates);
+  if (ordered.length < byCluster.min) return tooFew('cluster', byCluster.min, ordered.length);
+  if (byRegion !== undefined) return spreadByRegion(ordered, { byRegion, byCluster, divided: wanted.divided });
+  return withRoom(ordered, byCluster.max, wanted.divided);
+}
+
+const tooFew = (field: string, wanted: number, found: number): string =>
+  `spreadConstraints ask for at least ${wanted} ${field}s, and ${found} can be used`;
+
+/** The first ones; when they are too small for all replicas, the last of them give way to those with the most room. */
+function withRoom(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
+  const chosen = ordered.slice(0, max);
+  if (replicas === undefined) return chosen;
+  const rest = ordered.slice(chosen.length).toSorted((a, b) => b.room - a.room);
+  const room = (): number => chosen.reduce((sum, one) => sum + one.room, 0);
+  for (let last = chosen.length - 1; last >= 0 && room() < replicas; last -= 1) {
+    const [other] = rest;
+    const given = chosen[last];
+    if (other === undefined || given === undefined || other.room <= given.room) continue;
+    chosen[last] = other;
+    rest.shift();
+  }
+  return chosen;
+}
+
+interface Region {
+  name: string;
+  members: Candidate[];
+  score: number;
+}
+
+interface RegionWish {
+  byRegion: Groups;
+  byCluster: Groups;
+  divided: number | undefined;
+}
+
+function spreadByRegion(ordered: Candidate[], wish: RegionWish): Candidate[] | string {
+  const { byRegion, byCluster } = wish;
+  const regions = regionsOf(ordered, wish);
+  if (regions.length < byRegion.min) return tooFew('region', byRegion.min, regions.length);
+  const chosen = bestRegions(regions, wish);
+  if (chosen === undefined)
+    return `no ${byRegion.min} to ${byRegion.max} regions have ${byCluster.min} clusters that can be used`;
+  // One cluster of each region first, then the best of the rest.
+  const first = chosen.flatMap(({ members }) => members.slice(0, 1));
+  const rest = inOrder(chosen.flatMap(({ members }) => members.slice(1)));
+  return [...first, ...withRoom(rest, Math.max(0, byCluster.max - first.length), needed(wish.divided, first))];
+}
+
+const needed = (replicas: number | undefined, first: Candidate[]): number | undefined =>
+  replicas === undefined ? undefined : Math.max(0, replicas - first.reduce((sum, { room }) => sum + room, 0));
+
+function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionWish): Region[] {
+  const byName = Map.groupBy(ordered, ({ member }) => member.region ?? '');
+  const part = divided === undefined ? 0 : Math.ceil(divided / Math.max(1, byRegion.min));
+  return [...byName].map(([name, members]) => {
+    const room = members.reduce((sum, one) => sum + one.room, 0);
+    const held = divided === undefined ? members.length : Math.min(room, part);
+    const mean = members.reduce((sum, one) => sum + (one.isHolder ? 100 : 0), 0) / members.length;
+    return { name, members, score: held * REGION_WEIGHT + mean };
+  });
+}
+
+/** The regions with the highest score together that have enough clusters; fewer of them, where these alone would do. */
+function bestRegions(regions: Region[], { byRegion, byCluster }: RegionWish): Region[] | undefined {
+  const ordered = regions.toSorted((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1));
+  const fits = (some: Region[]): boolean => some.reduce((sum, one) => sum + one.members.length, 0) >= byCluster.min;
+  const most = Math.min(byRegion.max, byCluster.max, ordered.length);
+  const found: Region[][] = [];
+  for (let size = Math.max(1, byRegion.min); size <= most; size += 1) {
+    const best = searched(ordered, size, fits);
+    if (best !== undefined) found.push(best);
+  }
+  const score = (some: Region[]): number => some.reduce((sum, one) => sum + one.score, 0);
+  const best = found.toSorted((a, b) => score(b) - score(a))[0];
+  return best && (found.find((fewer) => fewer.every((one) => best.includes(one))) ?? best);
+}
+
+/** The first combination that fits. The better regions are tried first, so that it is the best or close to it; bounded. */
+function searched(ordered: Region[], size: number, fits: (some: Region[]) => boolean): Region[] | undefined {
+  let tried = 0;
+  const extend = (chosen: Region[], from: number): Region[] | undefined => {
+    if (chosen.length === size) return (tried += 1) <= COMBINATIONS_MAX && fits(chosen) ? chosen : undefined;
+    for (let next = from; next < ordered.length && tried < COMBINATIONS_MAX; next += 1) {
+      const one = ordered[next];
+      const found = one === undefined ? undefined : extend([...chosen, one], next + 1);
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  };
+  return extend([], 0);
+}

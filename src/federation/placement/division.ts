@@ -1,0 +1,61 @@
+/** How a number of replicas is divided between clusters. */
+
+export interface Weighted {
+  name: string;
+  weight: number;
+}
+
+export type Shares = Map<string, number>;
+
+const FNV_OFFSET = 0x811c9dc5;
+const FNV_PRIME = 0x01000193;
+
+/** The order of names when two clusters have the same claim: it depends on the object, so that not all remainders go to one cluster. */
+export function tieOrder(uid: string): (a: string, b: string) => number {
+  let hash = FNV_OFFSET;
+  for (const byte of new TextEncoder().encode(uid)) hash = Math.imul(hash ^ byte, FNV_PRIME);
+  const direction = (hash & 1) === 0 ? 1 : -1;
+  return (a, b) => (a < b ? -direction : a > b ? direction : 0);
+}
+
+interface Claim extends Weighted {
+  received: number;
+}
+
+/**
+ * One replica after the other goes to the cluster with the highest weight ÷ (2 × received + 1), as Webster and Sainte-Laguë divide
+ * seats. Clusters without weight get nothing.
+ */
+export function divideByWeight(replicas: number, clusters: Weighted[], uid: string): Shares {
+  const before = tieOrder(uid);
+  const isFirst = (a: Claim, b: Claim): boolean => {
+    const difference = a.weight * (2 * b.received + 1) - b.weight * (2 * a.received + 1);
+    if (difference !== 0) return difference > 0;
+    return a.received === b.received ? before(a.name, b.name) < 0 : a.received < b.received;
+  };
+  const claims = certainParts(
+    replicas,
+    clusters.filter(({ weight }) => weight > 0),
+  );
+  if (claims.length === 0) return new Map();
+  for (let left = replicas - total(claims); left > 0; left -= 1) {
+    claims.reduce((best, one) => (isFirst(one, best) ? one : best)).received += 1;
+  }
+  return new Map(claims.map(({ name, received }) => [name, received]));
+}
+
+/**
+ * The method never gives less than the exact part minus half the number of clusters. So much is given at once, so that a million
+ * replicas do not take a million steps.
+ */
+function certainParts(replicas: number, clusters: Weighted[]): Claim[] {
+  const weights = clusters.reduce((sum, { weight }) => sum + weight, 0);
+  return clusters.map((one) => {
+    const exact = (replicas * one.weight) / weights;
+    return { ...one, received: Math.max(0, Math.floor(exact) - clusters.length) };
+  });
+}
+
+const total = (claims: Claim[]): number => claims.reduce((sum, { received }) => sum + received, 0);
+
+export const sumOf = (shares: Shares): number => [...shares.values()].reduce((sum, count) => sum + count, 0);

@@ -1,0 +1,86 @@
+/**
+ * The policies of `policy.karmada.io/v1alpha1`, as far as they are acted on. The definitions of these kinds refuse the other fields by
+ * name.
+ */
+import type { ResourceSelector } from '#src/api/claims.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { LabelSelector } from '#src/api/objects/reference.ts';
+
+export interface FieldRequirement {
+  key: string;
+  operator: string;
+  values?: string[];
+}
+
+export interface ClusterAffinity {
+  labelSelector?: LabelSelector;
+  fieldSelector?: { matchExpressions?: FieldRequirement[] };
+  clusterNames?: string[];
+  exclude?: string[];
+}
+
+export interface AffinityGroup extends ClusterAffinity {
+  affinityName: string;
+  overflowAffinities?: (ClusterAffinity & { affinityName: string })[];
+}
+
+export interface ClusterToleration {
+  key?: string;
+  operator?: string;
+  value?: string;
+  effect?: string;
+  tolerationSeconds?: number;
+}
+
+export const SPREAD_FIELDS = ['cluster', 'region', 'zone', 'provider'] as const;
+export type SpreadField = (typeof SPREAD_FIELDS)[number];
+
+export interface SpreadConstraint {
+  spreadByField?: SpreadField;
+  minGroups?: number;
+  maxGroups?: number;
+}
+
+export interface ReplicaScheduling {
+  replicaSchedulingType?: 'Duplicated' | 'Divided';
+  replicaDivisionPreference?: 'Aggregated' | 'Weighted';
+  weightPreference?: {
+    staticWeightList?: { targetCluster: ClusterAffinity; weight: number }[];
+    dynamicWeight?: 'AvailableReplicas';
+  };
+}
+
+export interface Placement {
+  clusterAffinity?: ClusterAffinity;
+  clusterAffinities?: AffinityGroup[];
+  clusterTolerations?: ClusterToleration[];
+  spreadConstraints?: SpreadConstraint[];
+  replicaScheduling?: ReplicaScheduling;
+}
+
+export interface PropagationSpec {
+  resourceSelectors: ResourceSelector[];
+  placement?: Placement;
+  priority?: number;
+  preemption?: 'Always' | 'Never';
+  conflictResolution?: 'Abort' | 'Overwrite';
+  preserveResourcesOnDeletion?: boolean;
+  propagateDeps?: boolean;
+  dependentOverrides?: string[];
+  activationPreference?: 'Lazy';
+  suspension?: { dispatching?: boolean; dispatchingOnClusters?: { clusterNames?: string[] } };
+  failover?: { cluster?: { purgeMode?: 'Directly' | 'Gracefully' }; application?: ApplicationFailover };
+}
+
+/** The names `Immediately` and `Graciously` are the old ones of `Directly` and `Gracefully`. */
+export interface ApplicationFailover {
+  decisionConditions?: { tolerationSeconds?: number };
+  purgeMode?: 'Directly' | 'Gracefully' | 'Never' | 'Immediately' | 'Graciously';
+  gracePeriodSeconds?: number;
+  statePreservation?: { rules?: { aliasLabelName: string; jsonPath: string }[] };
+}
+
+/** A PropagationPolicy when it has a namespace, else a ClusterPropagationPolicy. */
+export interface PropagationPolicy extends KubeObject {
+  spec: PropagationSpec;
+}

@@ -1,0 +1,43 @@
+/** Taints of clusters and what tolerates them. Two come by themselves: on a cluster that is silent and on one that is not ready. */
+import type { Taint } from './member.ts';
+import type { ClusterToleration } from './policy.ts';
+
+/** On a cluster that the federation does not hear. */
+export const UNREACHABLE = 'cluster.karmada.io/unreachable';
+/** On a cluster without a ready node. */
+export const NOT_READY = 'cluster.karmada.io/not-ready';
+
+export function isTolerated(taint: Taint, tolerations: ClusterToleration[] = []): boolean {
+  return tolerations.some((one) => tolerates(one, taint));
+}
+
+function tolerates(
+  { key = '', operator = 'Equal', value = '', effect = '' }: ClusterToleration,
+  taint: Taint,
+): boolean {
+  if (effect !== '' && effect !== taint.effect) return false;
+  if (key !== '' && key !== taint.key) return false;
+  return operator === 'Exists' || (key !== '' && value === (taint.value ?? ''));
+}
+
+/** Nobody knows what runs in a cluster with this taint: the others take over without waiting for it. */
+export const isSilent = (taints: readonly Taint[]): boolean =>
+  taints.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
+
+/**
+ * When a placement must leave a cluster because of its NoExecute taints: a time in ms, or undefined for never. A taint that is not
+ * tolerated counts at once, one that is tolerated for some seconds after these; the earliest counts.
+ */
+export function mustLeaveAtMs(taints: Taint[], tolerations: ClusterToleration[] = []): number | undefined {
+  const times = taints
+    .filter((taint) => taint.effect === 'NoExecute')
+    .map((taint) => {
+      const added = taint.timeAdded === undefined ? 0 : Date.parse(taint.timeAdded);
+      const fitting = tolerations.filter((one) => tolerates(one, taint));
+      if (fitting.length === 0) return added;
+      const seconds = fitting.flatMap((one) => (one.tolerationSeconds === undefined ? [] : [one.tolerationSeconds]));
+      return seconds.length === 0 ? Infinity : added + Math.max(0, Math.min(...seconds)) * 1000;
+    });
+  const first = Math.min(...times);
+  return first === Infinity ? undefined : first;
+}

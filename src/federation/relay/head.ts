@@ -1,0 +1,57 @@
+/** The first bytes of a connection between two relays: which Service is meant, and whether it is reached. */
+import type { Readable } from 'node:stream';
+
+export interface Head {
+  /** NAMESPACE/NAME, or NAMESPACE/NAME/HOST for one endpoint of a headless Service. */
+  service: string;
+  port: number;
+  /** Absent: TCP. */
+  protocol?: 'UDP';
+}
+
+export const ACCEPTED = Buffer.from([1]);
+export const REFUSED = Buffer.from([2]);
+
+const LENGTH_BYTES = 2;
+/** Namespace and name have at most 63 characters each. */
+const HEAD_BYTES_MAX = 512;
+const WAIT_MS = 5_000;
+
+export function headOf(head: Head): Buffer {
+  const text = Buffer.from(JSON.stringify(head));
+  const length = Buffer.alloc(LENGTH_BYTES);
+  length.writeUInt16BE(text.length);
+  return Buffer.concat([length, text]);
+}
+
+/** Undefined: the other side has sent something else, or nothing for too long. What follows the head stays in the stream. */
+export async function readHead(stream: Readable): Promise<Head | undefined> {
+  const length = (await readBytes(stream, LENGTH_BYTES))?.readUInt16BE();
+  if (length === undefined || length > HEAD_BYTES_MAX) return undefined;
+  const text = await readBytes(stream, length);
+  try {
+    const { service, port, protocol } = JSON.parse(String(text)) as Partial<Head>;
+    if (typeof service !== 'string' || !Number.isInteger(port)) return undefined;
+    return { service, port: port!, ...(protocol === 'UDP' ? { protocol } : {}) };
+  } catch {
+    return undefined;
+  }
+}
+
+function readBytes(stream: Readable, count: number): Promise<Buffer | undefined> {
+  return new Promise((resolve) => {
+    const done = (bytes: Buffer | undefined): void => {
+      clearTimeout(timer);
+      stream.off('readable', look).off('end', over).off('close', over);
+      resolve(bytes);
+    };
+    const look = (): void => {
+      const bytes = stream.read(count) as Buffer | null;
+      if (bytes !== null) done(bytes.length === count ? bytes : undefined);
+    };
+    const over = (): void => done(undefined);
+    const timer = setTimeout(over, WAIT_MS);
+    stream.on('readable', look).on('end', over).on('close', over);
+    look();
+  });
+}

@@ -1,0 +1,54 @@
+/** The named limits of a federation, and the pace of its group. */
+import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
+
+/** Times that an operator may change, in milliseconds. */
+export interface FederationTimes {
+  /** The leader of the federation is heard this often. */
+  federationHeartbeatMs: number;
+  /** Without it for this long, and up to as much again, another cluster asks for votes. It is longer than an election inside a cluster. */
+  federationElectionMs: number;
+  /** A cluster that is silent for this long loses its replicas to the others. */
+  clusterGraceMs: number;
+}
+
+export const FEDERATION_TIMES: FederationTimes = {
+  federationHeartbeatMs: 200,
+  federationElectionMs: 2500,
+  clusterGraceMs: 60_000,
+};
+
+/** The log of the federation lies in the clusters' own stores, so it is kept short. */
+export const WAL_SEGMENT_BYTES = 64 * 1024;
+
+export function replicaSettings({
+  federationHeartbeatMs,
+  federationElectionMs,
+}: Omit<FederationTimes, 'clusterGraceMs'>): Partial<ReplicaSettings> {
+  return {
+    tickMs: 50,
+    heartbeatMs: federationHeartbeatMs,
+    electionMs: federationElectionMs,
+    // A sync of this disk is one proposal, so a write that was cut off was never acknowledged.
+    doubtMs: 1000,
+    leaderWaitMs: 4 * federationElectionMs,
+    retainBytes: 1024 * 1024,
+    compactionIntervalMs: 60_000,
+    snapshotEntries: 10_000,
+    snapshotBytes: 2 * 1024 * 1024,
+    trailingEntries: 1000,
+    trailingBytes: 1024 * 1024,
+    laggingBytes: 16 * 1024 * 1024,
+    snapshotBytesPerSecond: 8 * 1024 * 1024,
+    checkMs: 10 * 60_000,
+    deepCheckMs: 24 * 60 * 60_000,
+    uncommittedBytesMax: 8 * 1024 * 1024,
+    appendBytesMax: 256 * 1024,
+  };
+}
+
+/** The wait for an answer of another cluster. */
+export const ASK_TIMEOUT_MS = 10_000;
+/** The wait for a majority of the clusters. */
+export const DEADLINE_MS = 20_000;
+/** A federation has a handful of clusters; each hears every other. */
+export const CLUSTERS_MAX = 50;

@@ -1,0 +1,70 @@
+/**
+ * A cluster may have two processes of its member for a moment: the old leader does not know yet that another one leads. The old one writes
+ * nothing any more, so its votes and acknowledgements are as good as late messages. But an answer to a heartbeat says that the sender knows
+ * no newer term *now*, and a read rests on it. The new process may have voted in a newer term. So such an answer, and that of a leader to a
+ * read, leaves only when the cluster has confirmed that no other process has taken over.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Message } from '#src/consensus/raft/types.ts';
+import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/log-writes.ts';
+
+/** Answers that wait for the cluster; more are dropped, as a network would. */
+const WAITING_MAX = 256;
+
+/**
+ * A cluster may have two processes of its member for a moment: the old leader does not know yet that another one leads. The old one writes
+ * nothing any more, so its votes and acknowledgements are as good as late messages. But an answer to a heartbeat says that the sender knows
+ * no newer term *now*, and a read rests on it. The new process may have voted in a newer term. So such an answer, and that of a leader to a
+ * read, leaves only when the cluster has confirmed that no other process has taken over.
+ */
+export function vouchedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
+  let waiting = 0;
+  /** The newest round of reads that was confirmed to each member; a heartbeat without a new one asks nothing. */
+  const confirmed = new Map<string, { term: number; context: number }>();
+
+  function needsProof(to: string, message: Message): boolean {
+    if (message.type === 'readIndexReply') return true;
+    if (message.type !== 'heartbeatReply' || message.context === 0) return false;
+    const last = confirmed.get(to);
+    return last === undefined || last.term !== message.term || last.context < message.context;
+  }
+
+  async function prove(to: string, message: Message): Promise<void> {
+    waiting += 1;
+    try {
+      if (!(await isHeld())) return;
+      if (message.type === 'heartbeatReply') confirmed.set(to, { term: message.term, context: message.context });
+      peers.send(to, RAFT_CHANNEL, message);
+    } catch (error) {
+      log.debug('an answer to another cluster was not sent', { to, why: messageOf(error) });
+    } finally {
+      waiting -= 1;
+    }
+  }
+
+  return {
+    ...boundTo(peers),
+    send(to, channel, message) {
+      if (channel !== RAFT_CHANNEL || !needsProof(to, message as Message)) peers.send(to, channel, message);
+      else if (waiting < WAITING_MAX) void prove(to, message as Message);
+    },
+  };
+}
+
+/** The methods as functions, of a class too. */
+export function boundTo(peers: Peers): Peers {
+  return {
+    self: peers.self,
+    send: (...given) => peers.send(...given),
+    onMessage: (...given) => peers.onMessage(...given),
+    request: (...given) => peers.request(...given),
+    onRequest: (...given) => peers.onRequest(...given),
+    openStream: (...given) => peers.openStream(...given),
+    onStream: (...given) => peers.onStream(...given),
+    setAddress: (...given) => peers.setAddress(...given),
+    states: () => peers.states(),
+    onDisconnect: (...given) => peers.onDisconnect(...given),
+  };
+}

@@ -1,0 +1,104 @@
+/**
+ * Failover of applications: an object that has been unhealthy in a cluster for too long moves to others, when its policy says so. Pure.
+ * It stays away from that cluster until its template changes, since nothing else makes it likely that it works there.
+ */
+import { formatTime, type KubeObject } from '#src/api/object.ts';
+import { sha256, toHex } from '#src/base/sha256.ts';
+import type { ClusterName } from '#src/federation/shared-records.ts';
+import type { Shares } from '../placement/division.ts';
+import type { ApplicationFailover } from '../placement/policy.ts';
+import type { Failure, ObjectRecord, PlacementRecord, ShareRecord } from './records.ts';
+
+const TOLERATION_SECONDS = 300;
+const GRACE_PERIOD_SECONDS = 600;
+const DIGEST_DIGITS = 16;
+
+export type Failures = Record<ClusterName, Failure>;
+
+interface FailoverInput {
+  record: ObjectRecord;
+  previous: PlacementRecord | undefined;
+  told: ReadonlyMap<ClusterName, ShareRecord>;
+  nowMs: number;
+}
+
+const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
+
+/** Of all that decides whether it can run: the number of replicas does not. */
+function formOf({ object }: ObjectRecord): string {
+  const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
+  return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
+}
+
+/** Clusters that it has left before, and still has to stay away from. */
+export function knownFailures({ record, previous }: FailoverInput): Failures {
+  if (previous?.failed === undefined || previous.uid !== record.uid || rulesOf(record) === undefined) return {};
+  const form = formOf(record);
+  return Object.fromEntries(Object.entries(previous.failed).filter(([, failure]) => failure.form === form));
+}
+
+/** Clusters where it has been unhealthy for too long. */
+export function newFailures(input: FailoverInput, known: Failures): Failures {
+  const { record, previous, told, nowMs } = input;
+  const rules = rulesOf(record);
+  if (rules === undefined || previous?.uid !== record.uid) return {};
+  const toleratedMs = (rules.decisionConditions?.tolerationSeconds ?? TOLERATION_SECONDS) * 1000;
+  const isOver = (name: ClusterName): boolean => {
+    const { health, unhealthySince, uid } = told.get(name) ?? {};
+    if (health !== 'Unhealthy' || unhealthySince === undefined || uid !== record.uid) return false;
+    return nowMs - Date.parse(unhealthySince) >= toleratedMs;
+  };
+  const over = Object.entries(previous.shares).filter(([name]) => known[name] === undefined && isOver(name));
+  const failure = { at: formatTime(nowMs), form: formOf(record) };
+  return Object.fromEntries(over.map(([name, { replicas }]) => [name, { ...failure, replicas, isKept: true }]));
+}
+
+/** Returns true if another cluster takes over: to leave a cluster for nothing helps nobody. */
+export const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefined): boolean =>
+  [...wanted].some(
+    ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
+  );
+
+/** Decides about the old copies: each goes when its policy says so. */
+export function afterwards(failures: Failures, wanted: Shares, { record, told, nowMs }: FailoverInput): Failures {
+  const { purgeMode = 'Gracefully', gracePeriodSeconds = GRACE_PERIOD_SECONDS } = rulesOf(record) ?? {};
+  const isReplaced = [...wanted.keys()].every((name) => {
+    const share = told.get(name);
+    return share?.health === 'Healthy' && share.uid === record.uid && share.available >= (wanted.get(name) ?? 0);
+  });
+  const isKept = ({ at, isKept: wasKept }: Failure): boolean => {
+    if (!wasKept || purgeMode === 'Directly' || purgeMode === 'Immediately') return false;
+    return purgeMode !== 'Never' && !isReplaced && nowMs - Date.parse(at) < gracePeriodSeconds * 1000;
+  };
+  const released = purgeMode === 'Never' ? ({ isReleased: true } as const) : {};
+  return Object.fromEntries(
+    Object.entries(failures).map(([name, one]) => [name, { ...one, isKept: isKept(one), ...released }]),
+  );
+}
+
+/** With `Directly` nothing begins elsewhere before the old copy is gone. */
+export function mustWait(failures: Failures, { record, told }: FailoverInput): boolean {
+  const mode = rulesOf(record)?.purgeMode;
+  if (mode !== 'Directly' && mode !== 'Immediately') return false;
+  return Object.keys(failures).some((name) => told.has(name));
+}
+
+/** Labels for the copies that take over, with values from the status of the old one. */
+export function preservedLabels(failures: Failures, { record, told }: FailoverInput): Record<string, string> {
+  const rules = rulesOf(record)?.statePreservation?.rules ?? [];
+  const [name] = Object.keys(failures);
+  const status = name === undefined ? undefined : told.get(name)?.status;
+  const values = rules.map(({ aliasLabelName, jsonPath }) => [aliasLabelName, valueAt(status, jsonPath)] as const);
+  return Object.fromEntries(values.filter((entry): entry is [string, string] => entry[1] !== undefined));
+}
+
+/** A path such as `{.jobStatus.ids[0]}`. Undefined: there is no plain value. */
+function valueAt(status: unknown, path: string): string | undefined {
+  const steps = path.match(/[^.[\]{}\s'"]+/gu) ?? [];
+  let found = status;
+  for (const step of steps) {
+    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, step)) return undefined;
+    found = (found as Record<string, unknown>)[step];
+  }
+  return ['string', 'number', 'boolean'].includes(typeof found) ? String(found as string) : undefined;
+}

@@ -1,0 +1,182 @@
+/** Carries out the steps of a plan in this cluster, fenced by the term of its leader. */
+import { isApiError } from '#src/api/api-error.ts';
+import type { Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
+import {
+  CHANGES_ANNOTATION,
+  FEDERATION_MANAGER as MANAGER,
+  HERE_ANNOTATION,
+  HOME_LABEL,
+  STATUS_HERE_ANNOTATION,
+} from '#src/api/well-known.ts';
+import type { Client } from '#src/client/client.ts';
+import { KEEP_ANNOTATION } from './copies.ts';
+import { ADDED_ANNOTATION, editOf, excessOf, FORM_ANNOTATION, type Step } from './edits.ts';
+import { hasOwnObjects, type LocalWriter, openNamespace } from './openings.ts';
+import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
+
+/** Returns the written copy. Throws what the API says. An object that is gone already is no failure. */
+export async function performStep(
+  writer: LocalWriter,
+  resource: ResourceRef,
+  step: Step,
+): Promise<KubeObject | undefined> {
+  const { client, term } = writer;
+  const {
+    name = '',
+    namespace,
+    uid,
+    resourceVersion,
+    labels,
+    annotations,
+  } = (step.type === 'mark' ? step.object : step.copy).metadata ?? {};
+  const place = namespace === undefined ? {} : { namespace };
+  const change = async (metadata: object): Promise<unknown> =>
+    await client.patch(
+      resource,
+      name,
+      { type: 'merge', body: { metadata: { uid, ...metadata } } },
+      { ...place, term, fieldManager: MANAGER },
+    );
+  try {
+    if (step.type === 'apply') return await applyCopy(writer, resource, step.copy);
+    if (step.type === 'delete') {
+      // With a Namespace goes all that is in it, also what this cluster has there by itself.
+      if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
+        return await performStep(writer, resource, { ...step, type: 'release' });
+      // People may have just changed it, and the others have to hear of that first.
+      const preconditions = { ...(uid && { uid }), ...(resourceVersion && { resourceVersion }) };
+      await client.delete(resource, name, { ...place, preconditions, term, propagationPolicy: 'Background' });
+    } else if (step.type === 'release') {
+      await change({
+        labels: { [HOME_LABEL]: null },
+        annotations: {
+          ...{ [FORM_ANNOTATION]: null, [KEEP_ANNOTATION]: null, [ADDED_ANNOTATION]: null, [CHANGES_ANNOTATION]: null },
+          ...(annotations?.[KEEP_ANNOTATION] === 'true' ? {} : { [FORMER_HOME_ANNOTATION]: labels?.[HOME_LABEL] }),
+        },
+      });
+    } else {
+      const here = step.here ?? null;
+      const { status } = step.object as KubeObject & { status?: object };
+      // What has run here alone so far has the status of this cluster.
+      const isFirst = annotations?.[HERE_ANNOTATION] === undefined && status !== undefined;
+      const own =
+        here === null
+          ? { [STATUS_HERE_ANNOTATION]: null }
+          : isFirst && { [STATUS_HERE_ANNOTATION]: JSON.stringify(status) };
+      await change({ annotations: { [HERE_ANNOTATION]: here, ...own } });
+    }
+  } catch (error) {
+    // After a conflict the next round sees the copy as it is now.
+    const isLater = step.type === 'delete' && isApiError(error, 'Conflict');
+    if (step.type === 'apply' || !(isLater || isApiError(error, 'NotFound'))) throw error;
+  }
+  return undefined;
+}
+
+async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeObject): Promise<KubeObject> {
+  const { client, term, federation } = writer;
+  const open = async (name: string): Promise<void> => {
+    const home = copy.metadata?.labels?.[HOME_LABEL];
+    if (federation !== undefined && home !== undefined) await openNamespace(writer, name, federation, [home]);
+  };
+  const { name = '', namespace } = copy.metadata ?? {};
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
+  const apply = async (): Promise<KubeObject> =>
+    await client.patch(resource, name, { type: 'apply', body: copy }, options);
+  if (copy.kind === 'Namespace' && !(await isThere(client, name))) {
+    const written = await apply();
+    await open(name);
+    return written;
+  }
+  try {
+    return await apply();
+  } catch (error) {
+    if (namespace === undefined || !isApiError(error, 'NotFound')) throw error;
+    // A namespace comes with the first object that needs it.
+    await client.create(NAMESPACES, { metadata: { name: namespace } }, { term });
+    await open(namespace);
+    return await apply();
+  }
+}
+
+async function isThere(client: Client, namespace: string): Promise<boolean> {
+  try {
+    await client.get(NAMESPACES, namespace);
+    return true;
+  } catch (error) {
+    if (isApiError(error, 'NotFound')) return false;
+    throw error;
+  }
+}
+
+/**
+ * An apply leaves what others have written: an older object of this name, or people whose change was taken back since. That goes. What the
+ * cluster then adds again is noted, so that the next leader does not take it for a change that is meant for all clusters.
+ */
+export async function makeExact(
+  { client, term }: LocalWriter,
+  kind: Kind,
+  { form, written }: { form: KubeObject; written: KubeObject },
+): Promise<KubeObject> {
+  const { name = '', namespace, uid } = written.metadata ?? {};
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER };
+  const change = async (body: KubeObject): Promise<KubeObject> =>
+    await client.patch(kind, name, { type: 'merge', body: { ...body, metadata: { uid, ...body.metadata } } }, options);
+  let stored = written;
+  const excess = excessOf(kind, form, written);
+  try {
+    if (excess !== undefined) stored = await change(excess);
+  } catch (error) {
+    // Some fields never change.
+    if (!isApiError(error, 'Invalid')) throw error;
+  }
+  const added = editOf(kind, form, stored);
+  const note = added === undefined ? undefined : JSON.stringify(added);
+  if (stored.metadata?.annotations?.[ADDED_ANNOTATION] === note) return stored;
+  return await change({ metadata: { annotations: { [ADDED_ANNOTATION]: note ?? null } } } as unknown as KubeObject);
+}
+
+/** Writes the status of an object at home, which is that of all clusters. */
+export async function writeStatus(
+  writer: LocalWriter,
+  resource: ResourceRef,
+  object: KubeObject,
+  status: object,
+): Promise<void> {
+  await writer.client.update(resource, { ...object, status } as KubeObject, {
+    subresource: 'status',
+    term: writer.term,
+  });
+}
+
+const bindingResource = (binding: KubeObject): ResourceRef => ({
+  group: 'work.karmada.io',
+  version: 'v1alpha2',
+  resource: binding.kind === 'ResourceBinding' ? 'resourcebindings' : 'clusterresourcebindings',
+});
+
+export async function writeBinding({ client, term }: LocalWriter, binding: KubeObject): Promise<void> {
+  const { name = '', namespace } = binding.metadata ?? {};
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
+  const { status, ...fields } = binding as KubeObject & { status?: object };
+  const resource = bindingResource(binding);
+  const stored = await client.patch<KubeObject>(resource, name, { type: 'apply', body: fields }, options);
+  await client.update(resource, { ...stored, status } as KubeObject, { subresource: 'status', term });
+}
+
+/**
+ * Gives an object at home the changes that were made to its copies, and returns it. The change was worked out for this version of the object.
+ */
+export async function writeEdit(
+  { client, term }: LocalWriter,
+  resource: ResourceRef,
+  object: KubeObject,
+  change: object,
+): Promise<KubeObject> {
+  const { name = '', namespace, resourceVersion } = object.metadata ?? {};
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER };
+  const body = { ...change, metadata: { ...(change as KubeObject).metadata, resourceVersion } };
+  return await client.patch(resource, name, { type: 'merge', body }, options);
+}

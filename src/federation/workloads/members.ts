@@ -1,0 +1,68 @@
+/** The clusters of the federation as the planner of placements sees them. */
+import { formatTime } from '#src/api/object.ts';
+import type { ClusterView } from '#src/federation/own-records.ts';
+import type { Capacity, ClusterName } from '#src/federation/shared-records.ts';
+import type { Amounts, Member, Taint } from '../placement/member.ts';
+import { NOT_READY, UNREACHABLE } from '../placement/taints.ts';
+
+/** A cluster that is silent for so long gets nothing new. */
+export const SILENT_MS = 15_000;
+
+/** A cluster tells by it who runs its machines: `spec.provider` of the Cluster. */
+export const PROVIDER_LABEL = 'provider';
+
+export interface Hearing {
+  nowMs: number;
+  /** This cluster has led the federation since then. Nobody counts as silent for longer. */
+  leadingSinceMs: number;
+  /** A cluster that is silent for so long loses what it has. */
+  graceMs: number;
+}
+
+/** `given`: the taints that people have set. */
+export function plannedMembers(
+  views: ClusterView[],
+  hearing: Hearing,
+  given: ReadonlyMap<ClusterName, Taint[]>,
+): Member[] {
+  return views
+    .filter(({ isWitness }) => !isWitness)
+    .map((view) => {
+      const member = memberOf(view, hearing);
+      return { ...member, taints: [...member.taints, ...(given.get(view.name) ?? [])] };
+    });
+}
+
+function memberOf(view: ClusterView, hearing: Hearing): Member {
+  const { name, region, zone, labels, capacity } = view;
+  return {
+    name,
+    labels,
+    ...(region === undefined ? {} : { region }),
+    ...(labels[PROVIDER_LABEL] === undefined ? {} : { provider: labels[PROVIDER_LABEL] }),
+    zones: zone === undefined ? [] : [zone],
+    taints: [...silence(view, hearing), ...emptiness(capacity)],
+    isLeaving: false,
+    free: capacity === undefined ? [] : [freeOf(capacity)],
+  };
+}
+
+function silence({ isSelf, lastHeardMs }: ClusterView, { nowMs, leadingSinceMs, graceMs }: Hearing): Taint[] {
+  const silentMs = isSelf ? 0 : Math.min(lastHeardMs, nowMs - leadingSinceMs);
+  const lostAtMs = nowMs - silentMs + graceMs;
+  return [
+    ...(silentMs > Math.min(SILENT_MS, graceMs) ? [{ key: UNREACHABLE, effect: 'NoSchedule' } as const] : []),
+    ...(silentMs > graceMs
+      ? [{ key: UNREACHABLE, effect: 'NoExecute', timeAdded: formatTime(lostAtMs) } as const]
+      : []),
+  ];
+}
+
+const emptiness = (capacity: Capacity | undefined): Taint[] =>
+  capacity !== undefined && capacity.allocatable.pods === 0 ? [{ key: NOT_READY, effect: 'NoSchedule' }] : [];
+
+const freeOf = ({ allocatable, requested }: Capacity): Amounts => ({
+  cpu: allocatable.cpuMillis - requested.cpuMillis,
+  memory: allocatable.memoryBytes - requested.memoryBytes,
+  pods: allocatable.pods - requested.pods,
+});

@@ -1,0 +1,69 @@
+/** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop, type Loop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+
+/** Changes are looked for this often, and collected meanwhile. */
+const ROUND_MS = 250;
+/** Without a change, time alone may ask for something. */
+const IDLE_ROUND_MS = 5_000;
+/** A round that has failed is repeated after this time, also without a change. */
+const RETRY_ROUND_MS = 1_000;
+
+export interface PaceOptions {
+  clock: Clock;
+  log: Log;
+  /** A number that changes with the shared state. */
+  revision: () => number;
+  round: () => Promise<void>;
+  /** What waits when a round fails, for the log. */
+  what: string;
+}
+
+/** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
+export class Pace {
+  readonly #options: PaceOptions;
+  readonly #loop: Loop;
+  #isChanged = true;
+  #seen = -1;
+  #dueMs = 0;
+
+  constructor(options: PaceOptions) {
+    this.#options = options;
+    const { clock, log, what } = options;
+    this.#loop = createLoop({
+      ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
+      failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
+      log,
+      problem: {
+        part: 'federation',
+        effect: 'Changes of federated objects do not take effect in this cluster.',
+        remedy: "See 'kontiki federation status'.",
+        needsLeader: true,
+        afterMs: 30_000,
+      },
+    });
+    this.#loop.start();
+  }
+
+  /** There is something to do, or a round could not finish. */
+  readonly changed = (): void => {
+    this.#isChanged = true;
+  };
+
+  stop(): void {
+    this.#loop.stop();
+  }
+
+  async #look(): Promise<void> {
+    const { clock, revision, round } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const now = revision();
+    if (!this.#isChanged && now === this.#seen && nowMs < this.#dueMs) return;
+    this.#isChanged = false;
+    this.#seen = now;
+    this.#dueMs = nowMs;
+    await round();
+    this.#dueMs = nowMs + IDLE_ROUND_MS;
+  }
+}

@@ -1,0 +1,91 @@
+/** An object as its home cluster sends it to others: without what a cluster adds by itself. */
+import type { KubeObject } from '#src/api/object.ts';
+import {
+  CHANGES_ANNOTATION,
+  HERE_ANNOTATION,
+  LAST_APPLIED_ANNOTATION,
+  REVISION_ANNOTATION,
+  STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
+} from '#src/api/well-known.ts';
+
+/** On what was a copy until its home or this cluster left the federation: when they meet again, it is one again. */
+export const FORMER_HOME_ANNOTATION = 'kontiki/former-home';
+
+const OWN_ANNOTATIONS = new Set([
+  CHANGES_ANNOTATION,
+  FORMER_HOME_ANNOTATION,
+  HERE_ANNOTATION,
+  STATUS_HERE_ANNOTATION,
+  TAKEN_ANNOTATION,
+  LAST_APPLIED_ANNOTATION,
+  REVISION_ANNOTATION,
+]);
+
+interface Fields extends KubeObject {
+  spec?: Record<string, unknown>;
+  status?: unknown;
+  secrets?: unknown;
+}
+
+type Clean = (object: Fields) => Fields;
+
+const without =
+  (...fields: string[]): Clean =>
+  (object) => ({
+    ...object,
+    spec: Object.fromEntries(Object.entries(object.spec ?? {}).filter(([name]) => !fields.includes(name))),
+  });
+
+const JOB_LABELS = /(^|\/)(controller-uid|job-name)$/u;
+
+/** A Job's selector and labels name its uid, which is another one for each copy. */
+function withoutUid(object: Fields): Fields {
+  const { selector, template, ...spec } = object.spec as {
+    selector?: unknown;
+    template?: KubeObject;
+    manualSelector?: boolean;
+  };
+  if (spec.manualSelector === true || selector === undefined) return object;
+  const labels = Object.entries(template?.metadata?.labels ?? {}).filter(([name]) => !JOB_LABELS.test(name));
+  const metadata = { ...template?.metadata, labels: Object.fromEntries(labels) };
+  return { ...object, spec: { ...spec, template: { ...template, metadata } } };
+}
+
+function withoutAddresses(object: Fields): Fields {
+  const { clusterIP, ports, ...spec } = object.spec as { clusterIP?: string; ports?: Record<string, unknown>[] };
+  const rest = without('clusterIPs', 'healthCheckNodePort')({ ...object, spec });
+  return {
+    ...rest,
+    spec: {
+      ...rest.spec,
+      ...(clusterIP === 'None' ? { clusterIP } : {}),
+      ...(ports === undefined ? {} : { ports: ports.map(({ nodePort: _own, ...port }) => port) }),
+    },
+  };
+}
+
+const CLEAN: Record<string, Clean> = {
+  Job: withoutUid,
+  Service: withoutAddresses,
+  Pod: without('nodeName'),
+  PersistentVolumeClaim: without('volumeName'),
+  ServiceAccount: ({ secrets: _own, ...object }) => object,
+};
+
+/** An object as its home cluster sends it to others: without what a cluster adds by itself. */
+export function asSent(object: KubeObject): KubeObject {
+  const { status: _own, ...fields } = object as Fields;
+  const { name, namespace, labels, annotations } = object.metadata ?? {};
+  const kept = Object.entries(annotations ?? {}).filter(([key]) => !OWN_ANNOTATIONS.has(key));
+  const sent: Fields = {
+    ...fields,
+    metadata: {
+      ...(name === undefined ? {} : { name }),
+      ...(namespace === undefined ? {} : { namespace }),
+      ...(labels === undefined ? {} : { labels }),
+      ...(kept.length === 0 ? {} : { annotations: Object.fromEntries(kept) }),
+    },
+  };
+  return CLEAN[object.kind ?? '']?.(sent) ?? sent;
+}

@@ -1,0 +1,114 @@
+/** The status of an object of the federation: that of its copies, summed up as the kind asks for. */
+
+/** The status of an object of the federation: that of its copies, summed up as the kind asks for. */
+type Status = Record<string, unknown>;
+
+/** `status` of the copy in a cluster, with the generation of that copy. */
+interface CopyStatus {
+  cluster: string;
+  status: Status;
+  /** The cluster has acted on the newest form of the object. */
+  isObserved: boolean;
+}
+
+type Summary = (copies: CopyStatus[]) => Status;
+
+/** Counters that are 0 are left out, as each controller does. */
+function sums(copies: CopyStatus[], fields: string[]): Status {
+  const added = fields.map((field): [string, number] => [
+    field,
+    copies.reduce((sum, { status }) => sum + (typeof status[field] === 'number' ? status[field] : 0), 0),
+  ]);
+  return Object.fromEntries(added.filter(([, sum]) => sum > 0));
+}
+
+const counted =
+  (...fields: string[]): Summary =>
+  (copies) =>
+    sums(copies, fields);
+
+const REPLICAS = ['replicas', 'readyReplicas', 'availableReplicas'];
+
+interface Condition {
+  type: string;
+  status: string;
+}
+
+const conditionsOf = ({ status }: CopyStatus): Condition[] => (status['conditions'] as Condition[] | undefined) ?? [];
+const isTrue = (copy: CopyStatus, type: string): boolean =>
+  conditionsOf(copy).some((one) => one.type === type && one.status === 'True');
+
+const times = (copies: CopyStatus[], field: string): string[] =>
+  copies.flatMap(({ status }) => (typeof status[field] === 'string' ? [status[field]] : [])).toSorted();
+
+function ofJob(copies: CopyStatus[]): Status {
+  const failed = copies.find((one) => isTrue(one, 'Failed'));
+  const isComplete = copies.length > 0 && copies.every((one) => isTrue(one, 'Complete'));
+  // Kubernetes has no Job that ends without the condition that announces its end.
+  const endOf = (copy: CopyStatus | undefined, ...types: string[]): Condition[] =>
+    copy === undefined ? [] : conditionsOf(copy).filter(({ type }) => types.includes(type));
+  const complete = endOf(isComplete ? copies[0] : undefined, 'SuccessCriteriaMet', 'Complete');
+  const starts = times(copies, 'startTime');
+  const ends = times(copies, 'completionTime');
+  return {
+    ...sums(copies, ['active', 'succeeded', 'failed']),
+    conditions: failed === undefined ? complete : endOf(failed, 'FailureTarget', 'Failed'),
+    ...(starts.length === copies.length && starts[0] !== undefined ? { startTime: starts[0] } : {}),
+    ...(ends.length === copies.length && isComplete ? { completionTime: ends.at(-1) } : {}),
+  };
+}
+
+function addresses(copies: CopyStatus[]): Status {
+  const all = copies.flatMap(
+    ({ status }) => (status['loadBalancer'] as { ingress?: object[] } | undefined)?.ingress ?? [],
+  );
+  const texts = [...new Set(all.map((one) => JSON.stringify(one)))].toSorted();
+  return { loadBalancer: texts.length === 0 ? {} : { ingress: texts.map((text): unknown => JSON.parse(text)) } };
+}
+
+/** The first of these phases that a copy is in; a copy without one counts as `silent`. */
+const phase =
+  (order: string[], silent: string): Summary =>
+  (copies) => {
+    const has = new Set(copies.map(({ status }) => (status['phase'] as string | undefined) ?? silent));
+    return { phase: order.find((one) => has.has(one)) ?? silent };
+  };
+
+const SUMMARIES: Record<string, Summary> = {
+  Deployment: counted(...REPLICAS, 'updatedReplicas', 'unavailableReplicas'),
+  ReplicaSet: counted(...REPLICAS, 'fullyLabeledReplicas'),
+  StatefulSet: counted(...REPLICAS, 'currentReplicas', 'updatedReplicas'),
+  DaemonSet: counted(
+    'currentNumberScheduled',
+    'desiredNumberScheduled',
+    'numberAvailable',
+    'numberMisscheduled',
+    'numberReady',
+    'numberUnavailable',
+    'updatedNumberScheduled',
+  ),
+  Job: ofJob,
+  CronJob: (copies) => ({
+    active: copies.flatMap(({ status }) => (status['active'] as unknown[] | undefined) ?? []),
+    ...last(copies, 'lastScheduleTime'),
+    ...last(copies, 'lastSuccessfulTime'),
+  }),
+  Pod: phase(['Failed', 'Pending', 'Running', 'Succeeded'], 'Pending'),
+  Service: addresses,
+  Ingress: addresses,
+  PersistentVolumeClaim: phase(['Lost', 'Pending', 'Bound'], 'Pending'),
+  PodDisruptionBudget: counted('currentHealthy', 'desiredHealthy', 'disruptionsAllowed', 'expectedPods'),
+};
+
+function last(copies: CopyStatus[], field: string): Status {
+  const latest = times(copies, field).at(-1);
+  return latest === undefined ? {} : { [field]: latest };
+}
+
+/** Undefined for kinds whose status says nothing about all clusters together. */
+export function summedStatus(kind: string, copies: CopyStatus[], generation: number): Status | undefined {
+  const summary = SUMMARIES[kind];
+  if (summary === undefined) return undefined;
+  const observed = copies.length > 0 && copies.every((one) => one.isObserved) ? { observedGeneration: generation } : {};
+  return { ...observed, ...summary(copies) };
+}

@@ -1,0 +1,63 @@
+/** What goes wrong with single objects in the rounds of a leader: it does not hold up the others, is tried again, and is logged once. */
+import { isApiError } from '#src/api/api-error.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const OBJECT_WAITS: ExpiringProblemKind = {
+  part: 'federation',
+  effect: 'That object does not reach its desired state in this cluster.',
+  afterMs: 30_000,
+  expiresMs: 60_000,
+  needsLeader: true,
+};
+
+/** What goes wrong with single objects in the rounds of a leader: it does not hold up the others, is tried again, and is logged once. */
+export class Troubles {
+  readonly #log: Log;
+  readonly #isLeading: () => boolean;
+  #before: ReadonlyMap<string, string> = new Map();
+  #now = new Map<string, string>();
+  #isOver = false;
+
+  constructor(log: Log, isLeading: () => boolean) {
+    this.#log = log;
+    this.#isLeading = isLeading;
+  }
+
+  beginRound(): void {
+    this.#before = this.#now;
+    this.#now = new Map();
+  }
+
+  /** A round that is under way does nothing more. */
+  stop(): void {
+    this.#isOver = true;
+  }
+
+  /** Does the work for one object. Throws what concerns all of them. */
+  async apart(what: string, key: string, work: () => unknown): Promise<void> {
+    try {
+      await this.attempt(work);
+    } catch (error) {
+      if (!this.isOfOne(error)) throw error;
+      const why = messageOf(error);
+      this.#now.set(`${what} ${key}`, why);
+      this.#log.problems.failed(OBJECT_WAITS, why, key);
+      if (this.#before.get(`${what} ${key}`) === why) return;
+      this.#log.warn('an object of the federation waits', { object: key, what, why });
+    }
+  }
+
+  async attempt<T>(work: () => T): Promise<Awaited<T>> {
+    if (this.#isOver) throw new Error('this node does not speak for its cluster any more');
+    return await work();
+  }
+
+  /** Without a leader or a majority there is no use in trying the next object. */
+  isOfOne(error: unknown): boolean {
+    if (this.#isOver || !this.#isLeading()) return false;
+    if (isApiError(error)) return error.status !== 503 && error.status !== 504;
+    return !isFault(error) || error.retry === 'never';
+  }
+}

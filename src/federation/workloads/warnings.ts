@@ -1,0 +1,78 @@
+/** What goes wrong with the copies in this cluster, for their home: the warnings about a copy that does not work, and about its Pods. */
+import type { KubeObject } from '#src/api/object.ts';
+import type { Event } from '#src/api/objects/event.ts';
+import type { LabelSelector } from '#src/api/objects/reference.ts';
+import { EVENTS, PODS } from '#src/api/resources.ts';
+import { formatLabelSelector } from '#src/api/selectors.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Client } from '#src/client/client.ts';
+import type { ObjectKey, ShareWarning } from './records.ts';
+
+/** How often the Events of a copy are looked through while it does not work. */
+const LOOK_MS = 10_000;
+/** Copies that are looked at in one round; the others wait for the next one. */
+const LOOKS_MAX = 10;
+/** The newest ones of a copy. */
+const WARNINGS_MAX = 3;
+
+interface Look {
+  atMs: number;
+  warnings: ShareWarning[];
+}
+
+type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
+
+/** What goes wrong with the copies in this cluster, for their home: the warnings about a copy that does not work, and about its Pods. */
+export class Warnings {
+  readonly #client: Client;
+  readonly #clock: Clock;
+  readonly #looks = new Map<ObjectKey, Look>();
+
+  constructor({ client, clock }: { client: Client; clock: Clock }) {
+    this.#client = client;
+    this.#clock = clock;
+  }
+
+  /** `copies`: those that do not work now. Returns the warnings of each that has any. */
+  async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
+    const nowMs = this.#clock.monotonicMs();
+    for (const key of this.#looks.keys()) if (!copies.has(key)) this.#looks.delete(key);
+    const due = [...copies].filter(([key]) => nowMs - (this.#looks.get(key)?.atMs ?? -Infinity) >= LOOK_MS);
+    for (const [key, copy] of due.slice(0, LOOKS_MAX)) {
+      this.#looks.set(key, { atMs: nowMs, warnings: await this.#warningsOf(copy) });
+    }
+    return new Map([...this.#looks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])));
+  }
+
+  async #warningsOf({ metadata = {}, spec }: Selecting): Promise<ShareWarning[]> {
+    const { namespace, uid = '' } = metadata;
+    if (namespace === undefined) return [];
+    const about = new Set([uid]);
+    if (spec?.selector !== undefined) {
+      const labelSelector = formatLabelSelector(spec.selector);
+      const { items } = await this.#client.list(PODS, { namespace, labelSelector, isLean: true });
+      for (const pod of items) {
+        about.add(pod.metadata?.uid ?? '');
+        for (const owner of pod.metadata?.ownerReferences ?? []) about.add(owner.uid);
+      }
+    }
+    const { items } = await this.#client.list<Event>(EVENTS, {
+      namespace,
+      fieldSelector: 'type=Warning',
+      isLean: true,
+    });
+    const found = items
+      .filter(({ involvedObject }) => about.has(involvedObject?.uid ?? ''))
+      .toSorted((a, b) => timeOf(b).localeCompare(timeOf(a)))
+      .map(({ involvedObject, reason = '', message = '' }): [string, ShareWarning] => [
+        reason,
+        { reason, message: `${involvedObject?.kind} ${involvedObject?.name}: ${message}` },
+      ]);
+    // One of each reason, in an order that does not change with every repetition.
+    const newest = [...new Map(found.toReversed()).values()].toReversed().slice(0, WARNINGS_MAX);
+    return newest.toSorted((a, b) => (a.reason < b.reason ? -1 : 1));
+  }
+}
+
+const timeOf = ({ lastTimestamp, eventTime, metadata }: Event): string =>
+  lastTimestamp ?? eventTime ?? metadata.creationTimestamp ?? '';

@@ -1,0 +1,96 @@
+/** How fast the disk of a node's data is, and what is free on it. */
+import { open, rm, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Finding } from '#src/cluster/findings.ts';
+
+/** Few and small, since the disk may be that of a node at work. */
+const SYNCS = 24;
+const BLOCK_BYTES = 4096;
+/** On a slow disk there are fewer. */
+const SYNCS_MS_MAX = 1500;
+const FILE = '.examination';
+/** The election timeout has room for four of the slowest syncs (src/consensus/replica/consensus/ticker.ts). */
+const SYNCS_IN_ELECTION = 4;
+/** Nobody wants to wait longer for the next leader: such a disk has to be replaced. */
+const ELECTION_MS_MAX = 3000;
+const MB = 1_000_000;
+/** What a log, its reserve and a snapshot of a small cluster need. */
+const NEEDED_BYTES = 100 * MB;
+/** Below it the node evicts Pods (src/kubelet/eviction/evictor.ts): a tenth of the disk, at most 1 GiB. */
+const SHORT_BYTES_MAX = 1024 ** 3;
+
+/** How long 4 KB take to be on the disk, each time, in ms. Does not hold up the process that asks. */
+export async function syncTimesMs(directory: string): Promise<number[]> {
+  const path = join(directory, FILE);
+  const file = await open(path, 'w', 0o600);
+  const begunMs = performance.now();
+  const times: number[] = [];
+  try {
+    while (times.length < SYNCS && performance.now() - begunMs < SYNCS_MS_MAX) {
+      const startMs = performance.now();
+      await file.write(new Uint8Array(BLOCK_BYTES), 0, BLOCK_BYTES, times.length * BLOCK_BYTES);
+      await file.datasync();
+      times.push(performance.now() - startMs);
+    }
+  } finally {
+    await file.close();
+    await rm(path, { force: true });
+  }
+  return times;
+}
+
+export function diskSyncFinding(timesMs: readonly number[], electionMs: number): Finding {
+  const sorted = timesMs.toSorted((a, b) => a - b);
+  const [median = 0, slowest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
+  const measured = `a synced write takes ${median.toFixed(1)} ms, the slowest of ${timesMs.length} took ${slowest.toFixed(1)} ms; the election timeout is ${electionMs} ms`;
+  // One slow write may be chance; the cluster adapts to that by itself.
+  const isSlow = median * SYNCS_IN_ELECTION * 2 > electionMs || slowest > electionMs;
+  if (!isSlow) return { check: 'disk-sync', level: 'ok', measured };
+  const wantedMs = roundUp(slowest * SYNCS_IN_ELECTION);
+  const times = `; where all nodes are as slow, set times.electionMinMs to ${wantedMs} on every node, and times.electionMaxMs to twice that`;
+  const remedy = `${SLOW_DISK.remedy}${wantedMs <= ELECTION_MS_MAX ? times : ''}`;
+  return { check: 'disk-sync', level: 'warning', measured, effect: SLOW_DISK.effect, remedy };
+}
+
+/** Also for a disk that does not answer in time. */
+export const SLOW_DISK = {
+  effect: 'while this node leads, every write to the cluster waits for this; a lost leader is noticed later',
+  remedy: "put the data directory on a faster disk (SSD), and see which program writes to this one ('iotop -o')",
+};
+
+const roundUp = (ms: number): number => Math.max(300, Math.ceil(ms / 100) * 100);
+
+interface Room {
+  bytes: number;
+  freeBytes: number;
+  /** 0: the file system does not count them. */
+  inodes: number;
+  inodesFree: number;
+}
+
+export async function roomAt(directory: string): Promise<Room> {
+  const { bsize, blocks, bavail, files, ffree } = await statfs(directory);
+  return { bytes: blocks * bsize, freeBytes: bavail * bsize, inodes: files, inodesFree: ffree };
+}
+
+export function spaceFinding({ bytes, freeBytes, inodes, inodesFree }: Room, directory: string): Finding {
+  const check = 'disk-space';
+  const measured = `${sizeText(freeBytes)} of ${sizeText(bytes)} free at ${directory}`;
+  const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what takes it), or use a larger disk`;
+  if (freeBytes < NEEDED_BYTES)
+    return { check, level: 'error', measured, effect: `a node needs ${sizeText(NEEDED_BYTES)} for its log`, remedy };
+  if (freeBytes < Math.min(SHORT_BYTES_MAX, bytes / 10))
+    return { check, level: 'warning', measured, effect: 'the node takes no new Pods, and evicts those it has', remedy };
+  if (inodes > 0 && inodesFree < inodes / 20)
+    return {
+      check,
+      level: 'warning',
+      measured: `${inodesFree} of ${inodes} inodes free at ${directory}`,
+      effect: 'the node takes no new Pods, and evicts those it has',
+      remedy: 'remove directories with many small files',
+    };
+  return { check, level: 'ok', measured };
+}
+
+export const sizeText = (bytes: number): string =>
+  bytes >= 1000 * MB ? `${(bytes / 1000 / MB).toFixed(1)} GB` : `${Math.round(bytes / MB)} MB`;

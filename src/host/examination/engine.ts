@@ -1,0 +1,75 @@
+/** The container engine that a node would use, and what it says about itself. */
+import { messageOf } from '#src/base/fault.ts';
+import type { Finding } from '#src/cluster/findings.ts';
+import type { NodeConfig } from '#src/node/config.ts';
+
+/** Pods of Kontiki are not on a bridge, so what the engine misses there does not matter. */
+const OF_BRIDGES = /bridge-nf-call/;
+
+interface EngineInfo {
+  ServerVersion: string;
+  Driver: string;
+  Warnings?: string[] | null;
+}
+
+type Runtime = NodeConfig['runtime'];
+
+/** Containerd is asked by the node itself when it starts. */
+export async function engineFinding(runtime: Runtime): Promise<Finding | undefined> {
+  if (runtime === 'process' || runtime === 'containerd') return undefined;
+  try {
+    // Reading the client takes a while, which only those pay who ask.
+    const { connectEngine } = await import('#src/drivers/docker/engine.ts');
+    const { health, calls } = connectEngine();
+    return judgeEngine(runtime, await (health ?? calls).info());
+  } catch (error) {
+    return judgeEngine(runtime, error);
+  }
+}
+
+/** `said` is the engine's answer, or the error of a question without one. */
+export function judgeEngine(runtime: Runtime, said: unknown): Finding {
+  const check = 'container-engine';
+  const isForbidden = (said as NodeJS.ErrnoException | null)?.code === 'EACCES';
+  if (said instanceof Error) {
+    const start = isForbidden
+      ? "add this user to the group docker: 'usermod -aG docker USER', and log in again"
+      : "'apt install docker.io', or 'systemctl start docker'";
+    if (runtime === 'docker')
+      return {
+        check,
+        level: 'error',
+        measured: `no Docker engine answers (${messageOf(said)}), and the runtime is docker`,
+        effect: 'no container can start',
+        remedy: `${start}; or choose the runtime process`,
+      };
+    return {
+      check,
+      level: 'warning',
+      measured: isForbidden ? 'the Docker engine may not be used by this user' : 'no Docker engine answers',
+      effect: 'containers are plain processes of this machine, and images are not used',
+      remedy: start,
+    };
+  }
+  const { ServerVersion, Driver, Warnings } = said as EngineInfo;
+  const warnings = (Warnings ?? [])
+    .filter((text) => !OF_BRIDGES.test(text))
+    .map((text) => text.replace('WARNING: ', ''));
+  const measured = `docker ${ServerVersion}, storage driver ${Driver}`;
+  if (Driver === 'vfs')
+    return {
+      check,
+      level: 'warning',
+      measured,
+      effect: 'each container gets a whole copy of its image: starts are slow, and the disk fills',
+      remedy: "'modprobe overlay', and restart the engine; its data directory must be on ext4, xfs or btrfs",
+    };
+  if (warnings.length === 0) return { check, level: 'ok', measured };
+  return {
+    check,
+    level: 'warning',
+    measured: `${measured}; it says: ${warnings.join('; ')}`,
+    effect: 'the engine does not enforce everything that Pods ask for',
+    remedy: "what it says; 'docker info' shows it again",
+  };
+}

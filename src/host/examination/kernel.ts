@@ -1,0 +1,93 @@
+/** Limits of the kernel that end programs or slow them down. The texts are those of /proc and /sys. Pure. */
+import type { Finding } from '#src/cluster/findings.ts';
+import { sizeText } from './disk.ts';
+
+/** A node with some hundred Pods has a link, a log and pipes open for each. */
+const OPEN_FILES_MIN = 8192;
+/** As in many distributions; the kernel's own 128 are used up by some dozen Pods that watch files. */
+const INOTIFY_INSTANCES_MIN = 256;
+const INOTIFY_WATCHES_MIN = 65_536;
+/** What an idle program may have on the disk without harm. */
+const SWAPPED_BYTES_MAX = 256 * 1024 * 1024;
+const CONTROLLERS = ['cpu', 'memory', 'pids'];
+
+/** `limits` is /proc/self/limits. Node raises its own limit to the hard one. */
+export function openFilesFinding(limits: string): Finding {
+  const [, hard = ''] = /^Max open files\s+\S+\s+(\S+)/m.exec(limits) ?? [];
+  const measured = `at most ${hard} open files`;
+  if (hard === 'unlimited' || !(Number(hard) < OPEN_FILES_MIN)) return { check: 'open-files', level: 'ok', measured };
+  return {
+    check: 'open-files',
+    level: 'warning',
+    measured,
+    effect: 'with many Pods or clients the node can open no more connections and logs',
+    remedy: "LimitNOFILE=1048576 in the unit of systemd; in a shell 'ulimit -n 1048576' before the start",
+  };
+}
+
+export function inotifyFinding({ instances, watches }: { instances: number; watches: number }): Finding {
+  const measured = `${instances} inotify instances and ${watches} watches for each user`;
+  if (instances >= INOTIFY_INSTANCES_MIN && watches >= INOTIFY_WATCHES_MIN)
+    return { check: 'inotify', level: 'ok', measured };
+  return {
+    check: 'inotify',
+    level: 'warning',
+    measured,
+    effect: "programs in Pods that watch files fail with 'too many open files' or 'no space left on device'",
+    remedy:
+      'sysctl -w fs.inotify.max_user_instances=8192 fs.inotify.max_user_watches=524288, and the same in a file in /etc/sysctl.d',
+  };
+}
+
+/** `swaps` is /proc/swaps, with sizes in KB. Memory that is compressed in RAM (zram) does no harm. */
+export function swapFinding(swaps: string): Finding {
+  const areas = swaps
+    .trim()
+    .split('\n')
+    .slice(1)
+    .map((line) => line.split(/\s+/))
+    .filter(([file = '']) => !file.startsWith('/dev/zram'));
+  const sum = (column: number): number => areas.reduce((all, area) => all + Number(area[column] ?? 0) * 1024, 0);
+  const [bytes, used] = [sum(2), sum(3)];
+  if (areas.length === 0) return { check: 'swap', level: 'ok', measured: 'none' };
+  const measured = `${sizeText(used)} of ${sizeText(bytes)} in use`;
+  if (used <= SWAPPED_BYTES_MAX) return { check: 'swap', level: 'ok', measured };
+  return {
+    check: 'swap',
+    level: 'warning',
+    measured,
+    effect: 'a node whose memory is on the disk answers late, and others may take its leader for lost',
+    remedy: 'swapoff -a, and take the line with swap out of /etc/fstab; give the machine more memory, or fewer Pods',
+  };
+}
+
+/** `controllers` is /sys/fs/cgroup/cgroup.controllers, undefined with version 1; `old` is /proc/cgroups. */
+export function cgroupFinding(controllers: string | undefined, old: string): Finding {
+  const there =
+    controllers?.trim().split(/\s+/) ??
+    old.split('\n').flatMap((line) => {
+      const [name = '', , , enabled] = line.split('\t');
+      return enabled === '1' ? [name] : [];
+    });
+  const missing = CONTROLLERS.filter((name) => !there.includes(name));
+  const measured = `version ${controllers === undefined ? 1 : 2}, with ${there.filter((name) => CONTROLLERS.includes(name)).join(', ') || 'none of cpu, memory, pids'}`;
+  if (missing.length === 0) return { check: 'cgroups', level: 'ok', measured };
+  return {
+    check: 'cgroups',
+    level: 'warning',
+    measured,
+    effect: `limits of containers for ${missing.join(', ')} are not enforced`,
+    remedy: missing.includes('memory')
+      ? "add 'cgroup_enable=memory' to the command line of the kernel, and start the machine again"
+      : 'in a container or virtual machine: have its host pass the controllers on',
+  };
+}
+
+/** `missing`: what replicated volumes need and this machine lacks. Without root a machine does without much, and nobody is warned of each. */
+export function volumesFinding(missing: string | undefined, isRoot: boolean): Finding {
+  const check = 'replicated-volumes';
+  if (missing === undefined) return { check, level: 'ok', measured: 'this machine can carry them' };
+  if (!isRoot) return { check, level: 'ok', measured: missing };
+  const effect = 'this node gets no copies of them, and no Pods that use them';
+  return { check, level: 'warning', measured: missing, effect };
+}

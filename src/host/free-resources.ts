@@ -1,0 +1,65 @@
+/**
+ * Measures what is free on this machine: memory, space on the disks with the node's data and the engine's images, and process
+ * ids.
+ */
+import { readFileSync, statfsSync } from 'node:fs';
+import { stat, statfs } from 'node:fs/promises';
+import { freemem } from 'node:os';
+import type { DiskRoom, HostRoom } from '#src/kubelet/stats/disk-meter.ts';
+
+interface MeasuredDisk {
+  /** The number of the device. */
+  device: number;
+  room: DiskRoom;
+}
+
+/** `images` is the directory of the engine's images, if it is known. */
+export async function hostRoom(data: string, images?: string): Promise<HostRoom> {
+  const [own, other] = await Promise.all([
+    diskAt(data),
+    // This user may be without access to the directory, or it may have moved.
+    images === undefined ? undefined : diskAt(images).catch(() => undefined),
+  ]);
+  const pids = pidsOf();
+  return {
+    // Includes memory that the kernel would free.
+    memoryAvailableBytes: freemem(),
+    disk: own.room,
+    ...(other && !isSameDisk(own, other) ? { imageDisk: other.room } : {}),
+    ...(pids ? { pids } : {}),
+  };
+}
+
+async function diskAt(path: string): Promise<MeasuredDisk> {
+  const [{ dev }, { bsize, blocks, bavail, files, ffree }] = await Promise.all([stat(path), statfs(path)]);
+  return {
+    device: dev,
+    room: {
+      bytes: blocks * bsize,
+      availableBytes: bavail * bsize,
+      inodes: files,
+      // Some file systems do not count inodes.
+      inodesFree: files === 0 ? 0 : ffree,
+    },
+  };
+}
+
+/** Subvolumes of Btrfs have device numbers of their own and share the space of their disk. */
+export const isSameDisk = (a: MeasuredDisk, b: MeasuredDisk): boolean =>
+  a.device === b.device || (a.room.bytes === b.room.bytes && a.room.availableBytes === b.room.availableBytes);
+
+export function hostDiskBytes(data: string): number {
+  const { blocks, bsize } = statfsSync(data);
+  return blocks * bsize;
+}
+
+function pidsOf(): HostRoom['pids'] {
+  try {
+    const read = (name: string): string => readFileSync(`/proc/${name}`, 'utf8');
+    const max = Math.min(Number(read('sys/kernel/pid_max')), Number(read('sys/kernel/threads-max')));
+    const used = Number(/\/(\d+) /.exec(read('loadavg'))?.[1]);
+    return max > 0 && used > 0 ? { max, used } : undefined;
+  } catch {
+    return undefined; // Not Linux.
+  }
+}

@@ -1,0 +1,38 @@
+/** Remembers the directory in which the container engine keeps its images. */
+import type { Clock } from '#src/base/ports/clock.ts';
+
+/** The answer is kept for this time: the engine may restart with another directory, and each question costs it some work. */
+const KNOWN_MS = 300_000;
+/** The wait after a question that failed. */
+const AGAIN_MS = 60_000;
+/** An engine that hangs must not keep the node from seeing that its machine runs short. */
+const ANSWER_MS = 2000;
+
+/** Remembers the directory in which the container engine keeps its images. */
+export function createImageDirectory(
+  clock: Clock,
+  ask: () => Promise<string | undefined>,
+): () => Promise<string | undefined> {
+  let known: string | undefined;
+  let askAtMs = -Infinity;
+
+  async function learn(): Promise<void> {
+    // There is one question at a time, however long it takes.
+    askAtMs = Infinity;
+    try {
+      known = await ask();
+      askAtMs = clock.monotonicMs() + KNOWN_MS;
+    } catch {
+      askAtMs = clock.monotonicMs() + AGAIN_MS;
+    }
+  }
+
+  return async () => {
+    if (clock.monotonicMs() < askAtMs) return known;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = clock.after(ANSWER_MS, resolve);
+    await Promise.race([learn(), promise]);
+    timer.cancel();
+    return known;
+  };
+}

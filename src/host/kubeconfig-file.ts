@@ -1,0 +1,158 @@
+/**
+ * The kubeconfig in a node's data directory: lists its API servers, and updates them as members join, leave and move. Changes
+ * that people have made stay. Pure; host.ts reads and writes the file.
+ */
+import { type Document, isMap, isSeq, parse, parseDocument, type YAMLMap } from 'yaml';
+
+const PREFIX = 'kontiki-';
+const SHARED = 'kontiki';
+const USER = 'kontiki-admin';
+/** The form in which kubectl writes the file. */
+const FORM = { lineWidth: 0, indentSeq: false };
+
+interface ContextEntry {
+  name?: string;
+  context?: { cluster?: string };
+}
+
+interface Entry {
+  name?: string;
+  cluster?: { server?: string; 'certificate-authority-data'?: string };
+}
+
+export interface Server {
+  /** The name of the node, or the address when the file does not name the node. */
+  name: string;
+  /** HOST:PORT */
+  address: string;
+}
+
+/** The API servers in the order of the file, each address once. */
+export function serversIn(text: string): Server[] {
+  const file = parse(text) as { clusters?: Entry[] } | null;
+  const servers = new Map<string, string>();
+  for (const { name = '', cluster } of file?.clusters ?? []) {
+    const address = addressIn(cluster?.server);
+    if (address === undefined) continue;
+    if (name.startsWith(PREFIX)) servers.set(address, name.slice(PREFIX.length));
+    else if (!servers.has(address)) servers.set(address, address);
+  }
+  return [...servers].map(([address, name]) => ({ name, address }));
+}
+
+function addressIn(server: string | undefined): string | undefined {
+  return /^https:\/\/([^\s/]+)/.exec(server ?? '')?.[1];
+}
+
+export interface Credentials {
+  authorityPem: string;
+  certificatePem: string;
+  privateKeyPem: string;
+}
+
+const decode = (data = ''): string => Buffer.from(data, 'base64').toString('utf8');
+const encode = (text: string): string => Buffer.from(text).toString('base64');
+
+/** The administrator's credentials in a file that Kontiki has written; undefined in any other. */
+export function credentialsIn(text: string): Credentials | undefined {
+  const file = parse(text) as { clusters?: Entry[]; users?: { name?: string; user?: Record<string, string> }[] } | null;
+  const cluster = file?.clusters?.find(({ name }) => name === SHARED)?.cluster;
+  const user = file?.users?.find(({ name }) => name === USER)?.user;
+  const [authority, certificate] = [cluster?.['certificate-authority-data'], user?.['client-certificate-data']];
+  if (authority === undefined || certificate === undefined) return undefined;
+  return {
+    authorityPem: decode(authority),
+    certificatePem: decode(certificate),
+    privateKeyPem: decode(user?.['client-key-data']),
+  };
+}
+
+/** The text with other credentials of the administrator, in all entries of this cluster. */
+export function withCredentials(text: string, { authorityPem, certificatePem, privateKeyPem }: Credentials): string {
+  const document = parseDocument(text);
+  const [clusters, users] = [document.get('clusters'), document.get('users')];
+  if (!isSeq<YAMLMap>(clusters) || !isSeq<YAMLMap>(users)) return text;
+  const place = ['cluster', 'certificate-authority-data'];
+  const before = clusters.items.find((item) => item.get('name') === SHARED)?.getIn(place);
+  for (const item of clusters.items) if (item.getIn(place) === before) setTo(item, place, encode(authorityPem));
+  for (const item of users.items) {
+    if (item.get('name') !== USER) continue;
+    setTo(item, ['user', 'client-certificate-data'], encode(certificatePem));
+    setTo(item, ['user', 'client-key-data'], encode(privateKeyPem));
+  }
+  return document.toString(FORM);
+}
+
+/**
+ * The text with a context for each of these nodes, given by name and HOST:PORT. The default context leads to `own`, the node in
+ * whose directory the file is. A default context that leads to none of the nodes stays, because it names a load balancer.
+ * Undefined when nothing changes or when Kontiki did not write the file.
+ */
+export function withNodes(text: string, nodes: Readonly<Record<string, string>>, own: string): string | undefined {
+  const document = parseDocument(text);
+  const [clusters, contexts] = [document.get('clusters'), document.get('contexts')];
+  if (document.errors.length > 0 || !isSeq<YAMLMap>(clusters) || !isSeq<YAMLMap>(contexts)) return undefined;
+  const shared = clusters.items.find((item) => isMap(item) && item.get('name') === SHARED);
+  const authority = shared?.getIn(['cluster', 'certificate-authority-data']);
+  if (shared === undefined || authority === undefined) return undefined;
+  const before = document.toString(FORM);
+  const addresses = new Set<unknown>(Object.values(nodes).map((address) => `https://${address}`));
+  const left: string[] = [];
+  for (const item of [...clusters.items]) {
+    const name = String(item.get('name'));
+    // A context of another cluster may have such a name, too.
+    if (!name.startsWith(PREFIX) || item.getIn(['cluster', 'certificate-authority-data']) !== authority) continue;
+    addresses.add(item.getIn(['cluster', 'server']));
+    const address = nodes[name.slice(PREFIX.length)];
+    if (address !== undefined) setTo(item, ['cluster', 'server'], `https://${address}`);
+    else left.push(name);
+  }
+  if (addresses.has(shared.getIn(['cluster', 'server']))) setTo(shared, ['cluster', 'server'], `https://${own}`);
+  for (const list of [clusters, contexts])
+    list.items = list.items.filter((item) => !left.includes(String(item.get('name'))));
+  if (left.includes(String(document.get('current-context')))) document.set('current-context', SHARED);
+  const has = (list: { items: YAMLMap[] }, name: string): boolean =>
+    list.items.some((item) => item.get('name') === name);
+  for (const [node, address] of Object.entries(nodes)) {
+    const name = PREFIX + node;
+    const cluster = { server: `https://${address}`, 'certificate-authority-data': authority };
+    if (!has(clusters, name)) clusters.add(entry(document, { name, cluster }));
+    if (!has(contexts, name)) contexts.add(entry(document, { name, context: { cluster: name, user: USER } }));
+  }
+  const after = document.toString(FORM);
+  return after === before ? undefined : after;
+}
+
+export interface Context {
+  name: string;
+  /** HOST:PORT */
+  address: string;
+}
+
+/** The contexts that lead to the cluster of the file's first entry, beginning with the one that kubectl uses now. */
+export function contextsIn(text: string): Context[] {
+  const file = parse(text) as { clusters?: Entry[]; contexts?: ContextEntry[]; 'current-context'?: string } | null;
+  const clusters = file?.clusters ?? [];
+  const authority = clusters[0]?.cluster?.['certificate-authority-data'];
+  const found = (file?.contexts ?? []).flatMap(({ name, context }): Context[] => {
+    const cluster = clusters.find((one) => one.name === context?.cluster)?.cluster;
+    const address = addressIn(cluster?.server);
+    const isOurs = cluster?.['certificate-authority-data'] === authority;
+    return name === undefined || address === undefined || !isOurs ? [] : [{ name, address }];
+  });
+  const isCurrent = ({ name }: Context): number => Number(name === file?.['current-context']);
+  return found.toSorted((a, b) => isCurrent(b) - isCurrent(a));
+}
+
+/** The text with this context as the current one, otherwise unchanged. */
+export function withCurrent(text: string, context: string): string {
+  const document = parseDocument(text);
+  document.set('current-context', context);
+  return document.toString(FORM);
+}
+
+function setTo(item: YAMLMap, path: string[], value: string): void {
+  if (item.getIn(path) !== value) item.setIn(path, value);
+}
+
+const entry = (document: Document, value: object): YAMLMap => document.createNode(value) as unknown as YAMLMap;

@@ -1,0 +1,56 @@
+/**
+ * Replaces the certificate in the kubeconfig of a data directory when it was withdrawn or comes to its end. Who can read the data
+ * directory is an administrator in any case, so on a server's machine there is always a kubeconfig that works.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import type { Node } from '#src/node/node.ts';
+import { type Credentials, credentialsIn, withCredentials } from './kubeconfig-file.ts';
+import { writeOutput } from './output-file.ts';
+
+/** Looks at the files, and writes those that need it. */
+export function createKubeconfigRenewal({
+  data,
+  node,
+}: {
+  data: string;
+  node: Pick<Node, 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
+}): () => Promise<void> {
+  const above = dirname(resolve(data));
+  const [own, shared, admin] = [join(data, 'kubeconfig'), join(above, 'kubeconfig'), join(data, 'admin.json')];
+  /** What was read last, by file: decoding it costs more than reading it. */
+  const known = new Map<string, { text: string; credentials: Credentials | undefined }>();
+
+  let isNoted = false;
+
+  function read(file: string): { text: string; credentials: Credentials | undefined } | undefined {
+    if (!existsSync(file)) return undefined;
+    const text = readFileSync(file, 'utf8');
+    const last = known.get(file);
+    if (last?.text === text) return last;
+    const present = { text, credentials: credentialsIn(text) };
+    known.set(file, present);
+    return present;
+  }
+
+  const write = (file: string, text: string): Promise<void> => writeOutput(file, text, { isSecret: true });
+
+  return async () => {
+    const mine = read(own);
+    let credentials = mine?.credentials;
+    if (mine === undefined || credentials === undefined) return;
+    if (!isNoted) {
+      await node.noteKubeconfig(credentials.certificatePem);
+      isNoted = true;
+    }
+    if (node.isOutdated(credentials)) {
+      credentials = await node.issueAdmin();
+      await write(own, withCredentials(mine.text, credentials));
+      if (existsSync(admin)) await write(admin, `${JSON.stringify(credentials)}\n`);
+    }
+    // A local cluster has one for all, beside the directories of its nodes.
+    const common = existsSync(join(above, 'cluster.json')) ? read(shared) : undefined;
+    if (common?.credentials !== undefined && node.isOutdated(common.credentials))
+      await write(shared, withCredentials(common.text, credentials));
+  };
+}

@@ -1,0 +1,35 @@
+/** Checks that a node can listen on its addresses, and says what to change if it cannot. */
+import { createServer } from 'node:net';
+import { Fault } from '#src/base/fault.ts';
+
+/** The errno when nothing can listen there; undefined when the port is free. */
+export function troubleAt(host: string, port: number): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
+  });
+}
+
+/**
+ * Checked before a node asks to join: a node that cannot listen would be a member that never answers. Faults: CLI_ADDRESS,
+ * CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
+ */
+export async function requireOwnAddresses(
+  places: readonly { host: string; port: number; use: string; flag: string }[],
+): Promise<void> {
+  for (const { host, port, use, flag } of places) {
+    const trouble = await troubleAt(host, port);
+    if (trouble === undefined) continue;
+    const where = `${host}:${port} (${use})`;
+    const [code, why] =
+      trouble === 'EADDRNOTAVAIL'
+        ? ['CLI_ADDRESS', `this machine does not have that address; give --host one that 'ip address' shows`]
+        : trouble === 'EADDRINUSE'
+          ? ['CLI_PORT_TAKEN', `another process has it; stop that one, or choose another port with ${flag}`]
+          : trouble === 'EACCES'
+            ? ['CLI_PORT_FORBIDDEN', `it needs privileges; choose a port from 1024 on with ${flag}`]
+            : ['CLI_ADDRESS', `nothing can listen there (${trouble})`];
+    throw new Fault(code, `this node did not ask to join, since it could not listen on ${where}: ${why}`, 'later');
+  }
+}

@@ -1,0 +1,60 @@
+/** Shows the CSI drivers of this node to the cluster: in its CSINode, and in labels and an annotation of its Node. */
+import { isApiError } from '#src/api/api-error.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { CSINode } from '#src/api/objects/storage.ts';
+import { CSI_NODES, NODES } from '#src/api/resources.ts';
+import { CONTROLLER_ANNOTATION } from '#src/api/volume-binding.ts';
+import type { Client } from '#src/client/client.ts';
+import type { Registered } from './driver-facts.ts';
+
+const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
+
+/** Undefined: the node has none. */
+export async function readCsiNode(client: Client, nodeName: string): Promise<CSINode | undefined> {
+  return await client.get<CSINode>(CSI_NODES, nodeName).catch((error: unknown) => {
+    if (isApiError(error, 'NotFound')) return undefined;
+    throw error;
+  });
+}
+
+export async function writeNode(client: Client, nodeName: string, drivers: readonly Registered[]): Promise<void> {
+  const labels = Object.assign({}, ...drivers.map(({ topology }) => topology)) as Record<string, string>;
+  const ids = Object.fromEntries(drivers.map(({ shown }) => [shown.name, shown.nodeID]));
+  const { metadata } = await client.get<Node>(NODES, nodeName);
+  const annotations = { [NODE_IDS]: JSON.stringify(ids) };
+  const isSame = Object.entries(labels).every(([key, value]) => metadata.labels?.[key] === value);
+  if (isSame && metadata.annotations?.[NODE_IDS] === annotations[NODE_IDS]) return;
+  await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { labels, annotations } } });
+}
+
+/** `isComplete`: drivers that are not among these are gone. Until then they may still register, and stay. */
+export async function writeCsiNode(
+  client: Client,
+  nodeName: string,
+  { drivers, isComplete }: { drivers: readonly Registered[]; isComplete: boolean },
+): Promise<void> {
+  const before = await readCsiNode(client, nodeName);
+  const names = new Set(drivers.map(({ shown }) => shown.name));
+  const others = isComplete ? [] : (before?.spec.drivers ?? []).filter(({ name }) => !names.has(name));
+  const shown = [...others, ...drivers.map((driver) => driver.shown)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const abilities = JSON.stringify(
+    Object.fromEntries(drivers.filter((one) => one.abilities.length > 0).map((one) => [one.shown.name, one.abilities])),
+  );
+  const annotations = { ...before?.metadata.annotations, [CONTROLLER_ANNOTATION]: abilities };
+  if (before === undefined) {
+    const { metadata } = await client.get<Node>(NODES, nodeName);
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name: nodeName, uid: metadata.uid ?? '' }];
+    const made = { name: nodeName, annotations, ownerReferences };
+    await client.create<CSINode>(CSI_NODES, {
+      apiVersion: 'storage.k8s.io/v1',
+      metadata: made,
+      spec: { drivers: shown },
+    });
+  } else if (!deepEqual(before.spec.drivers, shown) || !deepEqual(before.metadata.annotations, annotations))
+    await client.update<CSINode>(CSI_NODES, {
+      ...before,
+      metadata: { ...before.metadata, annotations },
+      spec: { drivers: shown },
+    });
+}

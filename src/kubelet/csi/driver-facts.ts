@@ -1,0 +1,119 @@
+/** Asks a CSI driver for its abilities when it registers. */
+import type { CSINodeDriver } from '#src/api/objects/storage.ts';
+import { Causes } from '#src/api/validation/causes.ts';
+import { validateLabels } from '#src/api/validation/metadata.ts';
+import { validateCsiNode } from '#src/api/validation/storage.ts';
+import type { ControllerAbility } from '#src/api/volume-binding.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
+
+export interface Driver {
+  readonly plugin: PluginInfo;
+  readonly stages: boolean;
+  readonly expands: boolean;
+  /** Tells a volume for one Pod from one for the Pods of a node. */
+  readonly tellsOnePod: boolean;
+  /** Mounts for a group, which then need not be given all files. */
+  readonly takesGroup: boolean;
+  call(method: string, request: object, timeoutMs: number): Promise<object>;
+}
+
+const ASK_MS = 10_000;
+/** The most unanswered calls to one driver. A driver that hangs then holds up its own Pods, and does not fill the memory. */
+const CALLS_MAX = 32;
+/** An int32 in the API. */
+const COUNT_MAX = 2 ** 31 - 1;
+
+/** csi.v1.NodeServiceCapability.RPC.Type, ControllerServiceCapability.RPC.Type, PluginCapability.Service.Type. */
+const NODE_RPC = { stage: 1, expand: 3, onePod: 5, mountGroup: 6 };
+const CONTROLLER_RPC: Record<number, ControllerAbility> = {
+  1: 'create',
+  2: 'attach',
+  5: 'snapshot',
+  6: 'listSnapshots',
+  7: 'clone',
+  9: 'expand',
+  13: 'onePod',
+};
+const SERVICE = { controller: 1, topology: 2 };
+
+/** Asks a CSI driver for its abilities when it registers. */
+export interface Registered extends Driver {
+  readonly shown: CSINodeDriver;
+  readonly topology: Readonly<Record<string, string>>;
+  readonly abilities: readonly ControllerAbility[];
+}
+
+/** Asks a driver what it can do. Faults: KUBELET_PLUGIN when the answer is of no use. */
+export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<Registered> {
+  const call = callerOf(plugins, plugin);
+  const ask = async <T>(method: string): Promise<T> => (await call(`csi.v1.${method}`, {}, ASK_MS)) as T;
+  const node = await ask<NodeInfo>('Node/NodeGetInfo');
+  if (!node.nodeId) throw new Fault('KUBELET_PLUGIN', `${plugin.name} gives no node id (NodeGetInfo)`, 'later');
+  const rpcs = typesOf(await ask<Capabilities>('Node/NodeGetCapabilities'));
+  const { capabilities } = await ask<{ capabilities: { service: { type: number } | null }[] }>(
+    'Identity/GetPluginCapabilities',
+  );
+  const services = capabilities.flatMap(({ service }) => service?.type ?? []);
+  const abilities = services.includes(SERVICE.controller)
+    ? // A driver that was started for nodes only may say so and not serve them.
+      await ask<Capabilities>('Controller/ControllerGetCapabilities').then(typesOf, () => [])
+    : [];
+  const topology = node.accessibleTopology?.segments ?? {};
+  const count = node.maxVolumesPerNode;
+  const shown: CSINodeDriver = {
+    name: plugin.name,
+    nodeID: node.nodeId,
+    topologyKeys: Object.keys(topology),
+    ...(count > 0 ? { allocatable: { count: Math.min(count, COUNT_MAX) } } : {}),
+  };
+  refuseNonsense(shown, topology);
+  return {
+    plugin,
+    call,
+    topology,
+    stages: rpcs.includes(NODE_RPC.stage),
+    expands: rpcs.includes(NODE_RPC.expand),
+    tellsOnePod: rpcs.includes(NODE_RPC.onePod),
+    takesGroup: rpcs.includes(NODE_RPC.mountGroup),
+    abilities: [
+      ...abilities.flatMap((type) => CONTROLLER_RPC[type] ?? []),
+      ...(services.includes(SERVICE.topology) ? (['topology'] as const) : []),
+    ],
+    shown,
+  };
+}
+
+function callerOf(plugins: Plugins, plugin: PluginInfo): Driver['call'] {
+  let open = 0;
+  return async (method, request, timeoutMs) => {
+    if (open >= CALLS_MAX)
+      throw new Fault('PLUGIN_UNAVAILABLE', `${plugin.name} has not answered ${open} calls; it may hang`, 'later');
+    open += 1;
+    try {
+      return await plugins.call(plugin, method, request, timeoutMs);
+    } finally {
+      open -= 1;
+    }
+  };
+}
+
+/** The API would refuse it, and with it all other drivers of the node. */
+function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
+  const causes = new Causes();
+  validateCsiNode(causes, { metadata: {}, spec: { drivers: [shown] } });
+  validateLabels(causes, 'accessibleTopology', topology);
+  const [first] = causes.list;
+  if (first !== undefined) throw new Fault('KUBELET_PLUGIN', `${first.field}: ${first.message}`, 'later');
+}
+
+interface NodeInfo {
+  nodeId: string;
+  maxVolumesPerNode: number;
+  accessibleTopology: { segments: Record<string, string> } | null;
+}
+interface Capabilities {
+  capabilities: { rpc: { type: number } | null }[];
+}
+
+const typesOf = ({ capabilities }: Capabilities): number[] => capabilities.flatMap(({ rpc }) => rpc?.type ?? []);

@@ -1,0 +1,193 @@
+/**
+ * Records which container has which devices. A container keeps them over its restarts and those of the node, until its Pod has
+ * ended. The plug-in's answer to the allocation is kept, too.
+ */
+import type { Container } from '#src/api/objects/container.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { Fault } from '#src/base/fault.ts';
+import { createSequences } from '#src/base/in-sequence.ts';
+import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
+import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
+import { DEVICE_PLUGIN, type PluginRegistry, type Resource } from './registry.ts';
+
+/** The plug-in may reset a device. */
+const CALL_MS = 45_000;
+
+/** The changes to a container that a plug-in wants. */
+interface Allocated {
+  envs: Record<string, string>;
+  mounts: { containerPath: string; hostPath: string; readOnly: boolean }[];
+  devices: { containerPath: string; hostPath: string; permissions: string }[];
+  annotations: Record<string, string>;
+  cdiDevices: { name: string }[];
+}
+
+export interface Allocation {
+  podUid: string;
+  container: string;
+  /** The devices of an init container are free for later containers of its Pod. */
+  isInit: boolean;
+  resource: string;
+  deviceIds: string[];
+  allocated: Allocated;
+}
+
+export interface Granted extends Pick<ContainerSpec, 'env' | 'mounts'> {
+  devices: NonNullable<ContainerSpec['devices']>;
+  annotations: Record<string, string>;
+  cdiDevices: string[];
+}
+
+export interface Allocations {
+  list: () => Allocation[];
+  /** Called each time that a container is made. Undefined: it requests nothing that a plug-in has. Faults: KUBELET_DEVICES. */
+  grant(pod: Pod, container: Container): Promise<Granted | undefined>;
+  release(podUid: string): Promise<void>;
+  /** Release the devices of Pods that are gone. */
+  sweep(podUids: ReadonlySet<string>): void;
+}
+
+const idOf = ({ podUid, container, resource }: Allocation): string => `allocated.${podUid}.${container}.${resource}`;
+
+export function createAllocations(options: {
+  plugins: Plugins;
+  folder: PluginFolder;
+  registry: PluginRegistry;
+  /** Resolves when what earlier lives of this node have given is known. */
+  recovered: Promise<readonly Allocation[]>;
+}): Allocations {
+  const { plugins, folder, registry } = options;
+  const all = new Map<string, Allocation>();
+  const known = options.recovered.then((before) => {
+    for (const one of before) all.set(idOf(one), one);
+  });
+  /** Runs one allocation at a time for each resource: two Pods must not get the same device. */
+  const inSequence = createSequences();
+
+  const ask = async (plugin: PluginInfo, method: string, request: object): Promise<{ containerResponses: object[] }> =>
+    (await plugins.call(plugin, `${DEVICE_PLUGIN}/${method}`, request, CALL_MS)) as { containerResponses: object[] };
+
+  const allocate = async (resource: Resource, wanted: Omit<Allocation, 'deviceIds' | 'allocated'>, count: number) => {
+    const { plugin, name } = resource;
+    const wait = (why: string): never => {
+      throw new Fault('KUBELET_DEVICES', why, 'later');
+    };
+    if (plugin === undefined)
+      return wait(`the plug-in of ${name} is not registered on this node: the Pod waits for it`);
+    const { reused, free } = freeFor(wanted.podUid, resource, [...all.values()]);
+    if (reused.length + free.length < count)
+      wait(
+        `requested number of devices unavailable for ${name}. Requested: ${count}, Available: ${reused.length + free.length}`,
+      );
+    const prefer = async (available: string[], mustInclude: string[]): Promise<string[]> => {
+      const request = { containerRequests: [{ available, mustInclude, size: count }] };
+      const [first] = (await ask(plugin, 'GetPreferredAllocation', request)).containerResponses;
+      return (first as { ids: string[] } | undefined)?.ids ?? [];
+    };
+    const deviceIds = await chooseDevices({
+      reused,
+      free,
+      count,
+      prefer: resource.choosesDevices ? prefer : undefined,
+    });
+    const answer = await ask(plugin, 'Allocate', { containerRequests: [{ ids: deviceIds }] });
+    const [allocated] = answer.containerResponses as Allocated[];
+    if (allocated === undefined) return wait(`the plug-in of ${name} said nothing of the devices that it gives`);
+    const allocation = { ...wanted, deviceIds, allocated };
+    await folder.save(idOf(allocation), allocation);
+    all.set(idOf(allocation), allocation);
+    return allocation;
+  };
+
+  const release = async (podUid: string): Promise<void> => {
+    await known;
+    for (const [id, one] of all) {
+      if (one.podUid !== podUid) continue;
+      await folder.forget(id);
+      all.delete(id);
+    }
+  };
+
+  return {
+    list: () => [...all.values()],
+    async grant(pod, container) {
+      await known;
+      const given: Allocated[] = [];
+      for (const [name, text] of Object.entries(container.resources?.limits ?? {})) {
+        const resource = registry.find(name);
+        const count = resource === undefined ? 0 : quantityValue(parseQuantity(text));
+        if (resource === undefined || count === 0) continue;
+        const isInit =
+          container.restartPolicy !== 'Always' &&
+          (pod.spec?.initContainers ?? []).some((one) => one.name === container.name);
+        const wanted = { podUid: pod.metadata.uid ?? '', container: container.name, isInit, resource: name };
+        const own = await inSequence(name, async () => {
+          const before = all.get(idOf({ ...wanted, deviceIds: [], allocated: undefined as never }));
+          return before ?? (await allocate(resource, wanted, count));
+        });
+        if (resource.preStartRequired && resource.plugin !== undefined)
+          await plugins.call(resource.plugin, `${DEVICE_PLUGIN}/PreStartContainer`, { ids: own.deviceIds }, CALL_MS);
+        given.push(own.allocated);
+      }
+      return given.length === 0 ? undefined : grantedOf(given, folder);
+    },
+    release,
+    sweep(podUids) {
+      for (const podUid of new Set([...all.values()].map((one) => one.podUid)).difference(podUids))
+        void release(podUid);
+    },
+  };
+}
+
+function grantedOf(given: readonly Allocated[], folder: PluginFolder): Granted {
+  const mounts = given
+    .flatMap((one) => one.mounts)
+    .map(({ hostPath, containerPath, readOnly }, at): ContainerMount => {
+      // A plug-in in a Pod knows the folder by the name that it has for all.
+      return { volume: `device-${at}`, hostPath: folder.ownPath(hostPath), containerPath, readOnly };
+    });
+  return {
+    env: given.flatMap(({ envs }) => Object.entries(envs).map(([name, value]) => ({ name, value }))),
+    mounts,
+    devices: given.flatMap(({ devices }) => devices),
+    annotations: Object.assign({}, ...given.map(({ annotations }) => annotations)) as Record<string, string>,
+    cdiDevices: given.flatMap(({ cdiDevices }) => cdiDevices.map(({ name }) => name)),
+  };
+}
+
+/**
+ * The free devices in the order in which they are taken: those of an earlier container of the Pod come before those that
+ * others may want.
+ */
+function freeFor(
+  podUid: string,
+  { devices, name }: Resource,
+  all: readonly Allocation[],
+): { reused: string[]; free: string[] } {
+  const own = all.filter(({ resource }) => resource === name);
+  const taken = new Set(own.filter((one) => one.podUid !== podUid || !one.isInit).flatMap((one) => one.deviceIds));
+  const lent = new Set(own.flatMap((one) => one.deviceIds)).difference(taken);
+  const healthy = [...devices.values()].flatMap(({ id, isHealthy }) => (isHealthy && !taken.has(id) ? id : []));
+  return { reused: healthy.filter((id) => lent.has(id)), free: healthy.filter((id) => !lent.has(id)) };
+}
+
+/** Chooses the devices of a container: those that its plug-in prefers, or else the first that are free. */
+async function chooseDevices(from: {
+  /** Devices of an earlier container of the Pod, which are taken first. */
+  reused: readonly string[];
+  free: readonly string[];
+  /** The number of devices to choose; at least as many are free. */
+  count: number;
+  /** Asks the plug-in for its preference; undefined: it has none. */
+  prefer: ((available: string[], mustInclude: string[]) => Promise<string[]>) | undefined;
+}): Promise<string[]> {
+  const { reused, free, count, prefer } = from;
+  const available = [...reused, ...free];
+  const must = reused.slice(0, count);
+  if (must.length === count || prefer === undefined) return available.slice(0, count);
+  const preferred = await prefer(available, must);
+  // The preference is a wish: devices that are not available, or too few, are replaced by others.
+  const wished = preferred.filter((id) => available.includes(id));
+  return [...new Set([...must, ...wished, ...available])].slice(0, count);
+}

@@ -1,0 +1,63 @@
+/** Measures what a Pod uses of a resource of which its machine runs short. */
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { Runtime } from '#src/base/ports/runtime.ts';
+import type { Volumes } from '#src/base/ports/volumes.ts';
+import type { PodWorker } from '../pod/pod-worker.ts';
+import type { HostRoom } from '../stats/disk-meter.ts';
+import type { Consumer, Shortage } from './pressure.ts';
+
+export interface Victim extends Consumer {
+  worker: PodWorker;
+  /** The sentence about the Pod's usage, for its status. */
+  told: string;
+}
+
+interface Meters {
+  runtime: Runtime;
+  volumes: Volumes;
+  log: Log;
+}
+
+const sum = (all: readonly number[]): number => all.reduce((total, one) => total + one, 0);
+const ki = (bytes: number): string => `${Math.floor(bytes / 1024)}Ki`;
+
+/** A Pod that cannot be measured counts as one that uses nothing. */
+export async function consumptionOf(
+  worker: PodWorker,
+  shortage: Shortage,
+  now: HostRoom,
+  meters: Meters,
+): Promise<Victim> {
+  const { pod } = worker;
+  const requested = shortage === 'memory' ? worker.claimed().memoryBytes : 0;
+  try {
+    if (shortage === 'memory') {
+      const used = sum((await meters.runtime.usage(worker.runningIds())).map(({ memoryBytes }) => memoryBytes));
+      const more = used > requested ? ', has larger consumption of memory' : '';
+      const told = `The pod was using ${ki(used)}, request is ${ki(requested)}${more}. `;
+      return { worker, pod, used, requested, told };
+    }
+    if (shortage === 'disk' || shortage === 'imageDisk')
+      return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, told: '' };
+  } catch (error) {
+    meters.log.debug('a pod cannot be measured', { pod: pod.metadata.name, error: messageOf(error) });
+  }
+  return { worker, pod, used: 0, requested, told: '' };
+}
+
+/** Volumes lie with the node's data, containers with the images. Only the use of the disk that is short counts. */
+async function diskBytesOf(
+  worker: PodWorker,
+  disk: 'disk' | 'imageDisk',
+  now: HostRoom,
+  { runtime, volumes }: Meters,
+): Promise<number> {
+  const emptyDirs = disk === 'disk' ? (worker.pod.spec?.volumes ?? []).filter(({ emptyDir }) => emptyDir) : [];
+  const containers = disk === 'imageDisk' || !now.imageDisk ? worker.runningIds() : [];
+  const bytes = await Promise.all([
+    ...emptyDirs.map(({ name }) => volumes.emptyDirBytes({ podUid: worker.uid, name })),
+    ...containers.map((id) => runtime.diskBytes?.(id) ?? 0),
+  ]);
+  return sum(bytes);
+}

@@ -1,0 +1,84 @@
+/** Detects a shortage of memory, disk or process ids, and ranks the Pods for eviction. Pure. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { binaryQuantity } from '#src/api/quantity.ts';
+import { CRITICAL_PRIORITY } from '../preemption.ts';
+import { isStatic } from '../static-pods.ts';
+import type { HostRoom } from '../stats/disk-meter.ts';
+
+export const SHORTAGES = ['memory', 'disk', 'imageDisk', 'pids'] as const;
+export type Shortage = (typeof SHORTAGES)[number];
+
+const MIB = 1024 * 1024;
+/** Kubernetes' default. */
+const MEMORY_BYTES_MIN = 100 * MIB;
+/** Kubernetes' default, and never more than this: on a large disk with other things than Pods a tenth is a lot. */
+const DISK_PART_MIN = 0.1;
+const DISK_BYTES_MIN = 1024 * MIB;
+const INODES_PART_MIN = 0.05;
+const PIDS_PART_MIN = 0.05;
+
+/** The free bytes below which Pods are evicted, for a disk of this size. */
+export const diskBytesMin = (bytes: number): number => Math.min(bytes * DISK_PART_MIN, DISK_BYTES_MIN);
+
+/** Unused images go before it comes to a shortage where they lie. On another disk that would free nothing. */
+export function isDiskNarrow({ disk, imageDisk = disk }: HostRoom): boolean {
+  if (!imageDisk) return false;
+  const { bytes, availableBytes, inodes, inodesFree } = imageDisk;
+  return availableBytes < 2 * diskBytesMin(bytes) || inodesFree < 2 * inodes * INODES_PART_MIN;
+}
+
+/** The resources that are short, each with Kubernetes' words for how much of it there is. */
+export function shortagesOf({ memoryAvailableBytes, disk, imageDisk, pids }: HostRoom): Map<Shortage, string> {
+  const found = new Map<Shortage, string>();
+  const say = (resource: string, least: number, left: number, inBytes = true): string => {
+    const text = (value: number): string => (inBytes ? binaryQuantity(value) : String(Math.floor(value)));
+    return `The node was low on resource: ${resource}. Threshold quantity: ${text(least)}, available: ${text(left)}. `;
+  };
+  if (memoryAvailableBytes < MEMORY_BYTES_MIN)
+    found.set('memory', say('memory', MEMORY_BYTES_MIN, memoryAvailableBytes));
+  for (const [shortage, room] of [['disk', disk] as const, ['imageDisk', imageDisk] as const]) {
+    if (!room) continue;
+    const { bytes, availableBytes, inodes, inodesFree } = room;
+    if (availableBytes < diskBytesMin(bytes))
+      found.set(shortage, say('ephemeral-storage', diskBytesMin(bytes), availableBytes));
+    else if (inodesFree < inodes * INODES_PART_MIN)
+      found.set(shortage, say('inodes', inodes * INODES_PART_MIN, inodesFree, false));
+  }
+  if (pids && pids.max - pids.used < pids.max * PIDS_PART_MIN)
+    found.set('pids', say('pids', pids.max * PIDS_PART_MIN, pids.max - pids.used, false));
+  return found;
+}
+
+/** A Pod's use of a short resource, and its request. */
+export interface Consumer {
+  pod: Pod;
+  used: number;
+  requested: number;
+}
+
+/**
+ * Kubernetes' order: first Pods that use more than they requested, then those of lower priority, then those further above their
+ * request.
+ */
+export interface Rank {
+  isOver: boolean;
+  priority: number;
+  excess: number;
+}
+
+export const rankOf = ({ pod, used, requested }: Consumer): Rank => ({
+  isOver: used > requested,
+  priority: pod.spec?.priority ?? 0,
+  excess: used - requested,
+});
+
+/** Compares two ranks. Below 0: `a` is evicted first. */
+export const compareRanks = (a: Rank, b: Rank): number =>
+  Number(b.isOver) - Number(a.isOver) || a.priority - b.priority || b.excess - a.excess;
+
+/** Sorted by which Pod is evicted first; critical Pods and static ones are left out. */
+export function evictionOrder<T extends Consumer>(consumers: T[]): T[] {
+  return consumers
+    .filter(({ pod }) => (pod.spec?.priority ?? 0) < CRITICAL_PRIORITY && !isStatic(pod))
+    .toSorted((a, b) => compareRanks(rankOf(a), rankOf(b)));
+}

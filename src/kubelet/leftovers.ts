@@ -1,0 +1,124 @@
+/**
+ * Removes what the node holds of Pods that are no longer its own: sandboxes, containers, volumes, addresses.
+ * Its caller has the proof that the Pods are gone (pod-sync.ts).
+ */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { SandboxState } from '#src/base/ports/runtime.ts';
+import type { KubeletParts } from './parts.ts';
+import { lostSandboxes, type RuntimeView } from './runtime-view.ts';
+
+const LEFTOVERS: ExpiringProblemKind = {
+  part: 'kubelet',
+  effect: 'Deleted Pods keep disk space and addresses on this node.',
+  afterMs: 30_000,
+  expiresMs: 120_000,
+};
+
+/** The name of a Pod's folder. Beside these are the volumes of claims, which outlive Pods. */
+const POD_UID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
+
+/**
+ * Removes what the node holds of Pods that are no longer its own: sandboxes, containers, volumes, addresses.
+ * Its caller has the proof that the Pods are gone (pod-sync.ts).
+ */
+export class Leftovers {
+  readonly #kubelet: KubeletParts;
+  readonly #workers: ReadonlyMap<string, unknown>;
+  /** Volumes of earlier lives of this node were looked for. */
+  #hasSweptVolumes = false;
+  /** Ids of sandboxes that are being removed. */
+  readonly #removing = new Set<string>();
+
+  constructor(kubelet: KubeletParts, workers: ReadonlyMap<string, unknown>) {
+    this.#kubelet = kubelet;
+    this.#workers = workers;
+  }
+
+  /**
+   * Removes what belongs to none of the node's Pods (`own`). It is not awaited: an engine that hangs on one sandbox must not
+   * delay new Pods. `removed` is called after each sandbox.
+   */
+  sweep(seen: RuntimeView, own: readonly Pod[], removed: () => void): void {
+    const { csi, devices, shownVolumes, log } = this.#kubelet;
+    const explained = new Set([...this.#workers.keys(), ...own.map((pod) => pod.metadata.uid ?? '')]);
+    const inUse = podsInUse(seen, own, explained);
+    csi?.sweep(inUse);
+    devices.sweep(inUse);
+    shownVolumes.sweep(inUse);
+    if (!this.#hasSweptVolumes) {
+      this.#hasSweptVolumes = true;
+      const holders = [...seen.sandboxes, ...seen.containers].map(({ podUid }) => podUid);
+      this.#sweepVolumes(new Set([...explained, ...holders])).catch((error: unknown) => {
+        this.#hasSweptVolumes = false;
+        log.warn('volumes of deleted pods stay', { error: messageOf(error) }, LEFTOVERS);
+      });
+    }
+    for (const sandbox of [...seen.sandboxes, ...lostSandboxes(seen)]) {
+      if (explained.has(sandbox.podUid) || this.#removing.has(sandbox.id)) continue;
+      this.#removing.add(sandbox.id);
+      this.#removeSandbox(sandbox, seen)
+        .then(removed)
+        .catch((error: unknown) =>
+          log.warn('a sandbox stays', { sandbox: sandbox.id, error: messageOf(error) }, LEFTOVERS),
+        )
+        .finally(() => this.#removing.delete(sandbox.id));
+    }
+  }
+
+  /** Volumes of Pods that were deleted while the node was away, and that have no sandbox. */
+  async #sweepVolumes(inUse: ReadonlySet<string>): Promise<void> {
+    const { volumes, log } = this.#kubelet;
+    for (const podUid of (await volumes.owners?.()) ?? []) {
+      // A Pod may have begun since.
+      if (!POD_UID.test(podUid) || inUse.has(podUid) || this.#workers.has(podUid)) continue;
+      log.info('removing the volumes of a pod that is not of this node any more', { pod: podUid });
+      await volumes.remove(podUid);
+    }
+  }
+
+  async #removeSandbox({ id, podUid }: Stranger, seen: RuntimeView): Promise<void> {
+    const { runtime, volumes, dataplane, csi, addresses, log } = this.#kubelet;
+    log.info('removing a sandbox whose pod is not of this node any more', { sandbox: id, pod: podUid });
+    for (const container of seen.containers)
+      if (container.sandboxId === id) await runtime.removeContainer(container.id);
+    await dataplane.detachPod(podUid);
+    await runtime.removeSandbox(id);
+    await csi?.unpublish(podUid);
+    await volumes.remove(podUid);
+    addresses.release(podUid);
+  }
+
+  /** Remove every container of this node, whatever the API says. */
+  async removeAll(): Promise<void> {
+    const { runtime, volumes, dataplane, logLinks, log } = this.#kubelet;
+    const seen = await this.#kubelet.runtimeView();
+    for (const container of seen.containers) await runtime.removeContainer(container.id);
+    for (const sandbox of seen.sandboxes) {
+      await dataplane.detachPod(sandbox.podUid);
+      await runtime.removeSandbox(sandbox.id);
+      await volumes.remove(sandbox.podUid);
+    }
+    // A Pod may have volumes and no sandbox yet. Their mounts would keep the data directory from being deleted.
+    for (const podUid of (await volumes.owners?.()) ?? []) if (POD_UID.test(podUid)) await volumes.remove(podUid);
+    logLinks.clear();
+    log.info('removed all containers of this node', { sandboxes: seen.sandboxes.length });
+  }
+}
+
+/** Uids of the Pods that may still use their volumes and devices. */
+function podsInUse(seen: RuntimeView, own: readonly Pod[], explained: ReadonlySet<string>): Set<string> {
+  // Volumes and devices that a container still uses are removed after the container.
+  const inUse = new Set([...explained, ...seen.sandboxes.map(({ podUid }) => podUid)]);
+  // A Pod that has ended gives everything back itself; that may have failed, and other Pods wait for it.
+  const running = new Set(seen.sandboxes.flatMap(({ podUid, state }) => (state === 'ready' ? podUid : [])));
+  for (const pod of own) {
+    const { uid = '' } = pod.metadata;
+    if (hasEnded(pod) && !running.has(uid)) inUse.delete(uid);
+  }
+  return inUse;
+}

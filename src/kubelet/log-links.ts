@@ -1,0 +1,48 @@
+/** Tells collectors of logs where the logs of this node's containers are. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { ContainerLog, ContainerLogs, ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeView } from './runtime-view.ts';
+
+export interface LogLinks {
+  /** Called at once, since the first lines of a container often matter most. */
+  started(container: ContainerState): void;
+  looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
+  /** The containers of this node are gone for good. */
+  clear(): void;
+}
+
+/** Tells collectors of logs where the logs of this node's containers are. */
+export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefined; clock: Clock }): LogLinks {
+  const known = new Map<string, { log: ContainerLog; sinceMs: number }>();
+  const note = (state: ContainerState): void => {
+    const log = logOf(state);
+    if (log !== undefined) known.set(state.id, { log, sinceMs: known.get(state.id)?.sinceMs ?? clock.monotonicMs() });
+  };
+  const show = (): void => logs?.show([...known.values()].map(({ log }) => log));
+  return {
+    started(container) {
+      note(container);
+      show();
+    },
+    looked({ takenAtMs, containers }) {
+      const ids = new Set(containers.map(({ id }) => id));
+      // A container that has started since is not in the list.
+      for (const [id, { sinceMs }] of known) if (!ids.has(id) && sinceMs < takenAtMs) known.delete(id);
+      containers.forEach(note);
+      show();
+    },
+    clear() {
+      known.clear();
+      show();
+    },
+  };
+}
+
+/** The log of a container; undefined: its Pod is not known. */
+function logOf({ id, podUid, name, attempt, labels, logPath }: ContainerState): ContainerLog | undefined {
+  const podNamespace = labels['io.kubernetes.pod.namespace'];
+  const podName = labels['io.kubernetes.pod.name'];
+  if (podNamespace === undefined || podName === undefined) return undefined;
+  const log = { id, podNamespace, podName, podUid, container: name, attempt };
+  return logPath ? { ...log, path: logPath } : log;
+}

@@ -1,0 +1,26 @@
+/** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Volume } from '#src/api/objects/volume.ts';
+
+const PLUGINS = {
+  configMap: 'configmap',
+  secret: 'secret',
+  downwardAPI: 'downward-api',
+  projected: 'projected',
+  emptyDir: 'empty-dir',
+  hostPath: 'host-path',
+  image: 'image',
+  csi: 'csi',
+} as const satisfies Partial<Record<keyof Volume, string>>;
+
+/** The volume of a claim; only its PersistentVolume tells the plugin. */
+const CLAIM = 'persistent-claim';
+
+/** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */
+export function pluginOfVolume(volume: Volume | undefined): string {
+  const found = Object.entries(PLUGINS).find(([kind]) => volume?.[kind as keyof typeof PLUGINS] !== undefined);
+  return `kubernetes.io/${found?.[1] ?? CLAIM}`;
+}
+
+export const pluginIn = (pod: Pod | undefined, name: string): string =>
+  pluginOfVolume(pod?.spec?.volumes?.find((volume) => volume.name === name));

@@ -1,0 +1,83 @@
+/**
+ * The conditions that a kubelet writes about its own node, and the parts of a Node's status that others write and the
+ * kubelet keeps. Pure.
+ */
+import {
+  bounded,
+  NETWORK_UNAVAILABLE,
+  OWN_NETWORK_REASONS,
+  PROBLEM_CONDITION,
+  problemCondition,
+} from '#src/api/node-problems.ts';
+import { formatTime } from '#src/api/object.ts';
+import type { NodeCondition, NodeStatus } from '#src/api/objects/node.ts';
+import type { Problem } from '#src/base/ports/problems.ts';
+
+const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready', 'KontikiLimited', PROBLEM_CONDITION];
+
+const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
+  type === NETWORK_UNAVAILABLE && Object.values<string>(OWN_NETWORK_REASONS).includes(reason);
+
+/** `example.com/dongle`; names without a domain, and those of Kubernetes itself, are the kubelet's. */
+const isExtended = (name: string): boolean => name.includes('/') && !/^([^/]+\.)?kubernetes\.io\//.test(name);
+
+/** Extended resources that were added to the capacity by a patch. Pods get all of them. */
+export function keptResources({ capacity = {} }: NodeStatus = {}): Record<string, string> {
+  return Object.fromEntries(Object.entries(capacity).filter(([name]) => isExtended(name)));
+}
+
+/** Conditions that other programs write, such as node-problem-detector and network plug-ins. */
+export function keptConditions({ conditions = [] }: NodeStatus = {}): NodeCondition[] {
+  return conditions.filter((one) => !OWN_CONDITIONS.includes(one.type) && !isOwnNetworkCondition(one));
+}
+
+export interface NodeHealth {
+  wallMs: number;
+  /** The shortages that hold now, in Kubernetes' words. */
+  pressures: readonly { type: string; reason: string; message: string }[];
+  /** The limitations of this host, in sentences. */
+  limits: readonly string[];
+  problems: readonly Problem[];
+  /** Why no Pod can be started; undefined: the node is ready. */
+  notReady: string | undefined;
+}
+
+const CALM = [
+  ['MemoryPressure', 'KubeletHasSufficientMemory', 'kubelet has sufficient memory available'],
+  ['DiskPressure', 'KubeletHasNoDiskPressure', 'kubelet has no disk pressure'],
+  ['PIDPressure', 'KubeletHasSufficientPID', 'kubelet has sufficient PID available'],
+] as const;
+
+/**
+ * The conditions that a kubelet writes about its own node.
+ * `before` are the conditions that the Node has: one whose status stays keeps the time of its last transition.
+ */
+export function ownConditions(before: readonly NodeCondition[], health: NodeHealth): NodeCondition[] {
+  const now = formatTime(health.wallMs);
+  const make = (type: string, holds: boolean, reason: string, message: string): NodeCondition => {
+    const status = holds ? 'True' : 'False';
+    const old = before.find((condition) => condition.type === type);
+    const lastTransitionTime = old?.status === status ? (old.lastTransitionTime ?? now) : now;
+    return { type, status, lastHeartbeatTime: now, lastTransitionTime, reason, message };
+  };
+  const all = problemCondition(bounded(health.problems));
+  const blocking = health.problems.filter(({ blocks }) => blocks === 'new-pods');
+  const network =
+    blocking.length > 0
+      ? [make(NETWORK_UNAVAILABLE, true, OWN_NETWORK_REASONS.True, problemCondition(blocking).message)]
+      : before.some(isOwnNetworkCondition)
+        ? [make(NETWORK_UNAVAILABLE, false, OWN_NETWORK_REASONS.False, 'the problem that kept new Pods away has ended')]
+        : [];
+  return [
+    ...network,
+    ...CALM.map(([type, reason, message]) => {
+      const found = health.pressures.find((one) => one.type === type);
+      return found ? make(type, true, found.reason, found.message) : make(type, false, reason, message);
+    }),
+    ...(health.limits.length > 0 ? [make('KontikiLimited', true, 'HostLimits', health.limits.join('; '))] : []),
+    ...(health.problems.length > 0 ? [make(PROBLEM_CONDITION, true, all.reason, all.message)] : []),
+    health.notReady === undefined
+      ? make('Ready', true, 'KubeletReady', 'kubelet is posting ready status')
+      : make('Ready', false, 'KubeletNotReady', health.notReady),
+  ];
+}

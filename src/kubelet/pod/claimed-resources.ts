@@ -1,0 +1,40 @@
+/** Adds up what the containers of a node have of its processor and memory, and tells whether there is room for more. Pure. */
+import type { ResourceRequirements } from '#src/api/objects/container.ts';
+import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import type { Claimed } from '../parts.ts';
+import type { ResizeView } from './status.ts';
+
+export const claimedBy = ({ requests }: ResourceRequirements): Claimed => ({
+  cpuMillis: quantityMilliValue(parseQuantity(requests?.['cpu'] ?? '0')),
+  memoryBytes: quantityValue(parseQuantity(requests?.['memory'] ?? '0')),
+});
+
+export function sumOf(claims: Claimed[]): Claimed {
+  const sum = { cpuMillis: 0, memoryBytes: 0 };
+  for (const { cpuMillis, memoryBytes } of claims) {
+    sum.cpuMillis += cpuMillis;
+    sum.memoryBytes += memoryBytes;
+  }
+  return sum;
+}
+
+/** Pure. Undefined: the node has room. `others`: what its other Pods have. */
+export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): ResizeView['pending'] {
+  for (const [name, key] of [
+    ['cpu', 'cpuMillis'],
+    ['memory', 'memoryBytes'],
+  ] as const) {
+    const [requested, used, all] = [wanted[key], others[key], capacity[key]];
+    if (requested > all)
+      return {
+        reason: 'Infeasible',
+        message: `Node didn't have enough capacity: ${name}, requested: ${requested}, capacity: ${all}`,
+      };
+    if (requested + used > all)
+      return {
+        reason: 'Deferred',
+        message: `Node didn't have enough resource: ${name}, requested: ${requested}, used: ${used}, capacity: ${all}`,
+      };
+  }
+  return undefined;
+}

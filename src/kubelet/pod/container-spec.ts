@@ -1,0 +1,77 @@
+/** Makes the request to the runtime from a container's spec and its Pod's. */
+import type { Container } from '#src/api/objects/container.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
+import type { Granted } from '../device-plugins/allocations.ts';
+import { devicesFor, type PodDevices } from '../devices.ts';
+import { environmentOf, expand, type PodFacts, type References, resourcesOf } from '../spec/environment.ts';
+import { type ContainerDefaults, oomScoreOf, securityOf } from '../spec/security.ts';
+import { mountsOf, volumeDevicesOf } from './mounts.ts';
+
+const MESSAGE_PATH = '/dev/termination-log';
+
+export interface SpecSources {
+  pod: Pod;
+  spec: Container;
+  attempt: number;
+  facts: PodFacts;
+  references: References;
+  volumes: () => Map<string, string>;
+  devices: () => Promise<PodDevices>;
+  labels: Record<string, string>;
+  /** The container whose processes it sees; undefined: its own. */
+  target: string | undefined;
+}
+
+/** Faults: KUBELET_CONFIG (CreateContainerConfigError). */
+export async function containerSpec(
+  sources: SpecSources,
+  from: {
+    imageUser: string;
+    memoryBytes: number;
+    defaults?: ContainerDefaults | undefined;
+    cover: (mounts: ContainerMount[]) => Promise<ContainerMount[]>;
+    /** The changes that device plug-ins want; settings of the Pod win. */
+    grant: () => Promise<Granted | undefined>;
+  },
+): Promise<ContainerSpec> {
+  const { pod, spec, facts, references, target } = sources;
+  const volumes = sources.volumes();
+  const granted = await from.grant();
+  const hasClaims = (spec.resources?.claims ?? []).length > 0;
+  const claimed = hasClaims ? devicesFor(spec, await sources.devices()) : [];
+  const cdiDevices = [...new Set([...claimed, ...(granted?.cdiDevices ?? [])])];
+  const env = await environmentOf(pod, spec, facts, references);
+  const own = [...env].map(([name, value]) => ({ name, value }));
+  const mounts = await from.cover(mountsOf(pod, spec, { volumes, env }));
+  const devices = [...volumeDevicesOf(pod, spec, volumes), ...(granted?.devices ?? [])];
+  const taken = new Set(mounts.map(({ containerPath }) => containerPath));
+  const stopSignal = spec.lifecycle?.stopSignal;
+  return {
+    name: spec.name,
+    attempt: sources.attempt,
+    image: spec.image ?? '',
+    ...(spec.command ? { command: spec.command.map((part) => expand(part, env)) } : {}),
+    ...(spec.args ? { args: spec.args.map((part) => expand(part, env)) } : {}),
+    ...(spec.workingDir ? { workingDir: spec.workingDir } : {}),
+    env: [...(granted?.env.filter(({ name }) => !env.has(name)) ?? []), ...own],
+    mounts: [...(granted?.mounts.filter(({ containerPath }) => !taken.has(containerPath)) ?? []), ...mounts],
+    ...(devices.length === 0 ? {} : { devices }),
+    ...(granted === undefined ? {} : { annotations: granted.annotations }),
+    resources: resourcesOf(pod, spec),
+    ...(cdiDevices.length === 0 ? {} : { cdiDevices }),
+    ...securityOf(pod, spec, from),
+    ...(from.defaults ? { processesMax: from.defaults.processesMax } : {}),
+    oomScoreAdj: oomScoreOf(pod, spec, from.memoryBytes),
+    ...(stopSignal === undefined ? {} : { stopSignal }),
+    terminationMessage: {
+      path: spec.terminationMessagePath || MESSAGE_PATH,
+      orLogs: spec.terminationMessagePolicy === 'FallbackToLogsOnError',
+    },
+    ...(target === undefined ? {} : { targetContainerId: target }),
+    tty: spec.tty ?? false,
+    stdin: spec.stdin ?? false,
+    stdinOnce: spec.stdinOnce ?? false,
+    labels: { ...sources.labels, 'io.kubernetes.container.name': spec.name },
+  };
+}

@@ -1,0 +1,41 @@
+/** A Pod's activeDeadlineSeconds, counted from its startTime, which a restart of the node does not change. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+
+/** A Pod that loses its sandbox just now is asked again after so long. */
+const AGAIN_MS = 1000;
+
+export const DEADLINE_EXCEEDED = {
+  reason: 'DeadlineExceeded',
+  message: 'Pod was active on the node longer than the specified deadline',
+};
+
+export interface Deadline {
+  /** The Pod may have been given another one. */
+  look(): void;
+  stop(): void;
+}
+
+/** `expire` answers whether the Pod could be ended now, or has ended by itself. */
+export function watchDeadline(clock: Clock, pod: () => Pod, expire: () => boolean): Deadline {
+  let timer: Timer | undefined;
+  let dueMs: number | undefined;
+  const fire = (): void => {
+    timer = expire() ? undefined : clock.after(AGAIN_MS, fire);
+  };
+  return {
+    look() {
+      const { spec, status } = pod();
+      const seconds = spec?.activeDeadlineSeconds;
+      const next =
+        seconds === undefined || status?.startTime === undefined
+          ? undefined
+          : Date.parse(status.startTime) + seconds * 1000;
+      if (next === dueMs) return;
+      dueMs = next;
+      timer?.cancel();
+      timer = next === undefined ? undefined : clock.after(Math.max(0, next - clock.wallMs()), fire);
+    },
+    stop: () => timer?.cancel(),
+  };
+}

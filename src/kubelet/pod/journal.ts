@@ -1,0 +1,27 @@
+/** The last transitions of a Pod's machines, for `kontiki actors` and the like. */
+import { formatTime } from '#src/api/object.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+
+const TRANSITIONS_KEPT = 20;
+
+export interface Transition {
+  at: string;
+  event: string;
+  from: string;
+  to: string;
+}
+
+/** The last transitions of a Pod's machines, for `kontiki actors` and the like. */
+export class Journal {
+  readonly transitions: Transition[] = [];
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  note(event: string, from: string, to: string): void {
+    this.transitions.push({ at: formatTime(this.#clock.wallMs()), event, from, to });
+    if (this.transitions.length > TRANSITIONS_KEPT) this.transitions.shift();
+  }
+}

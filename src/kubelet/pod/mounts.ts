@@ -1,0 +1,56 @@
+/** The mounts of a container, from its Pod's volumes. Pure. */
+import type { Container } from '#src/api/objects/container.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Volume } from '#src/api/objects/volume.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
+import { expandAll } from '../spec/environment.ts';
+
+/** These volumes are read-only: a change would be made to the Pod's own copy, and be undone by the next change of the source. */
+const isWritten = (volume: Volume | undefined): boolean =>
+  (volume?.configMap ?? volume?.secret ?? volume?.downwardAPI ?? volume?.projected) !== undefined;
+
+const isReadOnly = (volume: Volume | undefined): boolean =>
+  volume?.persistentVolumeClaim?.readOnly === true || volume?.image !== undefined || isWritten(volume);
+
+/** The block volumes of a container, as devices. Faults: KUBELET_CONFIG. */
+export function volumeDevicesOf(
+  pod: Pod,
+  container: Container,
+  volumes: ReadonlyMap<string, string>,
+): NonNullable<ContainerSpec['devices']> {
+  return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
+    const hostPath = volumes.get(name);
+    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${name}" is not mounted yet`, 'later');
+    const isRead = isReadOnly(pod.spec?.volumes?.find((volume) => volume.name === name));
+    return { hostPath, containerPath: devicePath, permissions: isRead ? 'r' : 'mrw' };
+  });
+}
+
+/** `volumes`: where each lies on this host. Faults: KUBELET_CONFIG. */
+export function mountsOf(
+  pod: Pod,
+  container: Container,
+  { volumes, env }: { volumes: ReadonlyMap<string, string>; env: ReadonlyMap<string, string> },
+): ContainerMount[] {
+  return (container.volumeMounts ?? []).map((mount) => {
+    const hostPath = volumes.get(mount.name);
+    if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${mount.name}" is not mounted yet`, 'later');
+    const subPath = mount.subPathExpr ? expandAll(mount.subPathExpr, env) : mount.subPath;
+    if (subPath?.startsWith('/') || subPath?.split('/').includes('..'))
+      throw new Fault('KUBELET_CONFIG', `subPath "${subPath}" must be a path below the volume, without ".."`, 'later');
+    const propagation = mount.mountPropagation;
+    const volume = pod.spec?.volumes?.find(({ name }) => name === mount.name);
+    const recursion = mount.readOnly ? mount.recursiveReadOnly : undefined;
+    return {
+      volume: mount.name,
+      hostPath,
+      ...(subPath ? { subPath } : {}),
+      containerPath: mount.mountPath,
+      readOnly: (mount.readOnly ?? false) || isReadOnly(volume),
+      ...(isWritten(volume) ? { isWritten: true } : {}),
+      ...(recursion === 'Enabled' || recursion === 'IfPossible' ? { recursiveReadOnly: recursion } : {}),
+      ...(propagation === 'HostToContainer' || propagation === 'Bidirectional' ? { propagation } : {}),
+    };
+  });
+}

@@ -1,0 +1,93 @@
+/** The reports of a Pod's worker to other parts: Events, the status, and the facts that containers get. */
+import { secondAddress } from '#src/api/cidr.ts';
+import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
+import type { SandboxState } from '#src/base/ports/runtime.ts';
+import { allocatableOf } from '../config.ts';
+import type { KubeletParts } from '../parts.ts';
+import type { PodFacts, References } from '../spec/environment.ts';
+import { type Ending, podStatus, type ResizeView, sameStatus } from './status.ts';
+import { isInitialized, type Tracked, viewOf } from './tracked.ts';
+
+/** The Pod that the reports are about. Its fields are read anew each time. */
+export interface Subject {
+  pod: () => Pod;
+  sandbox: () => SandboxState | undefined;
+}
+
+/** A container runs that counts one more restart than before. */
+function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }: PodStatus): boolean {
+  return containerStatuses.some(
+    ({ name, restartCount, state }) =>
+      restartCount > 0 &&
+      state?.running !== undefined &&
+      restartCount > (before?.containerStatuses?.find((one) => one.name === name)?.restartCount ?? 0),
+  );
+}
+
+/** The reports of a Pod's worker to other parts: Events, the status, and the facts that containers get. */
+export class PodReports {
+  readonly #kubelet: KubeletParts;
+  readonly #subject: Subject;
+
+  constructor(kubelet: KubeletParts, subject: Subject) {
+    this.#kubelet = kubelet;
+    this.#subject = subject;
+  }
+
+  event(type: 'Normal' | 'Warning', reason: string, message: string, tracked?: Tracked): void {
+    const kind = tracked?.isInit ? 'initContainers' : tracked?.isEphemeral ? 'ephemeralContainers' : 'containers';
+    this.#kubelet.events.record(
+      { ...this.#subject.pod(), apiVersion: 'v1', kind: 'Pod' },
+      { type, reason, message, ...(tracked ? { fieldPath: `spec.${kind}{${tracked.spec.name}}` } : {}) },
+    );
+  }
+
+  facts(): PodFacts {
+    const { hostIp, nodeName, diskBytes = 0, secondPods } = this.#kubelet.config;
+    const { cpuMillis, memoryBytes } = allocatableOf(this.#kubelet.config);
+    const isOnHost = this.#subject.pod().spec?.hostNetwork === true;
+    const own = isOnHost ? hostIp : this.#subject.sandbox()?.ip;
+    const hasSecond = own !== undefined && !isOnHost && secondPods !== undefined;
+    const allocatable = {
+      cpu: `${cpuMillis}m`,
+      memory: String(memoryBytes),
+      'ephemeral-storage': String(diskBytes),
+    };
+    const secondIp = hasSecond ? secondAddress(secondPods, own) : undefined;
+    return { podIp: own, secondIp, hostIp, nodeName, allocatable };
+  }
+
+  references(options?: { isLocal: boolean }): References {
+    return this.#kubelet.references(this.#subject.pod().metadata.namespace ?? '', options);
+  }
+
+  /** The Pod with its new status, which is on its way to the API; undefined when nothing has changed. */
+  status(seen: {
+    machine: string;
+    containers: readonly Tracked[];
+    ending: Ending | undefined;
+    resize: ResizeView;
+  }): Pod | undefined {
+    const pod = this.#subject.pod();
+    const status = podStatus(
+      {
+        pod,
+        machine: seen.machine,
+        containers: seen.containers.map(viewOf),
+        podIp: this.facts().podIp,
+        secondIp: this.facts().secondIp,
+        hostIp: this.#kubelet.config.hostIp,
+        hasSandbox: this.#subject.sandbox()?.state === 'ready',
+        initialized: isInitialized(seen.containers),
+        ending: seen.ending,
+        resize: seen.resize,
+        nowMs: this.#kubelet.clock.wallMs(),
+      },
+      this.#kubelet.engine.idScheme,
+    );
+    if (sameStatus(pod.status, status)) return undefined;
+    const next = { ...pod, status };
+    this.#kubelet.statusWriter.write(next, hasRestarted(pod.status, status));
+    return next;
+  }
+}

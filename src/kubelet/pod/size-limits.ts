@@ -1,0 +1,126 @@
+/** Evicts a Pod when one of its emptyDirs or containers, or all together, take more of the disk than their limit. */
+import type { Container } from '#src/api/objects/container.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { binaryQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Runtime } from '#src/base/ports/runtime.ts';
+import type { Volumes } from '#src/base/ports/volumes.ts';
+
+/** The interval of Kubernetes' eviction manager. */
+const LOOK_MS = 10_000;
+
+export interface SizeLimits {
+  start(): void;
+  stop(): void;
+}
+
+interface Limit {
+  name: string;
+  text: string;
+  bytes: number;
+}
+
+function limitOf(name: string, text: string | undefined): Limit[] {
+  const bytes = text === undefined ? 0 : quantityValue(parseQuantity(text));
+  return text === undefined || bytes <= 0 ? [] : [{ name, text, bytes }];
+}
+
+const volumeLimits = ({ spec }: Pod): Limit[] =>
+  (spec?.volumes ?? []).flatMap(({ name, emptyDir }) => limitOf(name, emptyDir?.sizeLimit));
+
+const containerLimits = ({ spec }: Pod): Limit[] =>
+  (spec?.containers ?? []).flatMap(({ name, resources }) => limitOf(name, resources?.limits?.['ephemeral-storage']));
+
+/**
+ * The limit for all containers together, as Kubernetes counts it (KEP-753). A container without a limit may take all of the disk,
+ * and so may its Pod.
+ */
+function podLimit({ spec }: Pod): number {
+  const bytesOf = ({ name, resources }: Container): number =>
+    limitOf(name, resources?.limits?.['ephemeral-storage'])[0]?.bytes ?? Infinity;
+  let [sidecars, peak] = [0, 0];
+  for (const container of spec?.initContainers ?? [])
+    if (container.restartPolicy === 'Always') sidecars += bytesOf(container);
+    else peak = Math.max(peak, sidecars + bytesOf(container));
+  const total = (spec?.containers ?? []).reduce((sum, container) => sum + bytesOf(container), sidecars);
+  return Math.max(total, peak);
+}
+
+export interface Excess {
+  /** The signal by which Kubernetes names the limit. */
+  signal: 'emptydirfs.limit' | 'ephemeralcontainerfs.limit' | 'ephemeralpodfs.limit';
+  /** The message for the Pod's status. */
+  message: string;
+}
+
+export function watchSizeLimits(options: {
+  clock: Clock;
+  log: Log;
+  runtime: Runtime;
+  volumes: Volumes;
+  pod: () => Pod;
+  /** The ids of running containers, by name. */
+  containers: () => Map<string, string>;
+  evict: (excess: Excess) => void;
+}): SizeLimits {
+  const { clock, log, runtime, pod } = options;
+  let stopped = false;
+
+  const volumeBytes = async (name: string): Promise<number> =>
+    await options.volumes.emptyDirBytes({ podUid: pod().metadata.uid ?? '', name });
+
+  async function look(): Promise<Excess | undefined> {
+    for (const { name, text, bytes } of volumeLimits(pod()))
+      if ((await volumeBytes(name)) > bytes)
+        return {
+          signal: 'emptydirfs.limit',
+          message: `Usage of EmptyDir volume "${name}" exceeds the limit "${text}". `,
+        };
+    const limits = containerLimits(pod());
+    if (limits.length === 0 || !runtime.diskBytes) return undefined;
+    const running = options.containers();
+    let all = 0;
+    for (const [name, id] of running) {
+      const used = await runtime.diskBytes(id);
+      all += used;
+      const limit = limits.find((one) => one.name === name);
+      if (limit && used > limit.bytes)
+        return {
+          signal: 'ephemeralcontainerfs.limit',
+          message: `Container ${name} exceeded its local ephemeral storage limit "${limit.text}". `,
+        };
+    }
+    const most = podLimit(pod());
+    if (most === Infinity) return undefined;
+    for (const { name, emptyDir } of pod().spec?.volumes ?? [])
+      if (emptyDir && emptyDir.medium !== 'Memory') all += await volumeBytes(name);
+    if (all <= most) return undefined;
+    const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${binaryQuantity(most)}. `;
+    return { signal: 'ephemeralpodfs.limit', message };
+  }
+
+  const loop = createLoop({
+    ...{ clock, pauseMs: LOOK_MS },
+    async look() {
+      const excess = await look();
+      if (excess !== undefined && !stopped) options.evict(excess);
+    },
+    failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'eviction',
+      effect: 'The ephemeral storage limit of a Pod is not enforced.',
+    },
+  });
+  return {
+    start() {
+      if (!stopped && [...volumeLimits(pod()), ...containerLimits(pod())].length > 0) loop.start();
+    },
+    stop() {
+      stopped = true;
+      loop.stop();
+    },
+  };
+}

@@ -1,0 +1,50 @@
+/**
+ * Finds the Pods that must end before a Pod begins. A Pod that was deleted by force runs on for a moment, or for as long as its
+ * engine hangs, and its successor may have the same volumes: two databases in one directory destroy it. Pure.
+ */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isActive } from '#src/api/pod-state.ts';
+import { claimsOf } from '#src/api/volume-binding.ts';
+import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeView } from './runtime-view.ts';
+
+export interface Others {
+  /** Pods that the API does not have any more, and that have not ended here. */
+  left: Pod[];
+  /** Containers of unknown Pods, which were deleted while the node was away. */
+  strangers: ContainerState[];
+}
+
+/** `listed`: the uids of the Pods that the API has. */
+export function othersOf(
+  seen: RuntimeView,
+  listed: ReadonlySet<string>,
+  workers: ReadonlyMap<string, { uid: string; isOver: boolean; pod: Pod }>,
+): Others {
+  return {
+    left: [...workers.values()].filter(({ uid, isOver }) => !listed.has(uid) && !isOver).map(({ pod }) => pod),
+    strangers: seen.containers.filter(({ podUid }) => !listed.has(podUid) && !workers.has(podUid)),
+  };
+}
+
+/** The reason why the Pod has to wait, in words; undefined: it may begin. */
+export function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
+  if (!isActive(pod)) return undefined;
+  const claims = new Set(claimsOf(pod));
+  const { namespace = '', name = '' } = pod.metadata;
+  for (const one of left) {
+    if (one.metadata.namespace !== namespace) continue;
+    const claim = claimsOf(one).find((candidate) => claims.has(candidate));
+    if (claim === undefined && one.metadata.name !== name) continue;
+    const what = claim === undefined ? 'still runs' : `still uses the claim ${claim}`;
+    return `Pod ${one.metadata.name}, which was deleted by force, ${what} on this node`;
+  }
+  for (const { id, state, labels } of strangers) {
+    if (state === 'exited' || state === 'created') continue;
+    const [space, stranger] = [labels['io.kubernetes.pod.namespace'], labels['io.kubernetes.pod.name']];
+    // The claims of this container's Pod are no longer known, so any claim may be in use.
+    if ((space === namespace && stranger === name) || claims.size > 0)
+      return `container ${id.slice(0, 12)} of Pod ${space}/${stranger}, which was deleted while the node was away, still runs`;
+  }
+  return undefined;
+}

@@ -1,0 +1,33 @@
+/** The sandboxes and containers that the runtime has for this node, at one moment. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { ContainerState, Runtime, SandboxState } from '#src/base/ports/runtime.ts';
+
+export interface RuntimeView {
+  /** Monotonic ms when the lists were begun: what a worker learned since is newer than they are. */
+  takenAtMs: number;
+  sandboxes: SandboxState[];
+  containers: ContainerState[];
+}
+
+export async function lookAtRuntime(runtime: Runtime, clock: Clock): Promise<RuntimeView> {
+  const takenAtMs = clock.monotonicMs();
+  const [sandboxes, containers] = await Promise.all([runtime.listSandboxes(), runtime.listContainers()]);
+  return { takenAtMs, sandboxes, containers };
+}
+
+/** Sandboxes that were removed behind the back of this node (`docker rm -f`), and left containers that may run. */
+export function lostSandboxes({ sandboxes, containers }: RuntimeView): Pick<SandboxState, 'id' | 'podUid'>[] {
+  const known = new Set(sandboxes.map(({ id }) => id));
+  const lost = new Map<string, Pick<SandboxState, 'id' | 'podUid'>>();
+  for (const { sandboxId: id, podUid } of containers) if (!known.has(id)) lost.set(id, { id, podUid });
+  return [...lost.values()];
+}
+
+/** The part of the view that belongs to one Pod. */
+export function partOf(seen: RuntimeView, podUid: string): RuntimeView {
+  return {
+    takenAtMs: seen.takenAtMs,
+    sandboxes: seen.sandboxes.filter((s) => s.podUid === podUid),
+    containers: seen.containers.filter((c) => c.podUid === podUid),
+  };
+}

@@ -1,0 +1,55 @@
+/**
+ * Tells if a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
+ * namespaces. Pure.
+ */
+import type { Container } from '#src/api/objects/container.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+
+/**
+ * A container that may change its network expects to find its changes after a restart. A container that may mount could change
+ * the node's own program.
+ */
+const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
+
+/**
+ * Tells if a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
+ * namespaces. Pure.
+ */
+export function isAlone({ spec }: Pod): boolean {
+  const [container, ...others] = spec?.containers ?? [];
+  if (!spec || !container || others.length > 0 || (spec.initContainers ?? []).length > 0) return false;
+  const asksMore =
+    spec.shareProcessNamespace ||
+    spec.hostUsers === false ||
+    Boolean(spec.runtimeClassName) ||
+    (spec.securityContext?.sysctls ?? []).length > 0;
+  return !asksMore && (spec.hostNetwork === true || canWait(spec, container));
+}
+
+/**
+ * The container starts with a program of the node, which waits for the network: nothing of the container's own may stand in the way
+ * of that.
+ */
+function canWait(
+  { securityContext: shared }: NonNullable<Pod['spec']>,
+  { securityContext, volumeMounts }: Container,
+): boolean {
+  const { seccompProfile, appArmorProfile, capabilities, privileged } = { ...shared, ...securityContext };
+  return (
+    !privileged &&
+    !capabilities?.add?.some((name) => TOO_MIGHTY.test(name)) &&
+    seccompProfile?.type !== 'Localhost' &&
+    appArmorProfile?.type !== 'Localhost' &&
+    !volumeMounts?.some(({ mountPath }) => ['', 'dev'].includes(partsOf(mountPath).join('/')))
+  );
+}
+
+/** The folders below the root that it leads to. */
+function partsOf(path: string): string[] {
+  const parts: string[] = [];
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return parts;
+}

@@ -1,0 +1,47 @@
+/** The DNS settings of a Pod, from its dnsPolicy and dnsConfig, as Kubernetes' kubelet reads them. Pure. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import { CLUSTER_DOMAIN, isAnsweredByNodes, isClusterDns } from '#src/api/well-known.ts';
+import type { DnsServers, DnsSpec } from '#src/base/ports/runtime.ts';
+
+function clusterServer(services: readonly Service[], answersNames: boolean, address?: string): string | undefined {
+  const found = services.find(isClusterDns);
+  if (found && isAnsweredByNodes(found, [])) {
+    if (!answersNames) return undefined;
+    if (address !== undefined) return address;
+  }
+  const ip = found?.spec?.clusterIP;
+  return ip === undefined || ip === 'None' || ip === '' ? undefined : ip;
+}
+
+function configured({ spec }: Pod): DnsServers | undefined {
+  const config = spec?.dnsConfig;
+  if (!config) return undefined;
+  return {
+    nameservers: config.nameservers ?? [],
+    searches: config.searches ?? [],
+    options: (config.options ?? []).map(({ name = '', value }) => (value === undefined ? name : `${name}:${value}`)),
+  };
+}
+
+/**
+ * The DNS settings of a Pod; undefined: it uses the host's resolvers. In a cluster without a DNS server these also serve
+ * ClusterFirst, the default. `address`: the address of the nodes' own DNS, if it is not that of its Service.
+ */
+export function dnsOf(
+  pod: Pod,
+  services: readonly Service[],
+  answersNames = true,
+  address?: string,
+): DnsSpec | undefined {
+  const more = configured(pod);
+  const rest = more ? { more } : {};
+  const { dnsPolicy = 'ClusterFirst', hostNetwork } = pod.spec ?? {};
+  if (dnsPolicy === 'None') return { nameservers: [], searches: [], options: [], ...rest };
+  const isCluster = dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && !hostNetwork);
+  const server = isCluster ? clusterServer(services, answersNames, address) : undefined;
+  if (server === undefined)
+    return more ? { nameservers: [], searches: [], options: [], fromHost: 'all', more } : undefined;
+  const searches = [`${pod.metadata.namespace}.svc.${CLUSTER_DOMAIN}`, `svc.${CLUSTER_DOMAIN}`, CLUSTER_DOMAIN];
+  return { nameservers: [server], searches, options: ['ndots:5'], fromHost: 'searches', ...rest };
+}

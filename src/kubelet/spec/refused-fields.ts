@@ -1,0 +1,48 @@
+/** Finds fields of a Pod that this node cannot fulfil, by the tables of src/api/effects/. Pure. */
+import { effectOf } from '#src/api/effects/effects.ts';
+import { findType } from '#src/api/facts/facts.ts';
+import { isolatedLevelOf, ISOLATION_ANNOTATION, whyNotIsolated } from '#src/api/isolation.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
+
+const CORE = 'io.k8s.api.core.v1.';
+
+/** `spec.hostUsers: …` of the first such field; undefined: all of the Pod can be had. */
+export function refusedField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
+  const level = containers === 'hostProcess' ? isolatedLevelOf(pod) : undefined;
+  if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${whyNotIsolated(level)}`;
+  return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });
+}
+
+function refusedIn(
+  value: unknown,
+  at: { type: string; path: string; containers: RuntimeInfo['containers'] },
+): string | undefined {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const { containers } = at;
+  for (const [name, given] of Object.entries(value)) {
+    const effect = effectOf(at.type, name, containers === 'hostProcess' ? 'process' : 'docker');
+    if (effect === undefined || isNothing(given)) continue;
+    const path = `${at.path}.${name}`;
+    if (effect.is === 'refused' && !effect.except.some((harmless) => deepEqual(harmless, given)))
+      return `${path}: ${effect.note}`;
+    const field = findType(`${CORE}${at.type}`)?.byName.get(name);
+    if (effect.is !== 'works' || !field?.type.startsWith(CORE)) continue;
+    const type = field.type.slice(CORE.length);
+    const parts: [string, unknown][] = Array.isArray(given)
+      ? given.map((part: unknown, index) => [`${path}[${index}]`, part])
+      : [[path, given]];
+    for (const [partPath, part] of parts) {
+      const found = refusedIn(part, { type, path: partPath, containers });
+      if (found !== undefined) return found;
+    }
+  }
+  return undefined;
+}
+
+/** Returns true for an empty field, as clients send them that write every field. */
+function isNothing(value: unknown): boolean {
+  if (value === undefined || value === null || value === '') return true;
+  return typeof value === 'object' && Object.keys(value).length === 0;
+}

@@ -1,0 +1,38 @@
+/** The measurements of a node, before they are formatted. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { UsageReport } from '#src/api/usage.ts';
+import type { ContainerState, ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
+import type { HostRoom, PodDisk } from './disk-meter.ts';
+import type { OwnUsage } from './usage.ts';
+
+export interface ContainerStats {
+  state: ContainerState;
+  usage: ContainerUsage;
+}
+
+export interface PodStats {
+  pod: Pod;
+  containers: ContainerStats[];
+  /** The traffic of the Pod's network; undefined: it has the network of the host, or none. */
+  network: InterfaceTraffic[] | undefined;
+  /** The disk space of the Pod; absent: it was not requested. */
+  disk?: PodDisk;
+}
+
+/** The part that has history. */
+export interface MeasuredNode {
+  atMs: number;
+  machine: { cpuMillis: number; memoryBytes: number };
+  own: OwnUsage | undefined;
+  disk: HostRoom['disk'] | undefined;
+  network: InterfaceTraffic[] | undefined;
+  pods: PodStats[];
+}
+
+export interface NodeStats extends MeasuredNode {
+  nodeName: string;
+  startedAtMs: number;
+  imageDisk: HostRoom['imageDisk'] | undefined;
+  /** Averages. */
+  report: UsageReport;
+}

@@ -1,0 +1,30 @@
+/**
+ * Volumes of Secrets, ConfigMaps and tokens as an earlier process of this node has left them. A container that starts while no server
+ * answers gets these, unless a token in them has expired.
+ */
+import type { Volume } from '#src/api/objects/volume.ts';
+import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
+
+/** Undefined: there is none, or it is of no use any more. */
+export async function leftVolume(
+  volumes: Volumes,
+  { at, volume, nowMs }: { at: VolumeName; volume: Volume; nowMs: number },
+): Promise<string | undefined> {
+  const left = await volumes.left?.(at);
+  if (left === undefined) return undefined;
+  const tokens = (volume.projected?.sources ?? []).flatMap(({ serviceAccountToken }) => serviceAccountToken ?? []);
+  const isGood = tokens.every(({ path }) => endOf(left.read(path)) > nowMs);
+  return isGood ? left.hostPath : undefined;
+}
+
+/** When a token expires, wall clock; -Infinity for what is none. */
+function endOf(token: Uint8Array | undefined): number {
+  const [, claims = ''] = new TextDecoder().decode(token).split('.');
+  try {
+    const text = new TextDecoder().decode(Uint8Array.fromBase64(claims, { alphabet: 'base64url' }));
+    const { exp } = JSON.parse(text) as { exp?: unknown };
+    return typeof exp === 'number' ? exp * 1000 : -Infinity;
+  } catch {
+    return -Infinity;
+  }
+}

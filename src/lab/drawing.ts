@@ -1,0 +1,146 @@
+/**
+ * A drawing as values, written as SVG for pages, as SVG for a file of its own, or as PDF. Lengths are in points, from the upper left
+ * corner. Pure.
+ */
+
+export type Shape =
+  | { type: 'line'; from: Point; to: Point; ink: Ink; width?: number; dash?: readonly number[] }
+  | { type: 'path'; points: readonly Point[]; ink: Ink; dash: readonly number[]; title: string }
+  | { type: 'dot'; at: Point; ink: Ink }
+  | { type: 'box'; at: Point; width: number; height: number; ink: Ink }
+  | { type: 'text'; at: Point; text: string; anchor: 'start' | 'middle' | 'end'; ink?: Ink; isUpwards?: true };
+export type Point = readonly [x: number, y: number];
+/** `#rrggbb`, or what a page with a dark background draws in another colour. */
+export type Ink = 'text' | 'grid' | `#${string}`;
+
+export interface Drawing {
+  width: number;
+  height: number;
+  /** What it shows, for people who do not see it. */
+  label: string;
+  shapes: readonly Shape[];
+}
+
+const FONT_SIZE = 12;
+const DOT = 3.5;
+const INKS = { text: '#111111', grid: '#dddddd' } as const;
+const coloured = (ink: Ink): string => (ink === 'text' || ink === 'grid' ? INKS[ink] : ink);
+const told = (value: number): string => String(Math.round(value * 10) / 10);
+
+export const escape = (text: string): string =>
+  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
+
+/** `isAlone` is for a file of its own; in a page the style of the page decides about text and grid. */
+export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = false } = {}): string {
+  const stroke = (ink: Ink): string => (ink === 'grid' && !isAlone ? 'class="grid"' : `stroke="${coloured(ink)}"`);
+  const drawn = shapes.map((shape) => {
+    if (shape.type === 'line') {
+      const { from, to, ink, width: thick = 1, dash = [] } = shape;
+      const ends = `x1="${told(from[0])}" y1="${told(from[1])}" x2="${told(to[0])}" y2="${told(to[1])}"`;
+      return `<line ${ends} ${stroke(ink)} stroke-width="${thick}"${dashed(dash)}/>`;
+    }
+    if (shape.type === 'path') {
+      const points = shape.points.map(([x, y]) => `${told(x)},${told(y)}`).join(' ');
+      const title = `<title>${escape(shape.title)}</title>`;
+      return `<polyline fill="none" ${stroke(shape.ink)} stroke-width="2"${dashed(shape.dash)} points="${points}">${title}</polyline>`;
+    }
+    if (shape.type === 'dot')
+      return `<circle cx="${told(shape.at[0])}" cy="${told(shape.at[1])}" r="${DOT}" fill="${coloured(shape.ink)}"/>`;
+    if (shape.type === 'box')
+      return `<rect x="${told(shape.at[0])}" y="${told(shape.at[1])}" width="${told(shape.width)}" height="${told(shape.height)}" fill="${coloured(shape.ink)}"/>`;
+    const { at, anchor, ink, isUpwards } = shape;
+    const [x, y] = [told(at[0]), told(at[1])];
+    const place = isUpwards === true ? `transform="translate(${x} ${y}) rotate(-90)"` : `x="${x}" y="${y}"`;
+    // A page's style sets the colour of texts, which only a style of their own overrules.
+    const fill = ink === undefined ? (isAlone ? ` fill="${INKS.text}"` : '') : ` style="fill:${coloured(ink)}"`;
+    return `<text ${place} text-anchor="${anchor}"${fill}>${escape(shape.text)}</text>`;
+  });
+  const head = isAlone
+    ? `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" font-family="Helvetica, Arial, sans-serif" font-size="${FONT_SIZE}"`
+    : '<svg';
+  return `${head} viewBox="0 0 ${width} ${height}" role="img" aria-label="${escape(label)}">${drawn.join('')}</svg>`;
+}
+
+const dashed = (dash: readonly number[]): string => (dash.length === 0 ? '' : ` stroke-dasharray="${dash.join(' ')}"`);
+
+/** One page as large as the drawing (PDF 1.4, ISO 32000). Its font, Helvetica, is in every reader. */
+export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
+  const flip = ([x, y]: Point): string => `${told(x)} ${told(height - y)}`;
+  const colour = (ink: Ink, operator: 'RG' | 'rg'): string => {
+    const hex = coloured(ink);
+    const parts = [1, 3, 5].map((at) => (parseInt(hex.slice(at, at + 2), 16) / 255).toFixed(3));
+    return `${parts.join(' ')} ${operator}`;
+  };
+  const dash = (lengths: readonly number[] = []): string => `[${lengths.join(' ')}] 0 d`;
+  const drawn = shapes.map((shape) => {
+    if (shape.type === 'line')
+      return `${colour(shape.ink, 'RG')} ${shape.width ?? 1} w ${dash(shape.dash)} ${flip(shape.from)} m ${flip(shape.to)} l S`;
+    if (shape.type === 'path') {
+      const [first, ...others] = shape.points;
+      if (first === undefined) return '';
+      const lines = others.map((point) => `${flip(point)} l`).join(' ');
+      return `${colour(shape.ink, 'RG')} 2 w ${dash(shape.dash)} ${flip(first)} m ${lines} S`;
+    }
+    if (shape.type === 'dot') {
+      const [x, y] = shape.at;
+      // A line of no length with round ends.
+      return `${colour(shape.ink, 'RG')} ${2 * DOT} w 1 J ${dash()} ${flip([x, y])} m ${flip([x, y])} l S 0 J`;
+    }
+    if (shape.type === 'box') {
+      const corner = flip([shape.at[0], shape.at[1] + shape.height]);
+      return `${colour(shape.ink, 'rg')} ${corner} ${told(shape.width)} ${told(shape.height)} re f`;
+    }
+    const text = latin(shape.text);
+    const back = { start: 0, middle: 0.5, end: 1 }[shape.anchor] * widthOf(text);
+    const [x, y] = shape.at;
+    const start = shape.isUpwards === true ? flip([x, y + back]) : flip([x - back, y]);
+    const turn = shape.isUpwards === true ? '0 1 -1 0' : '1 0 0 1';
+    return `${colour(shape.ink ?? 'text', 'rg')} BT /F1 ${FONT_SIZE} Tf ${turn} ${start} Tm (${quoted(text)}) Tj ET`;
+  });
+  const content = drawn.join('\n');
+  const objects = [
+    '<< /Type /Catalog /Pages 2 0 R >>',
+    '<< /Type /Pages /Kids [3 0 R] /Count 1 >>',
+    `<< /Type /Page /Parent 2 0 R /MediaBox [0 0 ${width} ${height}] /Contents 4 0 R /Resources << /Font << /F1 5 0 R >> >> >>`,
+    `<< /Length ${content.length} >>\nstream\n${content}\nendstream`,
+    '<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica /Encoding /WinAnsiEncoding >>',
+    `<< /Title (${quoted(latin(label))}) >>`,
+  ];
+  let file = '%PDF-1.4\n';
+  const offsets = objects.map((object, i) => {
+    const offset = file.length;
+    file += `${i + 1} 0 obj\n${object}\nendobj\n`;
+    return offset;
+  });
+  const table = offsets.map((offset) => `${String(offset).padStart(10, '0')} 00000 n \n`).join('');
+  const count = objects.length + 1;
+  const trailer = `trailer\n<< /Size ${count} /Root 1 0 R /Info ${objects.length} 0 R >>\nstartxref\n${file.length}\n%%EOF\n`;
+  file += `xref\n0 ${count}\n0000000000 65535 f \n${table}${trailer}`;
+  return Uint8Array.from(file, (character) => character.charCodeAt(0));
+}
+
+/** The font has the characters of Latin-1, and some others under numbers of their own. */
+const latin = (text: string): string =>
+  [...text].map((one) => OTHERS[one] ?? (one.charCodeAt(0) < 256 ? one : '?')).join('');
+const OTHERS: Readonly<Record<string, string>> = { '–': '\x96', '—': '\x97', '’': '\x92', '…': '\x85', '−': '-' };
+
+const quoted = (text: string): string => text.replaceAll(/[\\()]/g, '\\$&').replaceAll(/[\r\n]/g, ' ');
+
+/** Helvetica's widths of the characters from space to tilde, in thousandths of the font's size (Adobe's metrics). */
+const WIDTHS = [
+  278, 278, 355, 556, 556, 889, 667, 191, 333, 333, 389, 584, 278, 333, 278, 278, 556, 556, 556, 556, 556, 556, 556,
+  556, 556, 556, 278, 278, 584, 584, 584, 556, 1015, 667, 667, 722, 722, 667, 611, 778, 722, 278, 500, 667, 556, 833,
+  722, 778, 667, 778, 722, 667, 611, 722, 667, 944, 667, 667, 611, 278, 278, 278, 469, 556, 333, 556, 556, 500, 556,
+  556, 278, 556, 556, 222, 222, 500, 222, 833, 556, 556, 556, 556, 333, 500, 278, 556, 500, 722, 500, 500, 500, 334,
+  260, 334, 584,
+];
+const ANY_WIDTH = 556;
+
+/** A browser may have another font, which is wider. */
+const SPARE = 1.12;
+
+/** The width of a text in points, or a little more. */
+export const roomFor = (text: string): number => SPARE * widthOf(text);
+
+const widthOf = (text: string): number =>
+  [...text].reduce((sum, one) => sum + (WIDTHS[one.charCodeAt(0) - 32] ?? ANY_WIDTH), 0) * (FONT_SIZE / 1000);

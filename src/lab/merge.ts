@@ -1,0 +1,52 @@
+/**
+ * Joins the results of two plays of one experiment, for example before and after a change of the program. They become variants of
+ * one result, in pairs of equal seeds.
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { Variant } from './experiment.ts';
+import type { Results } from './results.ts';
+
+/** Faults: LAB_RESULTS when the worlds differ. */
+export function merged(given: readonly { name: string; results: Results }[]): Results {
+  const all = given.map(({ name, results }, i) => ({ name: ownName(name, i, given), results }));
+  const [first] = all;
+  if (first === undefined) throw new Fault('LAB_RESULTS', 'there are no results to compare', 'never');
+  const { experiment } = first.results;
+  for (const { name, results } of all)
+    if (JSON.stringify(results.experiment.world) !== JSON.stringify(experiment.world))
+      throw new Fault(
+        'LAB_RESULTS',
+        `${first.name} and ${name} were measured in different worlds: members, network, disk, load, faults and times must be equal`,
+        'never',
+      );
+  const named = (name: string, variant: string): string =>
+    all.every(({ results }) => results.experiment.variants.length === 1) ? name : `${name} ${variant}`;
+  // Puts the same variant of all results side by side.
+  const most = Math.max(...all.map(({ results }) => results.experiment.variants.length));
+  const variants = Array.from({ length: most }, (_, i) =>
+    all.flatMap(({ name, results }): Variant[] => {
+      const variant = results.experiment.variants[i];
+      return variant === undefined ? [] : [{ ...variant, name: named(name, variant.name), factors: {} }];
+    }),
+  ).flat();
+  // Each has an origin of its own.
+  const { origin: _origin, planned: _planned, ...common } = first.results;
+  return {
+    ...common,
+    experiment: { ...experiment, variants, expectations: [] },
+    outcomes: all.flatMap(({ name, results }) =>
+      results.outcomes.map((one) => ({ ...one, variant: named(name, one.variant) })),
+    ),
+    cases: Object.assign(
+      {},
+      ...all.map(({ name, results }) =>
+        Object.fromEntries(Object.entries(results.cases).map(([variant, one]) => [named(name, variant), one])),
+      ),
+    ) as Results['cases'],
+    tookMs: all.reduce((sum, { results }) => sum + results.tookMs, 0),
+  };
+}
+
+/** Files in two folders may have the same name. */
+const ownName = (name: string, at: number, all: readonly { name: string }[]): string =>
+  all.filter((one) => one.name === name).length > 1 ? `${name} (${at + 1})` : name;

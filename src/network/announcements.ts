@@ -1,0 +1,73 @@
+/**
+ * Which addresses of load balancers a machine answers for. Pure: every machine comes to the same result from the same objects,
+ * and when one fails its addresses spread over the others.
+ */
+import { type AddressRange, isInPool } from '#src/api/cidr.ts';
+import { forTraffic } from '#src/api/node-problems.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { ableToAnnounce, isAnswering, isOwnAddress, machineOf } from './node-facts.ts';
+
+const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
+
+interface AnnouncementFacts {
+  services: readonly Service[];
+  nodes: readonly Node[];
+  pool: readonly AddressRange[];
+  slicesOf: (service: Service) => readonly EndpointSlice[];
+}
+
+/** The addresses that the machine at `own` answers for. */
+export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
+  if (own === undefined || facts.pool.length === 0) return [];
+  const healthy = forTraffic(
+    facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined),
+  );
+  return facts.services.flatMap((service) => {
+    const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>
+      isInPool(facts.pool, ip) ? [ip] : [],
+    );
+    if (ips.length === 0) return [];
+    const nodes = able(service, healthy, facts);
+    return ips.filter((ip) => {
+      // Another machine that answers for it would take it away from its own, with all that runs there.
+      const owners = facts.nodes.filter((node) => isOwnAddress(ip, node));
+      if (owners.length > 0) return owners.some((node) => machineOf(node) === own);
+      const machines = new Set(ableToAnnounce(ip, nodes).flatMap((node) => machineOf(node) ?? []));
+      return chosen(ip, [...machines]) === own;
+    });
+  });
+}
+
+/** With the policy Local a machine without endpoints would drop what it attracts. Ending ones that serve are better than none. */
+function able(service: Service, nodes: readonly Node[], { slicesOf }: AnnouncementFacts): readonly Node[] {
+  if (service.spec?.externalTrafficPolicy !== 'Local') return nodes;
+  const endpoints = slicesOf(service).flatMap((slice) => slice.endpoints ?? []);
+  const withSome = (serves: (conditions: Endpoint['conditions']) => boolean): readonly Node[] => {
+    const busy = new Set(endpoints.flatMap(({ conditions, nodeName }) => (serves(conditions) ? (nodeName ?? []) : [])));
+    return nodes.filter(({ metadata }) => busy.has(metadata.name ?? ''));
+  };
+  const ready = withSome((conditions) => conditions?.ready !== false);
+  return ready.length > 0
+    ? ready
+    : withSome((conditions) => conditions?.terminating === true && conditions.serving !== false);
+}
+
+/** Highest random weight: when a machine goes only its own addresses move. */
+export function chosen(ip: string, machines: readonly string[]): string | undefined {
+  let best: { machine: string; weight: number } | undefined;
+  for (const machine of machines.toSorted()) {
+    const weight = weigh(`${ip} ${machine}`);
+    if (best === undefined || weight > best.weight) best = { machine, weight };
+  }
+  return best?.machine;
+}
+
+/** FNV-1a, then mixed: addresses differ in their last characters only. */
+function weigh(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return (hash ^ (hash >>> 16)) >>> 0;
+}

@@ -1,0 +1,46 @@
+/**
+ * The nodes of a cluster that share a host share the port of its DNS. The kernel would share the port among clusters, too, and give
+ * each a part of the other's questions. So a node first asks which cluster answers there.
+ */
+import { decode, encode } from 'dns-packet';
+import { Fault, isFault } from '#src/base/fault.ts';
+import type { Datagrams, DatagramTarget } from '#src/base/ports/datagrams.ts';
+import { clusterIdName } from './answer.ts';
+
+/**
+ * The kernel chooses the socket of a question by the port that it comes from, so one of this many nearly always reaches another
+ * cluster.
+ */
+const QUESTIONS = 8;
+const PATIENCE_MS = 300;
+
+async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: string): Promise<string | undefined> {
+  const message = encode({ type: 'query', id: 1, questions: [{ type: 'TXT', name: clusterIdName(zone) }] });
+  try {
+    const way = 'udp';
+    const reply = await datagrams.ask({ target, way, message, accept: () => true, timeoutMs: PATIENCE_MS });
+    const [answer] = decode(Buffer.from(reply)).answers ?? [];
+    return answer?.type === 'TXT' ? [answer.data].flat().join('') : undefined;
+  } catch (error) {
+    if (isFault(error) || error instanceof RangeError) return undefined; // No server answers there, or none of Kontiki's.
+    throw error;
+  }
+}
+
+/** Returns true if nodes of this cluster answer there. Faults: DNS_OTHER_CLUSTER. */
+export async function refuseOthers(
+  datagrams: Datagrams,
+  target: DatagramTarget,
+  { zone, clusterId }: { zone: string; clusterId?: string },
+): Promise<boolean> {
+  if (clusterId === undefined) return false;
+  const found = await Promise.all(Array.from({ length: QUESTIONS }, () => clusterAt(datagrams, target, zone)));
+  const other = found.find((id) => id !== undefined && id !== clusterId);
+  if (other !== undefined)
+    throw new Fault(
+      'DNS_OTHER_CLUSTER',
+      `${target.host}:${target.port} belongs to another cluster on this host (${other}); make one of them with other ranges.services`,
+      'later',
+    );
+  return found.includes(clusterId);
+}

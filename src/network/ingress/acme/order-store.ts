@@ -1,0 +1,48 @@
+/** Reads and writes the Secrets of certificates on the leader's node. Its writes are refused once the leader's term is over. */
+import type { Secret } from '#src/api/objects/namespace.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { type Client, found } from '#src/client/client.ts';
+import { decode, encode, hashOf, ORDERS_NAMESPACE } from './orders.ts';
+
+/** The Secret with the cluster's account key; there is one for each authority. */
+const accountNameOf = (directory: string): string => `kontiki-acme-account-${hashOf(directory)}`;
+
+const SECRETS: ResourceRef = { group: '', version: 'v1', resource: 'secrets' };
+const KEY = 'account.key';
+
+export interface Vault {
+  read(namespace: string, name: string): Promise<Secret | undefined>;
+  /** `before` is the Secret that is replaced; the write fails if somebody has changed it meanwhile. */
+  write(secret: Secret, before: Secret | undefined): Promise<void>;
+  /** Deletes an order. */
+  drop(name: string): Promise<void>;
+  /** Returns the cluster's account key for this authority, and creates it if there is none. */
+  accountKey(directory: string): Promise<string>;
+}
+
+export function createVault(client: Client, crypto: Crypto, term: number): Vault {
+  const vault: Vault = {
+    read: (namespace, name) => found(client.get<Secret>(SECRETS, name, { namespace })),
+    async write(secret, before) {
+      const stamp = before?.metadata;
+      const metadata = { ...secret.metadata, resourceVersion: stamp?.resourceVersion, uid: stamp?.uid };
+      if (before === undefined) await client.create<Secret>(SECRETS, secret, { term });
+      else await client.update<Secret>(SECRETS, { ...secret, metadata } as Secret, { term });
+    },
+    async drop(name) {
+      await found(client.delete(SECRETS, name, { namespace: ORDERS_NAMESPACE, term }));
+    },
+    async accountKey(directory) {
+      const name = accountNameOf(directory);
+      const known = decode((await vault.read(ORDERS_NAMESPACE, name))?.data?.[KEY]);
+      if (known !== '') return known;
+      const { privateKeyPem } = await crypto.generateKeyPair();
+      const metadata = { namespace: ORDERS_NAMESPACE, name, annotations: { 'kontiki/acme-for': directory } };
+      const secret = { apiVersion: 'v1', kind: 'Secret', metadata, data: { [KEY]: encode(privateKeyPem) } };
+      await vault.write(secret, undefined);
+      return privateKeyPem;
+    },
+  };
+  return vault;
+}

@@ -1,0 +1,119 @@
+/** The host names and Secrets of Ingresses, Gateways and routes that concern certificates. Pure. */
+import type { ObjectMeta } from '#src/api/object.ts';
+import type { Ingress } from '#src/api/objects/networking.ts';
+import { type AnyRoute, type Gateway, type GatewayListener, GROUP } from '#src/network/ingress/gateway/objects.ts';
+import type { RouteState } from '#src/network/ingress/gateway/table.ts';
+
+/** An object that serves hosts, whether it asks for certificates or not. */
+export interface Asker {
+  apiVersion: string;
+  kind: 'Ingress' | 'Gateway' | AnyRoute['kind'];
+  metadata: ObjectMeta;
+  /** Other namespaces to which the hosts belong as well. */
+  sharedWith?: readonly string[];
+  /** The hosts in lower case. */
+  hosts: readonly string[];
+  entries: readonly Entry[];
+  /** The message for an object that asks for a certificate but has no entry. */
+  needs: string;
+}
+
+/** A Secret for a certificate, and the names that the certificate is for. */
+export interface Entry {
+  /** The field that names the Secret: `spec.tls[0]`, or `listener https`. */
+  field: string;
+  secretName: string;
+  /** The names in lower case, without duplicates. */
+  names: readonly string[];
+  /** The reason why the certificate cannot be ordered. */
+  problem?: string | undefined;
+}
+
+const lower = (hosts: readonly string[]): string[] => [
+  ...new Set(hosts.filter((host) => host !== '').map((host) => host.toLowerCase())),
+];
+
+/** Makes each asker once: all are asked for at each change of any. */
+function once<T extends object>(make: (from: T) => Asker): (from: T) => Asker {
+  const known = new WeakMap<T, Asker>();
+  return (from) => {
+    const asker = known.get(from) ?? make(from);
+    known.set(from, asker);
+    return asker;
+  };
+}
+
+export const ingressAsker = once(({ metadata, spec }: Ingress): Asker => {
+  const ruled = (spec?.rules ?? []).map(({ host = '' }) => host);
+  const entries = (spec?.tls ?? []).map(({ secretName = '', hosts = [] }, i): Entry => {
+    const names = lower(hosts.length > 0 ? hosts : ruled);
+    const problem =
+      secretName === ''
+        ? 'needs a secretName: the certificate is kept there'
+        : names.length === 0
+          ? 'needs hosts: a certificate is for names'
+          : undefined;
+    return { field: `spec.tls[${i}]`, secretName, names, problem };
+  });
+  return {
+    ...{ apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, entries },
+    hosts: lower([...ruled, ...entries.flatMap(({ names }) => names)]),
+    needs: 'an entry in spec.tls, with hosts and a secretName',
+  };
+});
+
+/** `hasOwnAddress`: the Gateway has an address of its own, so the ports of the nodes do not count for it. */
+export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean): Asker {
+  const { listeners } = spec;
+  // Where Gateways share the nodes' addresses, port 80 of the nodes always answers challenges, whatever the listeners are.
+  const isReached = !hasOwnAddress || listeners.some(({ port, protocol }) => port === 80 && protocol === 'HTTP');
+  return {
+    ...{ apiVersion: `${GROUP}/v1`, kind: 'Gateway', metadata },
+    hosts: lower(listeners.map(({ hostname = '' }) => hostname)),
+    entries: listeners
+      .filter(({ protocol }) => protocol === 'HTTPS')
+      .flatMap((listener) => entriesOf(listener, metadata.namespace, isReached)),
+    needs: 'a listener of protocol HTTPS, with a hostname and tls.certificateRefs',
+  };
+}
+
+/**
+ * A route brings hosts to Gateways that may be in other namespaces, and whose listeners need not name them. Only hosts that the route
+ * itself names count: those of the listeners are the Gateway's.
+ */
+export const routeAsker = once(({ route, attachments }: RouteState): Asker => {
+  const listeners = attachments.flatMap((one) => one.listeners);
+  const taken = new Set(listeners.flatMap(({ hosts }) => hosts));
+  return {
+    ...{ apiVersion: `${GROUP}/v1`, kind: route.kind, metadata: route.metadata, entries: [] },
+    hosts: lower(route.spec.hostnames ?? []).filter((host) => taken.has(host)),
+    sharedWith: listeners.flatMap(({ state }) => state.gateway.metadata.namespace ?? []),
+    needs: 'an Ingress or a Gateway: a route has no certificates',
+  };
+});
+
+function entriesOf(
+  { name, hostname = '', tls }: GatewayListener,
+  own: string | undefined,
+  isReached: boolean,
+): Entry[] {
+  const draft = { field: `listener ${name}`, names: lower([hostname]) };
+  const secrets = (tls?.certificateRefs ?? []).filter(
+    ({ group = '', kind = 'Secret' }) => `${group}${kind}` === 'Secret',
+  );
+  if (secrets.length === 0)
+    return [
+      { ...draft, secretName: '', problem: 'needs a Secret in tls.certificateRefs: the certificate is kept there' },
+    ];
+  return secrets.map(({ name: secretName, namespace = own }): Entry => {
+    const problem =
+      namespace !== own
+        ? `has Secret ${secretName} in namespace ${namespace}: certificates are made in the namespace of the Gateway`
+        : hostname === ''
+          ? 'needs a hostname: a certificate is for names'
+          : isReached
+            ? undefined
+            : 'needs an HTTP listener at port 80 of the same Gateway: the certificate authority asks there';
+    return { ...draft, secretName, problem };
+  });
+}

@@ -1,0 +1,38 @@
+/** The cluster's certificate authority, which its administrator sets in a ConfigMap. Without it no certificate is ordered. Pure. */
+import { SETTINGS_NAME } from '#src/client/cluster-settings.ts';
+
+/** The cluster's certificate authority, which its administrator names. Without it no certificate is ordered. */
+export interface Settings {
+  directory: string;
+  email?: string;
+  authorityPem?: string;
+  /** A Secret beside the settings, with `id` and `key` of the account that people have with the authority itself. */
+  externalAccount?: string;
+}
+
+const KEYS = ['directory', 'email', 'agreeToTerms', 'authority', 'externalAccount'];
+const HOW = `'kubectl edit settings ${SETTINGS_NAME}', and set spec.certificates with directory and agreeToTerms`;
+
+/** `data` is undefined if nobody has named an authority. A problem names the field and what to write there. */
+export function settingsOf(data: Readonly<Record<string, string>> | undefined): Settings | { problem: string } {
+  if (data === undefined) return { problem: `no certificate authority is named: ${HOW}` };
+  const get = (key: string): string => data[key]?.trim() ?? '';
+  const unknown = Object.keys(data).find((key) => !KEYS.includes(key));
+  if (unknown !== undefined) return { problem: `'${unknown}' is no setting; there are ${KEYS.join(', ')}` };
+  const [directory, email, authority, externalAccount] = ['directory', 'email', 'authority', 'externalAccount'].map(
+    get,
+  ) as [string, string, string, string];
+  if (!/^https:\/\/[^\s/]+/.test(directory) || !URL.canParse(directory))
+    return { problem: `directory '${directory}' must be the https:// URL of an ACME directory` };
+  if (get('agreeToTerms') !== 'true')
+    return { problem: 'agreeToTerms must be "true", after you have read the terms of the authority' };
+  if (email !== '' && !/^[^\s@,]+@[^\s@,]+$/.test(email)) return { problem: `email '${email}' must be one address` };
+  if (authority !== '' && !authority.includes('-----BEGIN CERTIFICATE-----'))
+    return { problem: 'authority must be a certificate in PEM' };
+  return {
+    directory,
+    ...(email === '' ? {} : { email }),
+    ...(authority === '' ? {} : { authorityPem: authority }),
+    ...(externalAccount === '' ? {} : { externalAccount }),
+  };
+}

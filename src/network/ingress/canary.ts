@@ -1,0 +1,36 @@
+/** An Ingress marked as canary takes part of the requests of another Ingress with the same host and path. */
+import { type Asked, flagOf, numberOf } from './annotation-values.ts';
+import type { Condition, Route } from './route.ts';
+
+/** An Ingress marked as canary takes part of the requests of another Ingress with the same host and path. */
+export const isCanary = (get: Asked['get']): boolean => flagOf(get('canary'));
+
+/**
+ * Divides the route of the main Ingress by header, then by cookie, then by weight. The routes are returned in the order in which
+ * they are tried.
+ */
+export function divide(main: Route, canary: Pick<Route, 'backends'>, get: Asked['get']): Route[] {
+  const to = (one: Pick<Route, 'backends'>, condition: Condition): Route => ({
+    ...main,
+    backends: one.backends,
+    conditions: [...(main.conditions ?? []), condition],
+  });
+  const exact = (of: Condition['of'], name: string, value: string): Condition => ({ of, name, type: 'exact', value });
+  const routes: Route[] = [];
+  const header = get('canary-by-header')?.toLowerCase();
+  const [value, pattern] = [get('canary-by-header-value'), get('canary-by-header-pattern')];
+  if (header && value !== undefined) routes.push(to(canary, exact('header', header, value)));
+  else if (header && pattern !== undefined)
+    // As in ingress-nginx the pattern may match anywhere, and its case counts.
+    routes.push(to(canary, { of: 'header', name: header, type: 'regex', value: `(?-i:.*(?:${pattern}))` }));
+  else if (header)
+    routes.push(to(canary, exact('header', header, 'always')), to(main, exact('header', header, 'never')));
+  const cookie = get('canary-by-cookie');
+  if (cookie) routes.push(to(canary, exact('cookie', cookie, 'always')), to(main, exact('cookie', cookie, 'never')));
+  const total = numberOf(get('canary-weight-total')) || 100;
+  const share = Math.min(numberOf(get('canary-weight')) ?? 0, total);
+  const weighted = (backends: Route['backends'], weight: number): Route['backends'] =>
+    weight === 0 ? [] : backends.map(({ pool }) => ({ pool, weight }));
+  const backends = [...weighted(main.backends, total - share), ...weighted(canary.backends, share)];
+  return [...routes, { ...main, backends: share === 0 ? main.backends : backends }];
+}

@@ -1,0 +1,36 @@
+/** Which Ingresses belong to this controller. Those of other controllers are left alone. */
+import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+
+/** The name of the IngressClass that every cluster starts with. */
+export const CLASS_NAME = 'kontiki';
+export const CONTROLLER = 'kontiki/ingress';
+/** The annotation that named the class before IngressClasses existed. */
+const OLD_ANNOTATION = 'kubernetes.io/ingress.class';
+const DEFAULT_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
+
+export function classNameOf({ metadata, spec }: Ingress): string | undefined {
+  return spec?.ingressClassName ?? metadata.annotations?.[OLD_ANNOTATION];
+}
+
+/** An Ingress without a class belongs to this controller unless all default IngressClasses belong to other ones. */
+export function isOurs(ingress: Ingress, classes: readonly IngressClass[]): boolean {
+  const name = classNameOf(ingress);
+  if (name !== undefined) {
+    const named = classes.find(({ metadata }) => metadata.name === name);
+    return named === undefined ? name === CLASS_NAME : named.spec?.controller === CONTROLLER;
+  }
+  const marked = classes.filter(({ metadata }) => metadata.annotations?.[DEFAULT_ANNOTATION] === 'true');
+  return marked.length === 0 || marked.some(({ spec }) => spec?.controller === CONTROLLER);
+}
+
+/** Returns what to tell somebody whose Ingress names a class that there is not, so that no controller takes it; undefined: there is one. */
+export function strayMessage(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
+  const name = classNameOf(ingress);
+  if (name === undefined || classes.some(({ metadata }) => metadata.name === name)) return undefined;
+  const others = classes.map(({ metadata }) => metadata.name).filter((one) => one !== CLASS_NAME);
+  const more = others.length === 0 ? '' : `; there are also ${others.join(', ')}`;
+  return (
+    `nobody serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${CLASS_NAME}, ` +
+    `or all of this class, with an IngressClass ${name} whose controller is ${CONTROLLER}${more}`
+  );
+}

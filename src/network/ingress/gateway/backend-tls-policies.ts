@@ -1,0 +1,80 @@
+/** BackendTLSPolicies: how the certificates of Pods are checked, and which of several policies applies. Pure. */
+import type { Service } from '#src/api/objects/service.ts';
+import type { Trust } from '../route.ts';
+import type { GatewayFacts, Refusal } from './facts.ts';
+import { isCertificate } from './listeners.ts';
+import { type BackendTlsPolicy, byAge, keyOf } from './objects.ts';
+
+export interface PolicyState {
+  policy: BackendTlsPolicy;
+  /** Undefined if the policy is not valid: then the Pods get no requests. */
+  trust?: Trust;
+  refused?: Refusal;
+  unresolved?: Refusal;
+  /** The Gateways that use the policy, as `NAMESPACE/NAME`. */
+  gateways: Set<string>;
+}
+
+export interface Policies {
+  all: readonly PolicyState[];
+  /** Returns the policy for a port of a Service, and marks younger policies for the same target as conflicted. */
+  find: (service: Service, portName: string, gateway: string) => PolicyState | undefined;
+}
+
+export function policiesOf({ policies, configMap }: Pick<GatewayFacts, 'policies' | 'configMap'>): Policies {
+  const all = policies.toSorted(byAge).map((policy) => stateOf(policy, configMap));
+  const byTarget = new Map<string, PolicyState[]>();
+  for (const state of all)
+    for (const { group, kind, name, sectionName = '' } of state.policy.spec.targetRefs) {
+      if (group !== '' || kind !== 'Service') continue;
+      const target = `${state.policy.metadata.namespace}/${name} ${sectionName}`;
+      byTarget.set(target, [...(byTarget.get(target) ?? []), state]);
+    }
+  return {
+    all,
+    find(service, portName, gateway) {
+      const forPort = portName === '' ? [] : (byTarget.get(`${keyOf(service)} ${portName}`) ?? []);
+      const forAll = byTarget.get(`${keyOf(service)} `) ?? [];
+      for (const [first, ...others] of [forPort, forAll]) {
+        first?.gateways.add(gateway);
+        for (const other of others) {
+          other.gateways.add(gateway);
+          const message = `the older policy ${first?.policy.metadata.name} is for the same target`;
+          other.refused = { reason: 'Conflicted', message };
+        }
+      }
+      return forPort[0] ?? forAll[0];
+    },
+  };
+}
+
+function stateOf(policy: BackendTlsPolicy, configMap: GatewayFacts['configMap']): PolicyState {
+  const { validation } = policy.spec;
+  const { caCertificateRefs = [], wellKnownCACertificates, hostname, subjectAltNames = [] } = validation;
+  const state: PolicyState = { policy, gateways: new Set() };
+  const altNames = subjectAltNames.flatMap(({ type, hostname: dns, uri }) => {
+    const name = type === 'URI' ? uri : dns;
+    return name === undefined ? [] : [`${type === 'URI' ? 'URI' : 'DNS'}:${name}`];
+  });
+  const trust: Trust = { serverName: hostname, ...(altNames.length === 0 ? {} : { altNames }) };
+  if (caCertificateRefs.length === 0) {
+    if (wellKnownCACertificates === 'System') return { ...state, trust };
+    const message = `wellKnownCACertificates: ${wellKnownCACertificates} is not known; System is`;
+    return { ...state, refused: { reason: 'Invalid', message } };
+  }
+  const found: string[] = [];
+  for (const { group, kind, name } of caCertificateRefs) {
+    const pem = group === '' && kind === 'ConfigMap' ? configMap(policy.metadata.namespace ?? '', name) : undefined;
+    const text = pem?.data?.['ca.crt'] ?? '';
+    if (group !== '' || kind !== 'ConfigMap')
+      state.unresolved = { reason: 'InvalidKind', message: `${kind} ${name} is no ConfigMap` };
+    else if (isCertificate(text)) found.push(text);
+    else {
+      const what = pem === undefined ? 'does not exist' : "has no certificate in PEM in 'ca.crt'";
+      state.unresolved = { reason: 'InvalidCACertificateRef', message: `ConfigMap ${name} ${what}` };
+    }
+  }
+  if (found.length > 0) return { ...state, trust: { ...trust, authoritiesPem: found.join('\n') } };
+  const message = `no certificate of an authority can be used: ${state.unresolved?.message}`;
+  return { ...state, refused: { reason: 'NoValidCACertificate', message } };
+}

@@ -1,0 +1,127 @@
+/** Filters and timeouts of a rule → what happens to a request on its way. Pure. */
+import { type Backend, type Cors, type Handling, type HeaderChange, type PathChange, routeRetry } from '../route.ts';
+import type { BackendReference, Filter, HeaderModifier, PathModifier, RouteRule } from './objects.ts';
+
+interface Filtering {
+  /** The path of a prefix match, without its last slash. */
+  prefix: string;
+  /** Returns the pool for copies of requests; '' if the reference cannot be used. */
+  mirrorTo: (reference: BackendReference) => string;
+}
+
+/** Returns what is not supported of a rule; undefined if there is nothing. Such a rule is not served in part: it answers 500. */
+export function unsupportedIn({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
+  const extension = filters.find(({ type }) => type === 'ExtensionRef')?.extensionRef;
+  if (extension !== undefined) return `there are no filters of kind ${extension.kind} here (${extension.name})`;
+  const inner = backendRefs
+    .flatMap((backend) => backend.filters ?? [])
+    .find(({ type }) => type !== 'RequestHeaderModifier' && type !== 'ResponseHeaderModifier');
+  return inner && `a backendRef cannot have a filter of type ${inner.type}: give it to the rule`;
+}
+
+export function handlingOf(rule: RouteRule<unknown>, filtering: Filtering): Handling {
+  const { retry } = rule;
+  const handling: Handling = {
+    ...{ bodyBytesMax: 0, ...timeoutsOf(rule) },
+    ...(retry === undefined ? {} : { retry: routeRetry(retry, durationMs(retry.backoff ?? '')) }),
+  };
+  for (const filter of rule.filters ?? []) Object.assign(handling, effectOf(filter, handling, filtering));
+  return handling;
+}
+
+export function changesOf({ filters = [] }: BackendReference): Pick<Backend, 'requestHeaders' | 'responseHeaders'> {
+  const request = filters.find(({ requestHeaderModifier }) => requestHeaderModifier)?.requestHeaderModifier;
+  const response = filters.find(({ responseHeaderModifier }) => responseHeaderModifier)?.responseHeaderModifier;
+  return {
+    ...(request === undefined ? {} : { requestHeaders: changeOf(request) }),
+    ...(response === undefined ? {} : { responseHeaders: changeOf(response) }),
+  };
+}
+
+function effectOf(filter: Filter, handling: Handling, { prefix, mirrorTo }: Filtering): Handling {
+  const { requestHeaderModifier, responseHeaderModifier, requestRedirect, urlRewrite, requestMirror, cors } = filter;
+  if (requestHeaderModifier) return { requestHeaders: changeOf(requestHeaderModifier) };
+  if (responseHeaderModifier) return { responseHeaders: changeOf(responseHeaderModifier) };
+  if (requestRedirect) {
+    const { scheme, hostname, port, path, statusCode = 302 } = requestRedirect;
+    const to = {
+      ...(scheme === undefined ? {} : { scheme }),
+      ...(hostname === undefined ? {} : { host: hostname }),
+      ...(port === undefined ? {} : { port }),
+      ...(path === undefined ? {} : { path: pathChangeOf(path, prefix) }),
+    };
+    return { redirectTo: { ...to, status: statusCode } };
+  }
+  if (urlRewrite) {
+    const { hostname, path } = urlRewrite;
+    return {
+      ...(hostname === undefined ? {} : { upstreamHost: hostname }),
+      ...(path === undefined ? {} : { pathChange: pathChangeOf(path, prefix) }),
+    };
+  }
+  if (requestMirror) {
+    const pool = mirrorTo(requestMirror.backendRef);
+    const { percent = 100, fraction } = requestMirror;
+    const share = fraction === undefined ? percent : (100 * fraction.numerator) / (fraction.denominator ?? 100);
+    return pool === '' ? {} : { mirrors: [...(handling.mirrors ?? []), { pool, percent: share }] };
+  }
+  return cors ? { cors: corsOf(cors) } : {};
+}
+
+function changeOf({ set, add, remove }: HeaderModifier): HeaderChange {
+  return {
+    ...(set === undefined ? {} : { set }),
+    ...(add === undefined ? {} : { add }),
+    ...(remove === undefined ? {} : { remove }),
+  };
+}
+
+function pathChangeOf(
+  { type, replaceFullPath = '/', replacePrefixMatch = '/' }: PathModifier,
+  from: string,
+): PathChange {
+  return type === 'ReplaceFullPath'
+    ? { type: 'full', value: replaceFullPath }
+    : { type: 'prefix', from, value: replacePrefixMatch };
+}
+
+function corsOf(cors: NonNullable<Filter['cors']>): Cors {
+  const { allowOrigins = [], allowMethods = [], allowHeaders = [], exposeHeaders = [] } = cors;
+  return {
+    origins: allowOrigins,
+    methods: allowMethods.join(', '),
+    headers: allowHeaders.join(', '),
+    ...(exposeHeaders.length === 0 ? {} : { exposed: exposeHeaders.join(', ') }),
+    hasCredentials: cors.allowCredentials === true,
+    maxAgeSeconds: cors.maxAge ?? 5,
+  };
+}
+
+const UNITS_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+/** `0s` switches a limit off. This is the longest time that a timer can wait. */
+const UNLIMITED_MS = 2 ** 31 - 1;
+/** The proxy's default limit for the silence of a Pod. */
+const PAUSE_MS_DEFAULT = 60_000;
+
+/** Reads a duration such as `1h30m` or `500ms`. */
+function durationMs(text: string): number {
+  return [...text.matchAll(/(\d+)(h|ms|m|s)/g)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * (UNITS_MS[unit ?? ''] ?? 0),
+    0,
+  );
+}
+
+function timeoutsOf({ timeouts }: RouteRule<unknown>): Handling {
+  const { request, backendRequest } = timeouts ?? {};
+  const [requestMs, tryMs] = [request, backendRequest].map((text) =>
+    text === undefined ? undefined : Math.min(durationMs(text), UNLIMITED_MS),
+  );
+  const longestMs = Math.max(requestMs ?? 0, tryMs ?? 0) || UNLIMITED_MS;
+  const isAsked = requestMs !== undefined || tryMs !== undefined;
+  return {
+    ...(requestMs === undefined || requestMs === 0 ? {} : { requestTimeoutMs: requestMs }),
+    ...(tryMs === undefined || tryMs === 0 ? {} : { tryTimeoutMs: tryMs }),
+    // A Pod may be silent for as long as the timeouts of the rule allow.
+    ...(isAsked && longestMs > PAUSE_MS_DEFAULT ? { readTimeoutMs: longestMs } : {}),
+  };
+}

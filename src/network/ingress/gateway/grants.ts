@@ -1,0 +1,29 @@
+/** ReferenceGrants: which objects may refer to objects in another namespace. Pure. */
+import type { ReferenceGrant } from './objects.ts';
+
+export interface Referent {
+  group: string;
+  kind: string;
+  namespace: string;
+}
+
+/** Whether `from` may refer to `to`. The namespace of `to` decides, by its ReferenceGrants. */
+export type Grants = (from: Referent, to: Referent & { name: string }) => boolean;
+
+export function grantsOf(grants: readonly ReferenceGrant[]): Grants {
+  const byNamespace = Map.groupBy(grants, ({ metadata }) => metadata.namespace ?? '');
+  return (from, to) =>
+    from.namespace === to.namespace ||
+    (byNamespace.get(to.namespace) ?? []).some(
+      ({ spec }) =>
+        spec.from.some(
+          (one) => one.group === from.group && one.kind === from.kind && one.namespace === from.namespace,
+        ) &&
+        spec.to.some(
+          (one) =>
+            one.group === to.group &&
+            one.kind === to.kind &&
+            (one.name === undefined || one.name === '' || one.name === to.name),
+        ),
+    );
+}

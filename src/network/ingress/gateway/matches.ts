@@ -1,0 +1,70 @@
+/** The conditions that a rule sets for a request, and how exact they are: the most exact match takes the request. Pure. */
+import { pathOfRule } from '../path.ts';
+import type { Condition, PathMatch } from '../route.ts';
+import type { GrpcMatch, HttpMatch, ValueMatch } from './objects.ts';
+
+export interface Match {
+  path: PathMatch;
+  conditions: Condition[];
+  /** Ranks are compared number by number; the match with the greater rank is tried first. */
+  rank: readonly number[];
+}
+
+const EXACT = 2;
+/** The API does not define the precedence of a regular expression. It is written on purpose, so it is tried before a prefix. */
+const REGEX = 1;
+const PREFIX = 0;
+
+/** The conditions that a rule sets for a request, and how exact they are: the most exact match takes the request. Pure. */
+export function httpMatch({ path, headers = [], queryParams = [], method }: HttpMatch): Match {
+  const { type = 'PathPrefix', value = '/' } = path ?? {};
+  const conditions = [
+    ...(method === undefined ? [] : [{ of: 'method', name: '', type: 'exact', value: method } as const]),
+    ...valuesOf('header', headers),
+    ...valuesOf('query', queryParams),
+  ];
+  const count = (of: Condition['of']): number => conditions.filter((one) => one.of === of).length;
+  const rest = [count('method'), count('header'), count('query')];
+  if (type === 'RegularExpression')
+    return { path: { type: 'regex', value: whole(value) }, conditions, rank: [REGEX, value.length, 0, ...rest] };
+  const plain = pathOfRule(value);
+  if (type === 'Exact')
+    return { path: { type: 'exact', value: plain }, conditions, rank: [EXACT, plain.length, 0, ...rest] };
+  const prefix = plain.replace(/\/+$/, '');
+  return { path: { type: 'prefix', value: prefix }, conditions, rank: [PREFIX, prefix.length, 0, ...rest] };
+}
+
+/** The path of a gRPC request is `/SERVICE/METHOD`. */
+export function grpcMatch({ method: wanted, headers = [] }: GrpcMatch): Match {
+  const { type = 'Exact', service = '', method = '' } = wanted ?? {};
+  const conditions = valuesOf('header', headers);
+  const rest = [0, conditions.length, 0];
+  const match = (path: PathMatch, kind: number): Match => ({
+    ...{ path, conditions },
+    // The slash before a service counts towards its length, as it does in a prefix.
+    rank: [kind, service === '' ? 0 : service.length + 1, method.length, ...rest],
+  });
+  if (service === '' && method === '') return match({ type: 'prefix', value: '' }, PREFIX);
+  if (type === 'RegularExpression') {
+    const parts = [service, method].map((one) => (one === '' ? '[^/]+' : `(?:${one})`));
+    return match({ type: 'regex', value: whole(`/${parts.join('/')}`) }, REGEX);
+  }
+  if (method === '') return match({ type: 'prefix', value: `/${service}` }, PREFIX);
+  if (service === '') return match({ type: 'regex', value: whole(`/[^/]+/${method}`) }, PREFIX);
+  return match({ type: 'exact', value: `/${service}/${method}` }, EXACT);
+}
+
+/** The proxy matches patterns from the start of a text and ignores case; Gateway API compares the whole text, with its case. */
+const whole = (pattern: string): string => `(?-i:${pattern})$`;
+
+/** If several entries have the same name, the first one counts. The names of headers ignore case. */
+function valuesOf(of: 'header' | 'query', values: readonly ValueMatch[]): Condition[] {
+  const found = new Map<string, Condition>();
+  for (const { type = 'Exact', name, value } of values) {
+    const key = of === 'header' ? name.toLowerCase() : name;
+    if (found.has(key)) continue;
+    const isExact = type === 'Exact';
+    found.set(key, { of, name: key, type: isExact ? 'exact' : 'regex', value: isExact ? value : whole(value) });
+  }
+  return [...found.values()];
+}

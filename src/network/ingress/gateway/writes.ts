@@ -1,0 +1,41 @@
+/** How the leader's node writes what concerns Gateways: only what differs, and only while its term lasts. */
+import { isApiError } from '#src/api/api-error.ts';
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import type { Client } from '#src/client/client.ts';
+import type { Informer } from '#src/client/informer.ts';
+import type { Stock } from './stock.ts';
+
+export interface Ground {
+  client: Client;
+  stock: Stock;
+  nodes: Informer<Node>;
+  services: Informer<Service>;
+  slices: Informer<EndpointSlice>;
+  /** Addresses for load balancers; if it is empty, Gateways share the addresses of the nodes. */
+  pool: readonly string[];
+  term: number;
+  /** The time in the form of RFC 3339. */
+  now: string;
+}
+
+/** Ignores that an object was changed or deleted meanwhile: the watch will report that. */
+export async function unlessGone(change: () => Promise<unknown>): Promise<void> {
+  try {
+    await change();
+  } catch (error) {
+    if (!isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
+  }
+}
+
+export async function writeStatus<T extends KubeObject & { status?: object }>(
+  resource: ResourceRef,
+  object: T,
+  status: NonNullable<T['status']>,
+  { client, term }: Pick<Ground, 'client' | 'term'>,
+): Promise<void> {
+  if (object.metadata?.deletionTimestamp !== undefined || deepEqual(object.status, status)) return;
+  await unlessGone(() => client.update(resource, { ...object, status }, { subresource: 'status', term }));
+}

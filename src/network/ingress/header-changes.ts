@@ -1,0 +1,57 @@
+/** Header changes that the routes of Gateways ask for. Pure. */
+import { type Field, isAboutConnection } from './head.ts';
+import type { HeaderChange } from './route.ts';
+
+/** A header change whose names and values are valid in a head. */
+interface Prepared {
+  set: readonly Field[];
+  add: readonly Field[];
+  /** The names of fields that `set` replaces or `remove` deletes. */
+  gone: ReadonlySet<string>;
+}
+
+const prepared = new WeakMap<HeaderChange, Prepared>();
+const NAME = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
+
+/** Returns the fields after a change. They may include `Host`; a caller that keeps the host elsewhere must take it out. */
+export function changedFields(fields: readonly Field[], change: HeaderChange | undefined): readonly Field[] {
+  if (change === undefined) return fields;
+  let ready = prepared.get(change);
+  if (ready === undefined) prepared.set(change, (ready = prepare(change)));
+  const { set, add, gone } = ready;
+  const changed = fields.filter(({ key }) => !gone.has(key));
+  changed.push(...set);
+  for (const field of add) {
+    // Several cookies cannot be joined into one field (RFC 9110 §5.3).
+    const at = field.key === 'set-cookie' ? -1 : changed.findLastIndex(({ key }) => key === field.key);
+    const before = changed[at];
+    if (before === undefined) changed.push(field);
+    else changed[at] = { ...before, value: `${before.value},${field.value}` };
+  }
+  return changed;
+}
+
+function prepare({ set = [], add = [], remove = [] }: HeaderChange): Prepared {
+  const ready = { set: set.flatMap(fieldOf), add: add.flatMap(fieldOf) };
+  const removed = remove.map((name) => name.toLowerCase()).filter((key) => !isFraming(key));
+  return { ...ready, gone: new Set([...ready.set.map(({ key }) => key), ...removed]) };
+}
+
+function fieldOf({ name, value }: { name: string; value: string }): Field[] {
+  const key = name.toLowerCase();
+  if (!NAME.test(name) || isFraming(key)) return [];
+  // A line break in a value would begin another field.
+  return [
+    {
+      name,
+      key,
+      value: Buffer.from(value)
+        .toString('latin1')
+        .replaceAll(/[^\t -~\x80-\xff]/g, ' ')
+        .trim(),
+    },
+  ];
+}
+
+/** The proxy alone writes the fields that tell where a message ends. */
+const isFraming = (key: string): boolean => key !== 'host' && isAboutConnection(key);

@@ -1,0 +1,62 @@
+/**
+ * The parts of the table that a node has made, and those that its proxy has not been told. While the proxy is busy they gather here, and only
+ * the newest form of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
+ */
+import { type Change, type Held, type Kind, KINDS, nothingHeld, type Parts } from './parts.ts';
+
+export type Layer = 'ingresses' | 'gateways';
+
+/**
+ * The parts of the table that a node has made, and those that its proxy has not been told. While the proxy is busy they gather here, and only
+ * the newest form of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
+ */
+export class Ledger {
+  readonly #layers: Readonly<Record<Layer, Held>> = { ingresses: nothingHeld(), gateways: nothingHeld() };
+  readonly #news: Readonly<Record<Kind, Set<string>>> = {
+    routes: new Set(),
+    pools: new Set(),
+    certificates: new Set(),
+    listeners: new Set(),
+    clientTrusts: new Set(),
+  };
+
+  /** Puts a part in the place of the one that had its key; undefined: there is none any more. */
+  put<K extends Kind>(layer: Layer, kind: K, key: string, part: Parts[K] | undefined): void {
+    const parts: Map<string, Parts[K]> = this.#layers[layer][kind];
+    const before = parts.get(key);
+    if (before === part || (part !== undefined && JSON.stringify(before) === JSON.stringify(part))) return;
+    if (part === undefined) parts.delete(key);
+    else parts.set(key, part);
+    this.#news[kind].add(key);
+  }
+
+  /** Puts all parts of a layer in the place of those before. */
+  replace(layer: Layer, next: Held): void {
+    const replaceKind = <K extends Kind>(kind: K): void => {
+      const parts: Map<string, Parts[K]> = next[kind];
+      for (const key of this.#layers[layer][kind].keys()) if (!parts.has(key)) this.put(layer, kind, key, undefined);
+      for (const [key, part] of parts) this.put(layer, kind, key, part);
+    };
+    for (const kind of KINDS) replaceKind(kind);
+  }
+
+  /** Returns what has changed since the last call, or everything; undefined if that is nothing. */
+  take(isWhole: boolean): Change | undefined {
+    const change: Record<string, object> = {};
+    for (const kind of KINDS) {
+      const keys = isWhole ? this.#keysOf(kind) : this.#news[kind];
+      if (keys.size > 0) change[kind] = Object.fromEntries([...keys].map((key) => [key, this.#partAt(kind, key)]));
+      this.#news[kind].clear();
+    }
+    return isWhole || Object.keys(change).length > 0 ? change : undefined;
+  }
+
+  #partAt(kind: Kind, key: string): Parts[Kind] | null {
+    const { ingresses, gateways } = this.#layers;
+    return ingresses[kind].get(key) ?? gateways[kind].get(key) ?? null;
+  }
+
+  #keysOf(kind: Kind): Set<string> {
+    return new Set([...this.#layers.ingresses[kind].keys(), ...this.#layers.gateways[kind].keys()]);
+  }
+}

@@ -1,0 +1,39 @@
+/** Which listener of a Gateway takes a request: the one with the most exact host among those of its port. Pure. */
+import type { Listener } from './route.ts';
+
+export interface Listeners {
+  /** `host` is in lower case, without a port; '' if the client names none. */
+  find(port: number, protocol: Listener['protocol'], host: string): Listener | undefined;
+}
+
+export function createListeners(listeners: readonly Listener[] = []): Listeners {
+  const placeOf = ({ port, protocol, host }: Pick<Listener, 'port' | 'protocol' | 'host'>): string =>
+    `${port} ${protocol} ${host}`;
+  const byPlace = new Map<string, Listener>();
+  // If two listeners have the same port and host, the first one counts.
+  for (const one of listeners.toReversed()) byPlace.set(placeOf(one), one);
+  return {
+    find(port, protocol, host) {
+      if (byPlace.size === 0) return undefined;
+      for (const pattern of patternsFor(host)) {
+        const found = byPlace.get(placeOf({ port, protocol, host: pattern }));
+        if (found !== undefined) return found;
+      }
+      return undefined;
+    },
+  };
+}
+
+/** The host patterns that cover a host, the most exact one first: `a.b.c`, `*.b.c`, `*.c`, ''. */
+export function patternsFor(host: string): string[] {
+  if (host === '') return [''];
+  const patterns = [host];
+  for (let dot = host.indexOf('.'); dot >= 0; dot = host.indexOf('.', dot + 1)) patterns.push(`*${host.slice(dot)}`);
+  patterns.push('');
+  return patterns;
+}
+
+/** Returns a number that is higher for a more exact host pattern. */
+export function exactnessOf(host: string): number {
+  return host === '' || host.startsWith('*') ? host.length : Number.POSITIVE_INFINITY;
+}

@@ -1,0 +1,115 @@
+/**
+ * The access log: the format of its lines, and its file. When the file is full it is moved to FILE.1 and begun anew.
+ * Several processes may write to it: one of them moves it, and the others notice that within a second, as they do when
+ * a tool of the user has moved it.
+ */
+import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
+import { type Memo, type Request, valueOf } from './asker.ts';
+import type { Note } from './handler.ts';
+import type { Passed } from './passthrough.ts';
+
+export interface LogFile {
+  write(bytes: Uint8Array): void;
+  /** Called every second. */
+  check(): void;
+}
+
+/** `bytesMax` is undefined if another process moves the file. Faults: those of openSync. */
+export function openLogFile(path: string, bytesMax: number | undefined): LogFile {
+  let file = openSync(path, 'a', 0o600);
+
+  function reopen(): void {
+    const next = openSync(path, 'a', 0o600);
+    closeSync(file);
+    file = next;
+  }
+
+  /** A full disk costs lines of the log, not requests; the node itself reports that it is full. */
+  function tried(change: () => void): void {
+    try {
+      change();
+    } catch {
+      // As above.
+    }
+  }
+
+  return {
+    write: (bytes) => tried(() => void writeSync(file, bytes)),
+    check: () =>
+      tried(() => {
+        const own = fstatSync(file);
+        if (statSync(path, { throwIfNoEntry: false })?.ino !== own.ino) reopen();
+        else if (bytesMax !== undefined && own.size >= bytesMax) {
+          renameSync(path, `${path}.1`);
+          reopen();
+        }
+      }),
+  };
+}
+
+const SECOND_MS = 1000;
+const UNSAFE = /["\\]|[^ -~]/;
+const DIGITS = Array.from({ length: SECOND_MS }, (_, i) => String(i).padStart(3, '0'));
+
+const clean = (text: string): string => (UNSAFE.test(text) ? text.replaceAll(new RegExp(UNSAFE, 'g'), '_') : text);
+
+/** The text of the current second, which all lines of that second share. */
+let second = { number: 0, text: '' };
+
+function timeOf(nowMs: number): string {
+  const number = Math.floor(nowMs / SECOND_MS);
+  if (number !== second.number) second = { number, text: new Date(number * SECOND_MS).toISOString().slice(0, 20) };
+  return `${second.text}${DIGITS[nowMs % SECOND_MS]}Z`;
+}
+
+/** Formats a duration in seconds, such as `0.012`. */
+function secondsOf(durationMs: number): string {
+  const ms = Math.round(durationMs);
+  return `${Math.floor(ms / SECOND_MS)}.${DIGITS[ms % SECOND_MS]}`;
+}
+
+/** The id of the request's trace, from the header of OpenTelemetry or Zipkin. */
+function traceOf(request: Request): string {
+  const text =
+    valueOf(request, 'traceparent')?.slice(3, 35) ??
+    valueOf(request, 'b3')?.split('-', 1)[0] ??
+    valueOf(request, 'x-b3-traceid') ??
+    '';
+  return /^(?:[0-9a-f]{16}|[0-9a-f]{32})$/.test(text) ? text : '-';
+}
+
+/** The parts of a line that depend on the request's fields only. */
+function partsOf(request: Request): NonNullable<Memo['logged']> {
+  return {
+    browser: `"${clean(valueOf(request, 'referer') ?? '-')}" "${clean(valueOf(request, 'user-agent') ?? '-')}"`,
+    trace: traceOf(request),
+  };
+}
+
+/**
+ * Formats a line of the access log: the combined format of Apache and nginx, which most tools read, followed by host, seconds, Ingress,
+ * Pod, and the ids of request and trace.
+ */
+export function lineOf(note: Note, nowMs: number): string {
+  const { address, request, status, bytesOut, durationMs, route, endpoint, id, why, memo } = note;
+  const { browser, trace } = (memo.logged ??= partsOf(request));
+  const version = request.isHttp2 === true ? '2.0' : request.isHttp10 === true ? '1.0' : '1.1';
+  return (
+    `${address} - - [${timeOf(nowMs)}] "${request.method} ${clean(request.target)} HTTP/${version}" ${status} ${bytesOut} ` +
+    `${browser} ${request.host || '-'} ${secondsOf(durationMs)} ${fromOf(route)} ${endpoint || '-'} ${id} ${trace}${troubleOf(why)}\n`
+  );
+}
+
+/** The line of a connection that was forwarded: of TLS only the server name is known, of TCP nothing. */
+export function passedLineOf(passed: Passed, nowMs: number): string {
+  const { protocol = 'TLS', address, serverName, port, status, bytesOut, durationMs, route, endpoint, why } = passed;
+  const name = clean(serverName).replaceAll(' ', '_') || '-';
+  return (
+    `${address} - - [${timeOf(nowMs)}] "CONNECT ${name}:${port} ${protocol}" ${status} ${bytesOut} "-" "-" ` +
+    `${name} ${secondsOf(durationMs)} ${fromOf(route)} ${endpoint || '-'} - -${troubleOf(why)}\n`
+  );
+}
+
+const fromOf = (route: Note['route']): string =>
+  route === undefined ? '-' : `${route.from.namespace}/${route.from.name}`;
+const troubleOf = (why: string | undefined): string => (why === undefined ? '' : ` "${clean(why)}"`);

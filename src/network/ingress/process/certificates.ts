@@ -1,0 +1,156 @@
+/**
+ * The certificates of the table, ready for use. Each is loaded once, since that takes long.
+ * Read next: ../match.ts (which one a client gets).
+ */
+import { createHash, X509Certificate } from 'node:crypto';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { messageOf } from '#src/base/fault.ts';
+import { createShelves } from '#src/network/ingress/match.ts';
+import { Ranked } from '#src/network/ingress/parts.ts';
+import type { Certificate, ClientTrust, Listener } from '#src/network/ingress/route.ts';
+
+const MINIMUM = 'TLSv1.2';
+
+export interface Ready {
+  context: SecureContext;
+  certificatePem: string;
+  keyPem: string;
+}
+
+export interface Certificates {
+  /** `name` is '' for a client that names no host. `isForIngresses` tells whether the port serves Ingresses. */
+  certificateFor: (door: number, isForIngresses: boolean, name: string) => Ready | undefined;
+  /** For a listener of protocol TLS that decrypts what it forwards. */
+  certificateToOpen: (door: number, name: string) => Ready | undefined;
+  /** Whether any client is asked for a certificate. */
+  asksAnybody: () => boolean;
+  /** What the clients of a host are asked for; undefined if they are asked for nothing. */
+  trustFor: (door: number, isForIngresses: boolean, name: string) => ClientTrust | undefined;
+  /** The context of the host's certificate, for clients that are asked for theirs. */
+  askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;
+  /** Puts what is asked of clients in the place of what had the key. */
+  putTrust(key: string, now: ClientTrust | undefined): void;
+  /** Puts a certificate in the place of the one that had its key. */
+  put(key: string, now: Certificate | undefined): void;
+  /** Takes the listeners that there are from now on. */
+  serve(listeners: readonly Listener[]): void;
+  /** The reason why a certificate is not used, or not trusted by clients, by Secret. */
+  problems(nowMs: number): Record<string, string>;
+}
+
+/** A certificate with its key, and the number of Ingresses and listeners that show it. */
+interface Loaded extends Ready {
+  mark: string;
+  uses: number;
+  facts: X509Certificate;
+  /** The names in the certificate. */
+  held: string[];
+}
+
+interface Usable extends Omit<Certificate, 'certificatePem' | 'keyPem'> {
+  loaded: Loaded;
+  /** The hosts that it is shown for and does not name. */
+  others: string[];
+}
+
+/** A certificate that cannot be used, with the reason. */
+interface Useless {
+  secret: string;
+  why: string;
+}
+
+export function createCertificates(): Certificates {
+  const all = new Map<string, Usable | Useless>();
+  const byMark = new Map<string, Loaded>();
+  const shelves = createShelves<Usable>(({ loaded }) => loaded.held);
+  const fallbacks = new Ranked<Usable>();
+  const trusts = createShelves<ClientTrust & { secret: string }>(({ names }) => names);
+  const shelved = new Map<string, ClientTrust & { secret: string }>();
+  const asking = new WeakMap<Ready, WeakMap<ClientTrust, SecureContext>>();
+
+  function usableFrom({ certificatePem, keyPem, ...one }: Certificate): Usable | Useless {
+    try {
+      const mark = createHash('sha256').update(certificatePem).update(keyPem).digest('base64');
+      const loaded = byMark.get(mark) ?? load(certificatePem, keyPem, mark);
+      byMark.set(mark, loaded);
+      loaded.uses += 1;
+      // The listener may have other certificates for its other hosts, so this one need not cover them all.
+      const wanted = one.listener === undefined ? one.names : [];
+      const others = wanted.filter(
+        (name) => name !== '' && loaded.facts.checkHost(name.replace('*', 'any')) === undefined,
+      );
+      return { ...one, loaded, others };
+    } catch (error) {
+      return { secret: one.secret, why: `its certificate and key cannot be used: ${messageOf(error)}` };
+    }
+  }
+
+  return {
+    certificateFor: (port, isForIngresses, name) =>
+      (shelves.choose({ port, isForIngresses, name }) ?? fallbacks.list[0]?.part)?.loaded,
+    put(key, now) {
+      const [before, next] = [all.get(key), now && usableFrom(now)];
+      // Thousands of Ingresses may show one certificate: of its text one copy is kept.
+      if (now !== undefined && next !== undefined && 'loaded' in next) {
+        now.certificatePem = next.loaded.certificatePem;
+        now.keyPem = next.loaded.keyPem;
+      }
+      if (next === undefined) all.delete(key);
+      else all.set(key, next);
+      const [old, usable] = [before, next].map((one) => (one !== undefined && 'loaded' in one ? one : undefined));
+      shelves.put(key, isFallback(usable) ? undefined : usable, isFallback(old) ? undefined : old);
+      if (usable !== undefined && isFallback(usable)) fallbacks.put(key, usable);
+      else fallbacks.drop(key);
+      if (old === undefined) return;
+      old.loaded.uses -= 1;
+      if (old.loaded.uses === 0) byMark.delete(old.loaded.mark);
+    },
+    certificateToOpen: (port, name) => shelves.choose({ port, isForIngresses: false, name, protocol: 'tls' })?.loaded,
+    asksAnybody: () => shelved.size > 0,
+    trustFor: (port, isForIngresses, name) => trusts.choose({ port, isForIngresses, name }),
+    askingContext(ready, trust) {
+      const known = asking.get(ready) ?? new WeakMap<ClientTrust, SecureContext>();
+      asking.set(ready, known);
+      const { certificatePem: cert, keyPem: key } = ready;
+      const made =
+        known.get(trust) ?? createSecureContext({ cert, key, ca: trust.authoritiesPem, minVersion: MINIMUM });
+      known.set(trust, made);
+      return made;
+    },
+    putTrust(key, now) {
+      const next = now && { ...now, secret: now.id };
+      trusts.put(key, next, shelved.get(key));
+      if (next === undefined) shelved.delete(key);
+      else shelved.set(key, next);
+    },
+    serve(listeners) {
+      shelves.serve(listeners);
+      trusts.serve(listeners);
+    },
+    problems(nowMs) {
+      const found: Record<string, string> = {};
+      for (const one of all.values()) {
+        const why = 'why' in one ? one.why : certificateDoubtOf(one, nowMs);
+        if (why !== undefined && one.secret !== '') found[one.secret] = why;
+      }
+      return found;
+    },
+  };
+}
+
+/** Whether the certificate is shown where no other one fits. */
+const isFallback = (one: Pick<Certificate, 'secret' | 'isDefault'> | undefined): boolean =>
+  one?.secret === '' || one?.isDefault === true;
+
+function load(certificatePem: string, keyPem: string, mark: string): Loaded {
+  const context = createSecureContext({ cert: certificatePem, key: keyPem, minVersion: MINIMUM });
+  const facts = new X509Certificate(certificatePem);
+  const held = [...(facts.subjectAltName ?? '').matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
+  return { mark, uses: 0, context, certificatePem, keyPem, facts, held };
+}
+
+/** Returns the problem of a certificate that is shown all the same: a browser's warning tells its user more than a refused connection. */
+function certificateDoubtOf({ loaded: { facts }, others }: Usable, nowMs: number): string | undefined {
+  if (facts.validToDate.getTime() < nowMs) return `its certificate was valid until ${facts.validTo}`;
+  return others.length === 0 ? undefined : `its certificate is not for ${others.join(', ')}`;
+}

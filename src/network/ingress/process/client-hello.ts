@@ -1,0 +1,61 @@
+/** The server name in the first message of a TLS client (RFC 8446 §4.1.2, RFC 6066 §3), read without opening the connection. Pure. */
+
+const HANDSHAKE_RECORD = 22;
+const CLIENT_HELLO = 1;
+const SERVER_NAME = 0;
+const RECORD_HEAD_BYTES = 5;
+const HELLO_HEAD_BYTES = 4;
+/** The length of version and random. */
+const FIXED_BYTES = 34;
+
+/** Returns the server name, or '' if the client sends none; 'more' if bytes are still missing. */
+export function serverNameOf(bytes: Buffer): { name: string } | 'more' | 'broken' {
+  const hello = helloOf(bytes);
+  if (typeof hello === 'string') return hello;
+  try {
+    return { name: nameIn(hello) };
+  } catch {
+    return 'broken'; // A length field points past the end of the message.
+  }
+}
+
+/** Joins the message, which may come in several records. */
+function helloOf(bytes: Buffer): Buffer | 'more' | 'broken' {
+  const parts: Buffer[] = [];
+  let gathered = 0;
+  for (let at = 0; ;) {
+    if (bytes.length > at && bytes[at] !== HANDSHAKE_RECORD) return 'broken';
+    if (bytes.length < at + RECORD_HEAD_BYTES) return 'more';
+    const end = at + RECORD_HEAD_BYTES + bytes.readUInt16BE(at + 3);
+    const part = bytes.subarray(at + RECORD_HEAD_BYTES, end);
+    parts.push(part);
+    gathered += part.length;
+    const all = parts.length === 1 ? part : Buffer.concat(parts, gathered);
+    if (all.length > 0 && all[0] !== CLIENT_HELLO) return 'broken';
+    if (all.length >= HELLO_HEAD_BYTES) {
+      const length = HELLO_HEAD_BYTES + all.readUIntBE(1, 3);
+      if (all.length >= length) return all.subarray(HELLO_HEAD_BYTES, length);
+    }
+    if (bytes.length < end) return 'more';
+    if (end === at + RECORD_HEAD_BYTES) return 'broken';
+    at = end;
+  }
+}
+
+function nameIn(hello: Buffer): string {
+  let at = FIXED_BYTES;
+  at += 1 + hello.readUInt8(at); // Skips the session id.
+  at += 2 + hello.readUInt16BE(at); // Skips the cipher suites.
+  at += 1 + hello.readUInt8(at); // Skips the compression methods.
+  if (at >= hello.length) return '';
+  const end = at + 2 + hello.readUInt16BE(at);
+  for (at += 2; at < end;) {
+    const [type, length] = [hello.readUInt16BE(at), hello.readUInt16BE(at + 2)];
+    at += 4;
+    // The extension is a list with one name: the list's length, the type of the name, the length of the name, and the name.
+    if (type === SERVER_NAME)
+      return hello.toString('latin1', at + 5, at + 5 + hello.readUInt16BE(at + 3)).toLowerCase();
+    at += length;
+  }
+  return '';
+}

@@ -1,0 +1,72 @@
+/** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
+import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import type { Handle, Origin } from './asker.ts';
+import { Client } from './client.ts';
+import type { Forwarders } from './forwarded.ts';
+import type { Http2 } from './http2.ts';
+import { Roster } from './roster.ts';
+
+export interface Clients {
+  /** `bytes` were read from the connection already. */
+  welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
+  /** Called every second. */
+  check(nowMs: number): void;
+  /** Closes the connections of one port, or all, after the requests that are under way. */
+  finish(door?: number): void;
+  readonly isBusy: boolean;
+  readonly size: number;
+}
+
+/** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
+export function createClients(handle: Handle, forwarders: Forwarders): Clients {
+  const clients = new Roster<Client>();
+  let http2: Http2 | undefined;
+
+  function welcome(socket: Socket, origin: Origin, bytes?: Buffer): void {
+    if ((socket as TLSSocket).alpnProtocol === 'h2') {
+      void welcomeHttp2(socket, origin);
+      return;
+    }
+    const client = new Client(socket, {
+      ...{ handle, origin, isNew: bytes === undefined, readOrigin: forwarders.readerFor(origin) },
+      onHttp2(same, read) {
+        clients.delete(client);
+        void welcomeHttp2(same, origin, read);
+      },
+    });
+    clients.add(client);
+    socket.once('close', () => clients.delete(client));
+    if (bytes === undefined) return;
+    client.take(bytes);
+    socket.resume();
+  }
+
+  /** Node's HTTP/2 module is loaded for the first client that needs it. */
+  async function welcomeHttp2(socket: Socket, origin: Origin, bytes?: Buffer): Promise<void> {
+    socket.on('error', () => socket.destroy());
+    http2 ??= (await import('./http2.ts')).createHttp2(handle, forwarders);
+    http2.welcome(socket, origin, bytes);
+  }
+
+  return {
+    welcome,
+    check(nowMs) {
+      clients.each((client) => client.check(nowMs));
+    },
+    finish(door) {
+      clients.each((client) => {
+        if (door === undefined || client.origin.door === door) client.finish();
+      });
+      http2?.finish(door);
+    },
+    get isBusy() {
+      let isBusy = http2?.isBusy === true;
+      clients.each((client) => (isBusy ||= client.isBusy));
+      return isBusy;
+    },
+    get size() {
+      return clients.size + (http2?.size ?? 0);
+    },
+  };
+}

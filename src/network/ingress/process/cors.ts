@@ -1,0 +1,47 @@
+/** The CORS headers: they tell browsers which pages of other origins may send requests here. */
+import type { Field } from '#src/network/ingress/head.ts';
+import type { Cors, Route } from '#src/network/ingress/route.ts';
+import { field, type Request, valueOf } from './asker.ts';
+
+/** Whether a request is a CORS preflight. For Ingresses any OPTIONS request counts as one, as in ingress-nginx. */
+export function isPreflight(route: Route, request: Request): boolean {
+  if (route.handling.cors === undefined || request.method !== 'OPTIONS') return false;
+  return (
+    route.listener === undefined ||
+    (valueOf(request, 'origin') !== undefined && valueOf(request, 'access-control-request-method') !== undefined)
+  );
+}
+
+export function corsFields(cors: Cors, request: Request, isGateway: boolean): Field[] {
+  const origin = valueOf(request, 'origin');
+  if (origin === undefined) return [];
+  const isAnybody = cors.origins.includes('*');
+  if (!isAnybody && !cors.origins.some((one) => isOrigin(one, origin, isGateway))) return [];
+  // Browsers do not accept `*` together with credentials.
+  const isNamed = !isAnybody || cors.hasCredentials;
+  const fields = [field('Access-Control-Allow-Origin', isNamed ? origin : '*')];
+  if (isNamed) fields.push(field('Vary', 'Origin'));
+  if (cors.hasCredentials) fields.push(field('Access-Control-Allow-Credentials', 'true'));
+  if (cors.exposed !== undefined) fields.push(field('Access-Control-Expose-Headers', cors.exposed));
+  if (request.method !== 'OPTIONS') return fields;
+  const allow = (what: string, wanted: string | undefined, given: string): void => {
+    if (wanted !== undefined)
+      fields.push(field(`Access-Control-Allow-${what}`, given === '*' && cors.hasCredentials ? wanted : given));
+  };
+  allow('Methods', valueOf(request, 'access-control-request-method'), cors.methods);
+  allow('Headers', valueOf(request, 'access-control-request-headers'), cors.headers);
+  fields.push(field('Access-Control-Max-Age', String(cors.maxAgeSeconds)));
+  return fields;
+}
+
+const LABEL = /^[\w-]+$/;
+const LABELS = /^[\w-]+(?:\.[\w-]+)*(?::\d+)?$/;
+
+/** In `https://*.shop.example` the star covers one label for Ingresses, and any number for Gateways. */
+function isOrigin(pattern: string, origin: string, isGateway: boolean): boolean {
+  const star = pattern.indexOf('*');
+  if (star < 0) return pattern === origin;
+  const [before, after] = [pattern.slice(0, star), pattern.slice(star + 1)];
+  if (!origin.startsWith(before) || !origin.endsWith(after)) return false;
+  return (isGateway ? LABELS : LABEL).test(origin.slice(before.length, origin.length - after.length));
+}

@@ -1,0 +1,119 @@
+/**
+ * Listeners of protocol UDP. The datagrams of one client all go to the same Pod, from a socket of its own, so that the Pod's answers find their way
+ * back. Only the first worker of a proxy has these ports.
+ */
+import { createSocket, type Socket } from 'node:dgram';
+import { isIPv6 } from 'node:net';
+import type { Listener } from '#src/network/ingress/route.ts';
+import type { Endpoint } from './balance.ts';
+
+/** Clients of one port that have a Pod at the same time; each costs a socket. */
+const CLIENTS_MAX = 10_000;
+/** A client that is silent for so long has ended. */
+const IDLE_MS_MAX = 60_000;
+
+interface Client {
+  pod: Socket;
+  heardMs: number;
+}
+
+interface Port {
+  socket: Socket;
+  clients: Map<string, Client>;
+}
+
+interface Datagrams {
+  /** Opens and closes ports until they match the listeners. Returns the reason for each port that is not open. */
+  follow(listeners: readonly Listener[], host: string): Promise<Record<string, string>>;
+  /** Called every second. */
+  check(): void;
+  close(): void;
+}
+
+const typeFor = (host: string): 'udp4' | 'udp6' => (isIPv6(host) ? 'udp6' : 'udp4');
+
+/** `podFor` chooses a Pod for a new client at a port; undefined if there is none. */
+export function createDatagrams(podFor: (door: number) => Endpoint | undefined): Datagrams {
+  const ports = new Map<number, Port>();
+
+  function enter(port: Port, door: number, { address, port: from }: { address: string; port: number }) {
+    const pod = port.clients.size < CLIENTS_MAX ? podFor(door) : undefined;
+    if (pod === undefined) return undefined;
+    const key = `${address} ${from}`;
+    const socket = createSocket(typeFor(pod.host));
+    const client: Client = { pod: socket, heardMs: performance.now() };
+    port.clients.set(key, client);
+    socket.on('message', (message) => {
+      client.heardMs = performance.now();
+      port.socket.send(message, from, address, () => undefined);
+    });
+    socket.on('error', () => leave(port, key));
+    socket.connect(pod.port, pod.host);
+    return client;
+  }
+
+  function leave({ clients }: Port, key: string): void {
+    clients.get(key)?.pod.close();
+    clients.delete(key);
+  }
+
+  async function open(door: number, host: string): Promise<string | undefined> {
+    const socket = createSocket(typeFor(host));
+    const port: Port = { socket, clients: new Map() };
+    socket.on('message', (message, from) => {
+      const client = port.clients.get(`${from.address} ${from.port}`) ?? enter(port, door, from);
+      if (client === undefined) return;
+      client.heardMs = performance.now();
+      sendTo(client.pod, message);
+    });
+    return await new Promise((resolve) => {
+      socket.once('error', (error) => resolve(error.message));
+      socket.bind(door, host, () => {
+        socket.removeAllListeners('error');
+        // An error about one datagram, such as an unreachable client, concerns no other one.
+        socket.on('error', () => undefined);
+        ports.set(door, port);
+        resolve(undefined);
+      });
+    });
+  }
+
+  function shut(door: number): void {
+    const port = ports.get(door);
+    ports.delete(door);
+    if (port === undefined) return;
+    port.socket.close();
+    for (const key of port.clients.keys()) leave(port, key);
+  }
+
+  return {
+    async follow(listeners, host) {
+      const wanted = new Set(listeners.flatMap(({ port, protocol }) => (protocol === 'udp' ? [port] : [])));
+      for (const door of ports.keys()) if (!wanted.has(door)) shut(door);
+      const problems: Record<string, string> = {};
+      for (const door of wanted) {
+        const problem = ports.has(door) ? undefined : await open(door, host);
+        if (problem !== undefined) problems[door] = problem;
+      }
+      return problems;
+    },
+    check() {
+      const nowMs = performance.now();
+      for (const port of ports.values())
+        for (const [key, { heardMs }] of port.clients) if (nowMs - heardMs > IDLE_MS_MAX) leave(port, key);
+    },
+    close() {
+      for (const door of ports.keys()) shut(door);
+    },
+  };
+}
+
+/** A socket that is not connected yet refuses to send. */
+function sendTo(pod: Socket, message: Buffer): void {
+  const send = (): void => pod.send(message, () => undefined);
+  try {
+    send();
+  } catch {
+    pod.once('connect', send);
+  }
+}

@@ -1,0 +1,171 @@
+/** External authentication: a program of the user is asked about each request, at the URL in `auth-url`. Read next: gate.ts. */
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
+import type { RequestOptions } from 'node:https';
+import { messageOf } from '#src/base/fault.ts';
+import { outsideOnly, trustIn } from '#src/drivers/trust.ts';
+import type { Field } from '#src/network/ingress/head.ts';
+import type { ExternalAuth } from '#src/network/ingress/route.ts';
+import type { Reply } from './answers.ts';
+import { type Asker, field, type Request } from './asker.ts';
+import type { Balancer } from './balance.ts';
+import type { Ports } from './listen.ts';
+import { withVariables } from './redirects.ts';
+import type { Pass, Verdict } from './verdict.ts';
+
+const ASK_MS_MAX = 10_000;
+const CONNECT_MS_MAX = 5000;
+/** The most Pods of a Service that are asked, one after the other, where some take no connection. */
+const TRIES_MAX = 3;
+const SOCKETS_MAX = 64;
+/** A URL at the host of the request itself. A fixed name is another matter: a client could send it as its host. */
+const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
+
+export type AskElsewhere = (external: ExternalAuth, request: Request, asker: Asker) => Promise<Verdict>;
+
+/** External authentication: a program of the user is asked about each request, at the URL in `auth-url`. Read next: gate.ts. */
+export function createExternalLogin({
+  balancer,
+  ports,
+}: {
+  balancer: () => Balancer;
+  /** Returns the ports at which this proxy serves Ingresses. */
+  ports: () => Ports;
+}): AskElsewhere {
+  const ask = createAsk();
+
+  /** Returns how the connection differs from the one that the URL names. */
+  function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): RequestOptions | string {
+    if (!HERE.test(external.url)) {
+      try {
+        return outsideOnly(
+          url.hostname,
+          () => new Error(`${url.hostname} is a local address of the node, which is not asked`),
+        );
+      } catch (error) {
+        return messageOf(error);
+      }
+    }
+    // The request would be asked about without end.
+    if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
+    // The client names this host, so no DNS may decide who answers. The node might not know the name either.
+    const { http, https } = ports();
+    return {
+      hostname: asker.origin.localAddress,
+      port: url.protocol === 'https:' ? https : http,
+      servername: url.hostname,
+      rejectUnauthorized: false,
+    };
+  }
+
+  async function askPod(url: URL, pool: string, options: RequestOptions): Promise<Answer | string> {
+    for (let tries = 1; ; tries += 1) {
+      const endpoint = balancer().any(pool)?.endpoint;
+      if (endpoint === undefined) return 'it has no ready Pod';
+      const { host: hostname, port } = endpoint;
+      // As for all Pods that are asked by TLS, the certificate is not checked.
+      const place = { hostname, port, servername: url.hostname, rejectUnauthorized: false };
+      const answer = await ask(url, { ...options, ...place });
+      if (!('why' in answer)) return answer;
+      if (answer.isUnseen) balancer().missed(endpoint);
+      if (!answer.isUnseen || tries === TRIES_MAX) return answer.why;
+    }
+  }
+
+  async function answerFor(url: URL, external: ExternalAuth, request: Request, asker: Asker): Promise<Answer | string> {
+    const options = { method: external.method, headers: headersFor(url, request, asker) };
+    if (external.pool !== undefined) return await askPod(url, external.pool, options);
+    const place = placeOf(url, external, request, asker);
+    const answer = typeof place === 'string' ? place : await ask(url, { ...options, ...place });
+    return typeof answer !== 'string' && 'why' in answer ? answer.why : answer;
+  }
+
+  return async (external, request, asker) => {
+    const fill = (text: string): string => withVariables(text, request, asker);
+    const url = new URL(fill(external.url));
+    const answer = await answerFor(url, external, request, asker);
+    if (typeof answer === 'string')
+      return { status: 500, text: '500: who decides about logins does not answer', why: `auth-url: ${answer}` };
+    const cookies = answer['set-cookie'].map((value) => field('Set-Cookie', value));
+    if (answer.status >= 200 && answer.status < 300) {
+      const toPod = external.responseHeaders.flatMap((name) => {
+        const value = answer.headers[name];
+        return typeof value === 'string' ? [field(name, value)] : [];
+      });
+      return { toPod, toClient: cookies } satisfies Pass;
+    }
+    return refusalOf(answer, external.signInUrl && fill(external.signInUrl), cookies);
+  };
+}
+
+function headersFor(url: URL, request: Request, { origin }: Asker): Record<string, string> {
+  const headers: Record<string, string> = {};
+  for (const { key, value } of request.fields)
+    if (!/^(?:content-.*|range|if-.*|accept-encoding)$/.test(key)) headers[key] = value;
+  const scheme = origin.isSecure ? 'https' : 'http';
+  return {
+    ...headers,
+    host: url.host,
+    'x-original-url': `${scheme}://${request.authority}${request.target}`,
+    'x-original-method': request.method,
+    'x-auth-request-redirect': request.target,
+    'x-real-ip': origin.address,
+    'x-forwarded-for': origin.address,
+    'x-forwarded-proto': scheme,
+    'x-forwarded-host': request.authority,
+    'x-forwarded-uri': request.target,
+    'x-forwarded-method': request.method,
+  };
+}
+
+interface Answer {
+  status: number;
+  headers: IncomingMessage['headers'];
+  'set-cookie': string[];
+}
+
+function refusalOf({ status, headers }: Answer, signInUrl: string | undefined, cookies: readonly Field[]): Reply {
+  if (status === 401 && signInUrl)
+    return { status: 302, text: signInUrl, fields: [field('Location', signInUrl), ...cookies] };
+  if (status !== 401 && status !== 403) return { status: 500, text: '500: who decides about logins has a problem' };
+  const challenge = headers['www-authenticate'];
+  return { status, fields: [...(challenge === undefined ? [] : [field('WWW-Authenticate', challenge)]), ...cookies] };
+}
+
+interface Silence {
+  why: string;
+  /** Whether no connection was made. */
+  isUnseen: boolean;
+}
+
+type Ask = (url: URL, options: RequestOptions) => Promise<Answer | Silence>;
+
+/** Asks the external URL. Node's HTTP module is loaded at the first call. */
+function createAsk(): Ask {
+  const agents = new Map<string, Agent>();
+  return async (url, given) => {
+    const options = url.protocol === 'https:' ? { ...given, ...trustIn({ serverName: given.servername }) } : given;
+    const http = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
+    const agent = agents.get(url.protocol) ?? new http.Agent({ keepAlive: true, maxSockets: SOCKETS_MAX });
+    agents.set(url.protocol, agent);
+    return await new Promise((resolve) => {
+      const sent: ClientRequest = http.request(url, { ...options, agent, timeout: ASK_MS_MAX });
+      let isUnseen = true;
+      sent.on('socket', (socket) => {
+        isUnseen = socket.connecting;
+        if (!isUnseen) return;
+        const late = setTimeout(() => sent.destroy(new Error('it took no connection in time')), CONNECT_MS_MAX);
+        socket.once('connect', () => (isUnseen = false));
+        for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
+      });
+      sent.on('response', (response: IncomingMessage) => {
+        response.resume();
+        const { statusCode = 0, headers } = response;
+        resolve({ status: statusCode, headers, 'set-cookie': headers['set-cookie'] ?? [] });
+      });
+      sent.on('timeout', () => sent.destroy(new Error('it was silent for too long')));
+      sent.on('error', (error) => resolve({ why: messageOf(error), isUnseen }));
+      sent.on('close', () => resolve({ why: 'it closed the connection', isUnseen }));
+      sent.end();
+    });
+  };
+}

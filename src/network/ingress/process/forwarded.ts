@@ -1,0 +1,75 @@
+/**
+ * Balancers and CDNs in front name their clients in the fields `X-Forwarded-*`. They are believed only if the settings have their addresses:
+ * anybody else could pretend to be someone from an allowed address.
+ */
+import { BlockList, isIP, isIPv6 } from 'node:net';
+import type { Field } from '#src/network/ingress/head.ts';
+import type { Origin } from './asker.ts';
+
+/** Reads what the fields of a request say about its client. */
+export type ReadOrigin = (fields: readonly Field[]) => Origin;
+
+export interface Forwarders {
+  trust(ranges: readonly string[]): void;
+  /** Returns undefined for a connection whose fields are not believed. */
+  readerFor(connection: Origin): ReadOrigin | undefined;
+}
+
+export function createForwarders(): Forwarders {
+  const trusted = new BlockList();
+  let hasAny = false;
+  const isTrusted = (address: string): boolean => trusted.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
+
+  /** Each balancer appends the address that it was asked from, so the last one that is no balancer's is the client's. */
+  function clientOf(chain: readonly string[], last: string): string {
+    let client = last;
+    for (let i = chain.length - 1; i >= 0 && isTrusted(client); i -= 1) {
+      const address = addressIn(chain[i] ?? '');
+      if (address === undefined) break;
+      client = address;
+    }
+    return client;
+  }
+
+  return {
+    trust(ranges) {
+      hasAny ||= ranges.length > 0;
+      addRanges(trusted, ranges);
+    },
+    readerFor(connection) {
+      if (!hasAny || !isTrusted(connection.address)) return undefined;
+      return (fields) => {
+        const listOf = (name: string): string[] =>
+          fields.flatMap(({ key, value }) => (key === name ? value.split(',').map((one) => one.trim()) : []));
+        const scheme = listOf('x-forwarded-proto')[0]?.toLowerCase();
+        const isSecure = scheme === undefined ? connection.isSecure : scheme === 'https' || scheme === 'wss';
+        const [port = ''] = listOf('x-forwarded-port');
+        const [authority = ''] = listOf('x-forwarded-host');
+        return {
+          ...connection,
+          address: clientOf(listOf('x-forwarded-for'), connection.address),
+          isSecure,
+          told: {
+            connection,
+            port: /^\d{1,5}$/.test(port) ? Number(port) : scheme === undefined ? undefined : isSecure ? 443 : 80,
+            authority: /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i.test(authority) ? authority : undefined,
+          },
+        };
+      };
+    },
+  };
+}
+
+export function addRanges(list: BlockList, ranges: readonly string[]): void {
+  for (const range of ranges) {
+    const [address = '', prefix] = range.split('/');
+    list.addSubnet(address, Number(prefix), isIPv6(address) ? 'ipv6' : 'ipv4');
+  }
+}
+
+/** Some balancers add the port of the client: `192.0.2.1:5000`, `[2001:db8::1]:5000`. */
+function addressIn(text: string): string | undefined {
+  const [, ipv6, ipv4] = /^(?:\[([^\]]+)\](?::\d+)?|([\d.]+):\d+)$/.exec(text) ?? [];
+  const address = (ipv6 ?? ipv4 ?? text).replace(/^::ffff:(?=\d+\.)/i, '');
+  return isIP(address) === 0 ? undefined : address;
+}

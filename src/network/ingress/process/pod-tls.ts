@@ -1,0 +1,50 @@
+/** The TLS settings for connections to Pods, and which certificates of Pods are accepted. */
+import { createHash } from 'node:crypto';
+import { checkServerIdentity, type ConnectionOptions, createSecureContext, type PeerCertificate } from 'node:tls';
+import { namedAs, trustIn } from '#src/drivers/trust.ts';
+import type { Trust } from '#src/network/ingress/route.ts';
+
+/** The TLS settings for connections to Pods, and which certificates of Pods are accepted. */
+export interface PodTls {
+  /** Connections with the same key were checked in the same way, so a request may reuse any of them. */
+  key: string;
+  options: ConnectionOptions;
+}
+
+const known = new WeakMap<Trust, PodTls>();
+const ALT_NAME = /([A-Za-z][\w ]*):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/g;
+
+/** `host` is sent as the server name, since a Pod may have several certificates. @throws if the authorities are not valid certificates */
+export function podTlsOf(trust: Trust | undefined, host: string): PodTls {
+  if (trust === undefined) {
+    // No public authority signs the certificates of Pods, so without a `trust` they are not checked.
+    const isName = /[a-z]/i.test(host) && !host.includes(':');
+    return { key: host, options: { rejectUnauthorized: false, ...(isName ? { servername: host } : {}) } };
+  }
+  const found = known.get(trust);
+  if (found !== undefined) return found;
+  const { serverName, authoritiesPem, altNames = [] } = trust;
+  const made: PodTls = {
+    key: createHash('sha256').update(JSON.stringify(trust)).digest('base64'),
+    options: {
+      ...namedAs(serverName),
+      rejectUnauthorized: true,
+      secureContext: createSecureContext({ ...trustIn({ authorityPem: authoritiesPem }), minVersion: 'TLSv1.2' }),
+      checkServerIdentity: (_, certificate) =>
+        altNames.length === 0 ? checkServerIdentity(serverName, certificate) : doubtOf(certificate, altNames),
+    },
+  };
+  known.set(trust, made);
+  return made;
+}
+
+function doubtOf(certificate: PeerCertificate, wanted: readonly string[]): Error | undefined {
+  const uris = [...(certificate.subjectaltname ?? '').matchAll(ALT_NAME)].flatMap(([, type, value = '']) =>
+    type === 'URI' ? [value.startsWith('"') ? String(JSON.parse(value)) : value] : [],
+  );
+  const has = (name: string): boolean =>
+    name.startsWith('URI:')
+      ? uris.includes(name.slice(4))
+      : checkServerIdentity(name.replace(/^DNS:/, ''), certificate) === undefined;
+  return wanted.some(has) ? undefined : new Error(`its certificate is for none of ${wanted.join(', ')}`);
+}

@@ -1,0 +1,61 @@
+/** Reads the PROXY protocol, versions 1 and 2, with which a load balancer names the client at the start of a connection. Pure. */
+import { isIP } from 'node:net';
+
+export interface Proxied {
+  /** Undefined if the load balancer connects on its own behalf, as for a health check. */
+  client: { address: string; port: number } | undefined;
+  /** The index of the first byte after the header. */
+  end: number;
+}
+
+const V1_START = Buffer.from('PROXY ');
+const V1_BYTES_MAX = 107;
+const V2_START = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
+const V2_HEAD_BYTES = 16;
+const [IPV4_TCP, IPV6_TCP] = [0x11, 0x21];
+
+/** 'none' if the connection begins with something else; 'more' if more bytes are needed to tell. */
+export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken' {
+  for (const [start, read] of [
+    [V1_START, readText],
+    [V2_START, readBinary],
+  ] as const) {
+    const length = Math.min(start.length, bytes.length);
+    if (start.compare(bytes, 0, length, 0, length) !== 0) continue;
+    return length < start.length ? 'more' : read(bytes);
+  }
+  return 'none';
+}
+
+function readText(bytes: Buffer): Proxied | 'more' | 'broken' {
+  const end = bytes.subarray(0, V1_BYTES_MAX).indexOf('\r\n');
+  if (end < 0) return bytes.length < V1_BYTES_MAX ? 'more' : 'broken';
+  const [, family, address = '', , , port, ...rest] = bytes.toString('latin1', 0, end).split(' ');
+  if (family === 'UNKNOWN') return { client: undefined, end: end + 2 };
+  const isRight = (family === 'TCP4' && isIP(address) === 4) || (family === 'TCP6' && isIP(address) === 6);
+  if (!isRight || rest.length > 0 || !isPort(port)) return 'broken';
+  return { client: { address, port: Number(port) }, end: end + 2 };
+}
+
+const isPort = (text: string | undefined): boolean => /^\d{1,5}$/.test(text ?? '') && Number(text) < 65_536;
+
+function readBinary(bytes: Buffer): Proxied | 'more' | 'broken' {
+  if (bytes.length < V2_HEAD_BYTES) return 'more';
+  const [command, family, length] = [bytes[12] ?? 0, bytes[13], bytes.readUInt16BE(14)];
+  if (command >> 4 !== 2 || (command & 15) > 1) return 'broken';
+  const end = V2_HEAD_BYTES + length;
+  if (bytes.length < end) return 'more';
+  const isLocal = (command & 15) === 0;
+  if (isLocal || (family !== IPV4_TCP && family !== IPV6_TCP)) return { client: undefined, end };
+  const size = family === IPV4_TCP ? 4 : 16;
+  if (length < 2 * size + 4) return 'broken';
+  const from = bytes.subarray(V2_HEAD_BYTES, V2_HEAD_BYTES + size);
+  const address = size === 4 ? from.join('.') : ipv6Of(from);
+  return { client: { address, port: bytes.readUInt16BE(V2_HEAD_BYTES + 2 * size + 2) }, end };
+}
+
+/** Returns the address in the usual short form, so that it equals addresses from other sources. */
+function ipv6Of(bytes: Buffer): string {
+  const groups = Array.from({ length: 8 }, (_, i) => bytes.readUInt16BE(i * 2).toString(16)).join(':');
+  return new URL(`http://[${groups}]`).hostname.slice(1, -1);
+}

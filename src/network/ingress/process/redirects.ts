@@ -1,0 +1,70 @@
+/** Answers that redirect clients. */
+import type { Pattern } from '#src/network/ingress/match.ts';
+import { changedPath } from '#src/network/ingress/path.ts';
+import { type Handling, isWholeUrl } from '#src/network/ingress/route.ts';
+import type { Reply } from './answers.ts';
+import { type Asker, field, type Origin, type Request } from './asker.ts';
+import { targetFor } from './pod-request.ts';
+
+const USUAL_PORTS: Readonly<Record<string, number>> = { http: 80, https: 443 };
+
+export const redirectTo = (location: string, status: number): Reply => ({
+  status,
+  text: location,
+  fields: [field('Location', location)],
+});
+
+/** Redirects to the same URL with TLS. `port` is the proxy's own; clients of a balancer in front use the balancer's. */
+export function toSecure(request: Request, { told }: Origin, port: number): Reply {
+  const at = told !== undefined || port === 443 ? '' : `:${port}`;
+  return redirectTo(`https://${hostOf(request, told)}${at}${request.target}`, 308);
+}
+
+/** With the annotation `rewrite-target` nginx redirects if the new path is a whole URL. Returns undefined if it is none. */
+export function toRewritten(
+  { rewrite }: Handling,
+  request: Request,
+  asker: Asker,
+  compile: (pattern: string) => Pattern,
+): Reply | undefined {
+  if (rewrite === undefined || !isWholeUrl(rewrite.replacement)) return undefined;
+  const replacement = withVariables(rewrite.replacement, request, asker);
+  return redirectTo(targetFor(request.target, { rewrite: { ...rewrite, replacement } }, compile), 302);
+}
+
+/** Answers as a RequestRedirect of Gateway API asks. `port` is the one that clients of the listener use. */
+export function toChanged(
+  { scheme, host, port, path, status }: NonNullable<Handling['redirectTo']>,
+  request: Request,
+  origin: Pick<Origin, 'isSecure' | 'port' | 'told'>,
+): Reply {
+  const used = scheme ?? (origin.isSecure ? 'https' : 'http');
+  const usual = USUAL_PORTS[used];
+  const at = port ?? (scheme === undefined ? origin.port : usual);
+  const mark = request.target.indexOf('?');
+  const [before, query] = mark < 0 ? [request.target, ''] : [request.target.slice(0, mark), request.target.slice(mark)];
+  const to = path === undefined ? before : changedPath(before, path);
+  return redirectTo(
+    `${used}://${host ?? hostOf(request, origin.told)}${at === undefined || at === usual ? '' : `:${at}`}${to}${query}`,
+    status,
+  );
+}
+
+const hostOf = ({ authority }: Request, told: Origin['told']): string =>
+  (told?.authority ?? authority).replace(/:\d+$/, '');
+
+/** Replaces the variables of nginx that people write into URLs. */
+export function withVariables(text: string, request: Request, asker: Asker): string {
+  const path = request.target.split('?')[0] ?? '/';
+  const values: Readonly<Record<string, string>> = {
+    scheme: asker.origin.isSecure ? 'https' : 'http',
+    host: request.host,
+    http_host: request.authority,
+    request_uri: request.target,
+    escaped_request_uri: encodeURIComponent(request.target),
+    uri: path,
+    remote_addr: asker.origin.address,
+    request_method: request.method,
+  };
+  return text.replaceAll(/\$([a-z_]+)/g, (whole, name: string) => values[name] ?? whole);
+}

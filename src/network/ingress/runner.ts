@@ -1,0 +1,120 @@
+/** Keeps the proxy of this node running while there is traffic for it. One that dies is started again with the whole table. */
+import { keepCompanion } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Companions } from '#src/base/ports/companions.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import type { Ledger } from './ledger.ts';
+import { END_MS_MAX, type FromProxy, type ProxySettings } from './messages.ts';
+
+const PORT_CLOSED: ProblemKind = {
+  part: 'ingress-proxy',
+  effect: 'That listener of a Gateway does not answer on this node.',
+  remedy: 'Free the port.',
+  afterMs: 0,
+};
+
+const COMMAND = 'ingress';
+const LOG = 'ingress-access';
+/** The proxy ends by itself in time; this is for one that hangs. */
+const KILL_MS = END_MS_MAX + 10_000;
+const RETRY_MS = 200;
+const RETRY_MS_MAX = 30_000;
+
+/** From this number of cores on there is a worker for each of them. A single worker is enough for some thousand small pages a second. */
+const CORES_PER_WORKER = 4;
+const USUAL_WORKERS_MAX = 4;
+
+/** The number of workers where the settings name none. */
+export const usualWorkers = (cores: number): number =>
+  Math.min(Math.max(Math.floor(cores / CORES_PER_WORKER), 1), USUAL_WORKERS_MAX);
+
+export interface Runner {
+  /** Call this when the ledger may have news. The proxy runs while it is needed, and ends when there is no traffic to serve. */
+  use(isNeeded: boolean): void;
+  stop(): void;
+  /** The metrics in Prometheus' text format; '' if no proxy runs. */
+  metricsText(): string;
+}
+
+export function createRunner(options: {
+  ledger: Ledger;
+  companions: Companions;
+  clock: Clock;
+  log: Log;
+  host: string;
+  settings?: ProxySettings | undefined;
+  /** Called with the ports for Ingresses, and with undefined when the proxy has been stopped. */
+  onPorts: (ports: string | undefined) => void;
+  /** Called for the first table with listeners and at each change, with the reason for each listener port that is not open. */
+  onListeners?: (problems: Readonly<Record<string, string>>) => void;
+  onCertificates: (problems: Readonly<Record<string, string>>) => void;
+}): Runner {
+  const { companions, clock, log, host, settings, ledger } = options;
+  /** The proxy has not taken the last change yet. What changes meanwhile waits in the ledger, as one change. */
+  let isBusy = false;
+  let metrics = '';
+
+  function take(message: FromProxy): void {
+    if (message.type === 'metrics') metrics = message.text;
+    else if (message.type === 'used') {
+      isBusy = false;
+      send();
+    } else if (message.type === 'certificates') options.onCertificates(message.problems);
+    else if (message.type === 'log') log[message.level](message.message);
+    else if (message.type === 'listeners') {
+      log.problems.ended(PORT_CLOSED);
+      for (const [port, why] of Object.entries(message.problems)) {
+        log.warn('a port of a Gateway is not open; it is tried again', { host, port, why });
+        log.problems.failed(PORT_CLOSED, why, `port ${port}`);
+      }
+      options.onListeners?.(message.problems);
+    } else {
+      log.info('traffic from outside is taken', { host, http: message.http, https: message.https });
+      options.onPorts(`${message.http},${message.https}`);
+    }
+  }
+
+  /** The next change, if there is one and the proxy can take it. */
+  function changes(isWhole: boolean): object[] {
+    const change = isWhole || !isBusy ? ledger.take(isWhole) : undefined;
+    if (change === undefined) return [];
+    isBusy = true;
+    return [{ type: 'change', change }];
+  }
+
+  const proxy = keepCompanion({
+    ...{ companions, clock, log, command: COMMAND, what: 'the proxy for Ingresses' },
+    ...{ needs: { isSmall: true, endMsMax: KILL_MS }, retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    first: () => [
+      { type: 'listen', host, logFile: companions.logFile(LOG), isTableNext: true, ...settings },
+      ...changes(true),
+    ],
+    message: (message) => take(message as FromProxy),
+    problem: {
+      part: 'ingress-proxy',
+      effect: 'Ingresses and Gateways do not answer on this node.',
+    },
+  });
+
+  function send(): void {
+    if (proxy.state === 'running') for (const change of changes(false)) proxy.send(change);
+  }
+
+  function stop(): void {
+    // The ports of a proxy that died are still announced while it waits for its next start.
+    if (proxy.state !== 'stopped') options.onPorts(undefined);
+    proxy.stop();
+    log.problems.ended(PORT_CLOSED);
+    metrics = '';
+  }
+
+  return {
+    use(isNeeded) {
+      if (!isNeeded) stop();
+      else if (proxy.state === 'running') send();
+      else proxy.start();
+    },
+    stop,
+    metricsText: () => metrics,
+  };
+}

@@ -1,0 +1,40 @@
+/**
+ * Snippets are code for nginx, which this proxy does not run. Those that refuse requests protect paths, though, and such paths stay closed. Pure.
+ */
+import { tryRegexp } from '#src/base/re2.ts';
+import type { Handling } from './route.ts';
+
+/** Directives that refuse requests, or ask for a login. `allow` alone refuses nobody, and `auth_request_set` only copies a field. */
+const REFUSING =
+  /(?:^|[\s;{}])(?:deny|return\s+[45]\d\d|internal|auth_(?!request_set\b|\w+\s+off\b)\w+|ssl_verify_client|access_by_lua\w*|modsecurity\w*)(?=[\s;{]|$)/;
+/** A block for some paths, without blocks inside. */
+const LOCATION = /(?<![^\s;{}])location\s+(?:(=|~\*|~|\^~)\s*)?("[^"]*"|'[^']*'|[^\s{}]+)\s*\{([^{}]*)\}/g;
+
+/**
+ * Snippets are code for nginx, which this proxy does not run. Those that refuse requests protect paths, though, and such paths stay closed. Pure.
+ */
+export const isSnippet = (annotation: string): boolean => /^(?:configuration|server)-snippet$/.test(annotation);
+
+/** Returns the name of the annotation as `closed` if it protects more than single locations, else patterns of the paths that it protects. */
+export function closedBy(annotation: string, snippet: string): Pick<Handling, 'closed' | 'closedPaths'> {
+  const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
+  const closedPaths: string[] = [];
+  const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {
+    if (!REFUSING.test(body)) return '';
+    const pattern = patternOf(sign, place.replaceAll(/^["']|["']$/g, ''));
+    if (tryRegexp(pattern) === undefined) return whole;
+    closedPaths.push(pattern);
+    return '';
+  });
+  if (REFUSING.test(rest)) return { closed: annotation };
+  return closedPaths.length === 0 ? {} : { closedPaths };
+}
+
+/** Patterns match from the start of a path, and ignore case unless they say otherwise. */
+function patternOf(sign: string | undefined, place: string): string {
+  if (sign === '~') return `(?-i:.*(?:${place}))`;
+  if (sign === '~*') return `.*(?:${place})`;
+  // In nginx the location `/admin` covers `/administrator`, too.
+  const plain = place.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
+  return sign === '=' ? `${plain}$` : plain;
+}

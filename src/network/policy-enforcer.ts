@@ -1,0 +1,173 @@
+/**
+ * Enforces what Pods may receive and send: it makes NetworkPolicies rules of the data plane, on each node for its own Pods.
+ * Owns: `given`, the addresses that this node gave to Pods, which the API learns of later; the order of rules before packets.
+ * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
+ * Read next: policy-rules.ts (the pure part), routes.ts (the way to other machines), explain-flow.ts (what decides about one flow).
+ */
+import { secondAddress } from '#src/api/cidr.ts';
+import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { Namespace } from '#src/api/objects/namespace.ts';
+import type { NetworkPolicy } from '#src/api/objects/networking.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Dataplane, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { NodeCache } from '#src/client/cache.ts';
+import type { Informer } from '#src/client/informer.ts';
+import { createApplier } from './applier.ts';
+import { type Connected, connectedPods, nodeUidOf, podPolicies } from './policy-rules.ts';
+
+/** How long a Pod waits to be connected while its policies are not known; then it is tried again with its sandbox. */
+const KNOWN_WAIT_MS = 10_000;
+/** Rules are applied again this often even without a change, in case they were removed. */
+const REPAIR_MS = 30_000;
+
+export interface PodNetwork {
+  start(): void;
+  stop(): void;
+  /** The data plane for the code that connects Pods: no packet of a Pod passes before its policies are in force. */
+  guarded(dataplane: Dataplane): Dataplane;
+}
+
+/**
+ * Enforces what Pods may receive and send: it makes NetworkPolicies rules of the data plane, on each node for its own Pods.
+ * Owns: `given`, the addresses that this node gave to Pods, which the API learns of later; the order of rules before packets.
+ * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
+ * Read next: proxy.ts (the way to other machines), explain-flow.ts (what decides about one flow).
+ */
+export function createPodNetwork(options: {
+  cache: NodeCache;
+  clock: Clock;
+  log: Log;
+  dataplane: Dataplane;
+  nodeName: string;
+  /** The cluster's IPv6 range, of which Pods have addresses, too; absent: IPv4 only. */
+  secondPods?: string | undefined;
+}): PodNetwork {
+  const { cache, clock, dataplane, nodeName, secondPods } = options;
+  const policies = cache.shared<NetworkPolicy>('networkPolicies');
+  const pods = cache.networkPods({ indices: { uid: (pod) => [nodeUidOf(pod)] } });
+  const namespaces = cache.shared<Namespace>('namespaces');
+  const all = [policies, pods, namespaces];
+  const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
+  const given = new Map<string, string>();
+  /** The rules that are to be in force; undefined: something that they depend on has changed. */
+  let wanted: readonly PodPolicy[] | undefined;
+
+  const applier = createApplier({
+    clock,
+    log: options.log.scope('network'),
+    what: 'the rules of NetworkPolicies',
+    repairMs: REPAIR_MS,
+    async apply() {
+      wanted ??= rulesFor(
+        { policies: policies.list(), pods, namespaces: namespaces.list() },
+        { given, nodeName, secondPods },
+      );
+      await dataplane.applyPolicies(wanted);
+    },
+    problem: {
+      part: 'network-policies',
+      effect: 'Changes of NetworkPolicies are not enforced on this node, and Pods that they select do not start.',
+    },
+  });
+
+  function changed(): void {
+    wanted = undefined;
+    applier.changed();
+  }
+
+  /** Rules first, with the new address in them. */
+  async function admit({ podUid, ip }: PodAttachment): Promise<void> {
+    given.set(podUid, ip);
+    await within(clock, KNOWN_WAIT_MS, synced());
+    if (policies.list().length === 0) return;
+    await seen(clock, pods, podUid);
+    wanted = undefined;
+    await applier.now();
+  }
+
+  return {
+    start() {
+      for (const one of all) one.start();
+      void synced().then(() => {
+        policies.onChange(changed);
+        namespaces.onChange(() => {
+          if (policies.list().length > 0) changed();
+        });
+        pods.onChange((type, pod, previous) => {
+          if (policies.list().length === 0) return;
+          if (type !== 'MODIFIED' || previous === undefined || factsOf(pod) !== factsOf(previous)) changed();
+        });
+        // An earlier process of this node may have left rules of policies that are gone.
+        changed();
+      });
+    },
+    stop() {
+      applier.stop();
+      for (const one of all) one.stop();
+    },
+    guarded: (inner) => ({
+      ...inner,
+      async attachPod(pod) {
+        await admit(pod);
+        await inner.attachPod(pod);
+      },
+      async detachPod(podUid) {
+        await inner.detachPod(podUid);
+        if (given.delete(podUid) && policies.list().length > 0) changed();
+      },
+    }),
+  };
+}
+
+/** The rules for the Pods of this node. `given`: the addresses that it gave to them, by the uid of the Pod. */
+function rulesFor(
+  { policies, pods, namespaces }: { policies: NetworkPolicy[]; pods: Informer<NetworkPod>; namespaces: Namespace[] },
+  own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
+): PodPolicy[] {
+  const { given, nodeName, secondPods } = own;
+  // Without a policy there is no need to look at the Pods.
+  if (policies.length === 0) return [];
+  const connected = connectedPods(pods.list(), given);
+  const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);
+  // With two that say they have one address the kernel would refuse the rules of all.
+  const unique = [...new Map(mine.map((one) => [one.ip, one])).values()];
+  const facts = { policies, namespaces, pods: connected };
+  const rules = podPolicies(facts, unique);
+  if (secondPods === undefined) return rules;
+  const inIpv6 = (all: readonly Connected[]): Connected[] =>
+    all.map(({ ip, pod }) => ({ ip: secondAddress(secondPods, ip), pod }));
+  return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
+}
+
+/** Waits until the cache has the Pod: the kubelet that connects it may have heard of it a moment earlier. */
+async function seen(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
+  if (pods.byIndex('uid', podUid).length > 0) return;
+  const { promise: done, resolve } = Promise.withResolvers<void>();
+  const leave = pods.onChange((_, pod) => {
+    if (nodeUidOf(pod) === podUid) resolve();
+  });
+  try {
+    await within(clock, KNOWN_WAIT_MS, done);
+  } finally {
+    leave();
+  }
+}
+
+async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>): Promise<void> {
+  const late = Promise.withResolvers<never>();
+  const timer = clock.after(deadlineMs, () =>
+    late.reject(new Fault('NETWORK_POLICIES_UNKNOWN', 'its NetworkPolicies are not known yet', 'later')),
+  );
+  try {
+    await Promise.race([work, late.promise]);
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** The fields of a Pod that policies look at, as text. */
+function factsOf(pod: NetworkPod): string {
+  return JSON.stringify([pod.metadata.labels, pod.status?.podIP, hasEnded(pod), pod.spec?.nodeName]);
+}

@@ -1,0 +1,31 @@
+/** Nodes in, routes to the Pods of other machines out. Pure. */
+import type { Node } from '#src/api/objects/node.ts';
+import type { PodRoute } from '#src/base/ports/dataplane.ts';
+import { machineOf, publicKeyOf, wireguardPortOf } from './node-facts.ts';
+
+/** The ranges of a node's Pods, one for each family. */
+function podRangesOf({ spec }: Node): string[] {
+  return (spec?.podCIDRs ?? [spec?.podCIDR ?? '']).filter((range) => range !== '');
+}
+
+/**
+ * The routes between machines; the nodes of one machine share one. A node that has left the cluster has no object, and so no route.
+ */
+export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
+  const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
+  if (own === undefined) return [];
+  return nodes
+    .flatMap((node) => {
+      const via = machineOf(node);
+      if (via === undefined || via === own) return [];
+      const publicKey = publicKeyOf(node);
+      const wireguardPort = wireguardPortOf(node);
+      return podRangesOf(node).map((podCidr) => ({
+        podCidr,
+        via,
+        ...(publicKey === undefined ? {} : { publicKey }),
+        ...(wireguardPort === undefined ? {} : { wireguardPort }),
+      }));
+    })
+    .toSorted((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
+}

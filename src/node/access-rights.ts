@@ -1,0 +1,87 @@
+/**
+ * The permissions of a kubeconfig that is not an administrator's: a binding of RBAC for a group that only its certificate has. So it may
+ * exactly what it was made for, also beside others of the same name, and `kubectl get rolebindings` shows it.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import type { RoleBinding } from '#src/api/objects/access.ts';
+import {
+  CLUSTER_ROLE_BINDINGS,
+  CLUSTER_ROLES,
+  NAMESPACES,
+  type ResourceRef,
+  ROLE_BINDINGS,
+  ROLES,
+} from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Client } from '#src/client/client.ts';
+import { ACCESS_GROUP, type AccessScope, type AccessView } from '#src/cluster/access.ts';
+
+const RBAC = 'rbac.authorization.k8s.io';
+
+export interface AccessRights {
+  /** Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
+  check(scope: AccessScope): Promise<void>;
+  grant(scope: AccessScope, group: string): Promise<void>;
+  revoke(withdrawn: readonly Pick<AccessView, 'scope' | 'group'>[]): Promise<void>;
+}
+
+/**
+ * The permissions of a kubeconfig that is not an administrator's: a binding of RBAC for a group that only its certificate has. So it may
+ * exactly what it was made for, also beside others of the same name, and `kubectl get rolebindings` shows it.
+ */
+export function createAccessRights(client: Client): AccessRights {
+  const isThere = async (resource: ResourceRef, name: string, namespace?: string): Promise<boolean> =>
+    await client.get(resource, name, namespace === undefined ? {} : { namespace }).then(
+      () => true,
+      (error: unknown) => {
+        if (isApiError(error, 'NotFound')) return false;
+        throw error;
+      },
+    );
+
+  /** A Role of the namespace counts before a ClusterRole of the same name. */
+  async function kindOf({ role, namespace }: AccessScope): Promise<'Role' | 'ClusterRole' | undefined> {
+    if (namespace !== undefined && (await isThere(ROLES, role, namespace))) return 'Role';
+    return (await isThere(CLUSTER_ROLES, role)) ? 'ClusterRole' : undefined;
+  }
+
+  return {
+    async check(scope) {
+      const { role, namespace } = scope;
+      const wrong = (message: string): Fault => new Fault('CLUSTER_REQUEST', message, 'never');
+      if (namespace !== undefined && !(await isThere(NAMESPACES, namespace)))
+        throw wrong(`there is no namespace '${namespace}'; 'kubectl create namespace ${namespace}' makes it`);
+      if ((await kindOf(scope)) === undefined)
+        throw wrong(`there is no role '${role}'; those of every cluster are view, edit and admin`);
+    },
+    async grant(scope, group) {
+      const { role: name, namespace } = scope;
+      const binding: RoleBinding = {
+        apiVersion: `${RBAC}/v1`,
+        kind: namespace === undefined ? 'ClusterRoleBinding' : 'RoleBinding',
+        metadata: { name: bindingOf(group), ...(namespace === undefined ? {} : { namespace }) },
+        subjects: [{ kind: 'Group', apiGroup: RBAC, name: group }],
+        roleRef: { apiGroup: RBAC, kind: (await kindOf(scope)) ?? 'ClusterRole', name },
+      };
+      await client.create(namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS, binding);
+    },
+    async revoke(withdrawn) {
+      for (const { scope, group } of withdrawn) {
+        if (scope === undefined || group === undefined) continue;
+        const { namespace } = scope;
+        const at = namespace === undefined ? {} : { namespace };
+        const resource = namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS;
+        await client.delete(resource, bindingOf(group), at).catch((error: unknown) => {
+          if (!isApiError(error, 'NotFound')) throw error;
+        });
+      }
+    },
+  };
+}
+
+/** `access:jane:3f9a21bc` is bound by `access-jane-3f9a21bc`. */
+const bindingOf = (group: string): string =>
+  `access-${group
+    .slice(ACCESS_GROUP.length)
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9.-]/g, '-')}`;

@@ -1,0 +1,68 @@
+/**
+ * Serves clients of the peer links that use the store directly, past the Kubernetes API: raw transactions and linearizable
+ * reads. This is for tools and benchmarks; an administrator decides who gets a certificate for it (POST
+ * /cluster/v1/client-certificate).
+ */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { TransactionResult } from '#src/base/store/command.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
+import { checkTransactions } from '#src/consensus/store/codec.ts';
+import type { Wire } from '#src/consensus/wire/wire.ts';
+
+export const CLIENT_PROPOSE = 'client.propose';
+export const CLIENT_GET = 'client.get';
+
+const DEADLINE_MS = 5000;
+/** Operations in one proposal. Every node applies them in one go, and the smallest take five bytes. */
+export const CLIENT_OPERATIONS_MAX = 10_000;
+
+/** A proposal: `[count, bytes]`, as store/codec's `encodeTransactions` makes them. */
+export type ClientProposal = [number, Uint8Array];
+/** The answer, for each transaction: `[revisions, deleted]`, or what failed. */
+export type ClientResult = [number[], number[]] | Extract<TransactionResult, { ok: false }>;
+/** A read: the key, or `[key, 'local']` for what this node has. The answer: `[modRevision, bytes]`, or null when there is none. */
+export type ClientValue = [number, Uint8Array] | null;
+
+export function openClientDoor(wire: Wire, replica: Replica): void {
+  wire.onClientRequest(CLIENT_PROPOSE, (client, payload) => {
+    const [count, body] = checkedProposal(client, payload);
+    return replica.writes.proposeEncoded(body, count, { deadlineMs: DEADLINE_MS }).then(answerOf);
+  });
+  wire.onClientRequest(CLIENT_GET, async (client, what): Promise<ClientValue> => {
+    const [key, local] = Array.isArray(what) ? (what as unknown[]) : [what, undefined];
+    if (typeof key !== 'string') throw malformed(client, 'a read names no key');
+    const type = local === 'local' ? 'any' : 'linearizable';
+    const view = await replica.reads.confirm({ type }, { deadlineMs: DEADLINE_MS });
+    const value = view.get(key);
+    return value === undefined ? null : [value.modRevision, value.bytes];
+  });
+}
+
+function answerOf(results: TransactionResult[]): ClientResult[] {
+  return results.map((result) => (result.ok ? [result.revisions, result.deleted] : result));
+}
+
+/** A command that cannot be decoded would stop every replica that applies it, so it is decoded here first. */
+function checkedProposal(client: string, payload: unknown): ClientProposal {
+  const [count, bytes] = Array.isArray(payload) ? (payload as unknown[]) : [];
+  if (typeof count !== 'number' || !Number.isSafeInteger(count) || count < 1 || !(bytes instanceof Uint8Array))
+    throw malformed(client, 'a proposal is no [count, bytes]');
+  // Copied, small ones into Node's pool: a view of the received frame is gone after this call.
+  const body = Buffer.from(bytes);
+  let operations: number;
+  try {
+    operations = checkTransactions(body, count);
+  } catch (error) {
+    throw malformed(client, messageOf(error));
+  }
+  if (operations > CLIENT_OPERATIONS_MAX)
+    throw malformed(
+      client,
+      `${operations} operations in one proposal, the limit is ${CLIENT_OPERATIONS_MAX}; split it`,
+    );
+  return [count, body];
+}
+
+function malformed(client: string, why: string): Fault {
+  return new Fault('CLIENT_MALFORMED', `client ${client}: ${why}`, 'never');
+}

@@ -1,0 +1,35 @@
+/** Logs when the clock of this node is wrong, and when it is right again. Nothing else depends on it. */
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { aheadOfMost, clockAlarm } from '#src/cluster/findings.ts';
+
+const CLOCK_LOOK_MS = 10_000;
+
+/** The time by which this node's clock is ahead of most others, as its links measure it; undefined: no other node was heard. */
+export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
+  aheadOfMost(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
+
+export interface ClockWatch {
+  start(): void;
+  stop(): void;
+}
+
+export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: Clock; log: Log }): ClockWatch {
+  const { wire, clock } = options;
+  const log = options.log.scope('clock');
+  let isTold = false;
+
+  function look(): void {
+    const alarm = clockAlarm(clockAheadMs(wire));
+    if (alarm !== undefined && !isTold) log.warn(alarm);
+    if (alarm === undefined && isTold) log.info('the clock of this node agrees with the others again');
+    isTold = alarm !== undefined;
+  }
+
+  const loop = createLoop({ clock, look, pauseMs: CLOCK_LOOK_MS });
+  return {
+    start: () => loop.start(),
+    stop: () => loop.stop(),
+  };
+}

@@ -1,0 +1,48 @@
+/**
+ * Notices that the disk of this node's data is full before the log stands still: for minutes or hours the log goes on in files that it
+ * has made ready. Such a voter is none to rely on, and should not lead.
+ */
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+
+/** The next file of the log (`segmentBytesDefault` in src/consensus/wal/wal.ts). */
+const NEEDED_BYTES = 16 * 1024 * 1024;
+const ROOM_LOOK_MS = 5000;
+const MB = 1_000_000;
+
+export interface DiskRoom {
+  start(): void;
+  stop(): void;
+  /** The alarm while the disk is full. */
+  alarm(): string | undefined;
+}
+
+export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: Clock; log: Log }): DiskRoom {
+  const { disk, clock } = options;
+  const log = options.log.scope('disk');
+  let alarm: string | undefined;
+
+  async function look(): Promise<void> {
+    // The next write has a better message than a question for the room that fails.
+    const free = await disk.freeBytes().catch(() => Infinity);
+    const now = fullDisk(free);
+    if (now !== undefined && alarm === undefined) log.warn(now);
+    if (now === undefined && alarm !== undefined) log.info('the disk of the data has room again');
+    alarm = now;
+  }
+
+  const loop = createLoop({ clock, look, pauseMs: ROOM_LOOK_MS });
+  return {
+    start: () => loop.start(0),
+    stop: () => loop.stop(),
+    alarm: () => alarm,
+  };
+}
+
+/** The alarm for so much room; undefined: there is enough. */
+export function fullDisk(freeBytes: number): string | undefined {
+  if (freeBytes >= NEEDED_BYTES) return undefined;
+  const left = `${Math.floor(freeBytes / MB)} MB are free on the disk of the data`;
+  return `DISK_FULL: ${left}; this node goes on only until its log needs another file, and does not lead while others can: free some space`;
+}

@@ -1,0 +1,37 @@
+/**
+ * The end of a node, step by step. Each step has a bound, so that one that hangs (a disk, a program of the machine) costs its own time
+ * only; at level `debug` the log says how long each took.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+
+/**
+ * The time of a step that names no other. All steps of a node together stay below the time after which its process ends without
+ * them (`STOP_DEADLINE_MS` in src/host/running.ts).
+ */
+const STEP_MS = 1500;
+/** Requests that wait for a leader do not hold up the end for longer. */
+export const SETTLE_API_MS = 500;
+/** The log hands leadership over before, and waits for the disk. */
+export const CLOSE_LOG_MS = 5000;
+/** The API lets requests end that are under way. */
+export const CLOSE_API_MS = 2500;
+/** When the machine goes down; what ends the Pods has bounds of its own below this. */
+export const END_PODS_MS = 61_000;
+
+/** Does one step. A step that fails or takes too long never keeps the others from being done. */
+export type EndStep = (what: string, end: () => Promise<void>, withinMs?: number) => Promise<void>;
+
+export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
+  return async (what, end, withinMs = STEP_MS) => {
+    const beganMs = clock.monotonicMs();
+    const late = Promise.withResolvers<'late'>();
+    const timer = clock.after(withinMs, () => late.resolve('late'));
+    const done = end().catch((error: unknown) => log.warn(`could not ${what}`, { error: messageOf(error) }));
+    const outcome = await Promise.race([done, late.promise]);
+    timer.cancel();
+    const tookMs = Math.round(clock.monotonicMs() - beganMs);
+    if (outcome === 'late') log.warn(`could not ${what} in time; this node ends without it`, { tookMs });
+    else log.debug(`the end of this node: ${what}`, { tookMs });
+  };
+}

@@ -1,0 +1,143 @@
+/**
+ * Says how old the state of other clusters is while a federation cannot decide: a condition of each binding of an object that was written
+ * here, which `kontiki why` reads, and an Event of the object. Without a majority nothing else would change, so it would look as if all were
+ * well elsewhere.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { type ConditionLike, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { BINDING_CURRENT } from '#src/api/well-known.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop, type Loop } from '#src/base/loop.ts';
+import type { Client } from '#src/client/client.ts';
+import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from '#src/client/event-recorder.ts';
+import type { Federation, FederationWork } from '#src/federation/federation.ts';
+
+const LOOK_MS = 5_000;
+/** Longer than elections of a federation over continents. */
+const OLD_MS = 30_000;
+/** Bindings that are written in one look; the others follow in the next ones. */
+const WRITES_MAX = 100;
+const BINDINGS = ['resourcebindings', 'clusterresourcebindings'].map((resource): ResourceRef => ({
+  group: 'work.karmada.io',
+  version: 'v1alpha2',
+  resource,
+}));
+
+interface Binding extends KubeObject {
+  spec: { resource: { apiVersion: string; kind: string; namespace?: string; name: string; uid?: string } };
+  status?: { conditions?: ConditionLike[] };
+}
+
+/**
+ * Says how old the state of other clusters is while a federation cannot decide: a condition of each binding of an object that was written
+ * here, which `kontiki why` reads, and an Event of the object. Without a majority nothing else would change, so it would look as if all were
+ * well elsewhere.
+ */
+export interface AgeOptions extends Omit<EventRecorderSetup, 'component'> {
+  client: Client;
+  term: () => number | undefined;
+}
+
+export const tellAge =
+  (options: AgeOptions): FederationWork =>
+  (federation) => {
+    const age = new Age(options, federation);
+    return () => age.stop();
+  };
+
+class Age {
+  readonly #options: AgeOptions;
+  readonly #federation: Federation;
+  readonly #recorder: EventRecorder;
+  readonly #beganMs: number;
+  readonly #loop: Loop;
+  /** An earlier leader may have left conditions. */
+  #mayBeTold = true;
+
+  constructor(options: AgeOptions, federation: Federation) {
+    this.#options = options;
+    this.#federation = federation;
+    this.#recorder = createEventRecorder({ ...options, component: 'federation' });
+    this.#beganMs = options.clock.monotonicMs();
+    this.#loop = createLoop({
+      ...{ clock: options.clock, look: () => this.#look(), pauseMs: LOOK_MS },
+      failed: (error) =>
+        options.log.debug('the age of what other clusters have told is not shown yet', { why: messageOf(error) }),
+      log: options.log,
+      problem: {
+        part: 'federation',
+        effect: 'Objects do not show that reports of other clusters are stale.',
+        needsLeader: true,
+      },
+    });
+    this.#loop.start();
+  }
+
+  stop(): void {
+    this.#loop.stop();
+    this.#recorder.stop();
+  }
+
+  async #look(): Promise<void> {
+    const { clock } = this.#options;
+    const ageMs = this.#federation.reader.ageMs() ?? clock.monotonicMs() - this.#beganMs;
+    if (ageMs > OLD_MS) await this.#tell(clock.wallMs() - ageMs);
+    else if (this.#mayBeTold) this.#mayBeTold = await this.#tell(undefined);
+  }
+
+  /** `sinceMs`: the state is of that time; undefined: it is current. Returns true if some bindings still have to be written. */
+  async #tell(sinceMs: number | undefined): Promise<boolean> {
+    const term = this.#options.term();
+    if (term === undefined) return true;
+    const { client } = this.#options;
+    let left = WRITES_MAX;
+    for (const resource of BINDINGS) {
+      const isServed = client
+        .kinds()
+        .some((kind) => kind.group === resource.group && kind.resource === resource.resource);
+      if (!isServed) return true;
+      for (const binding of (await client.list<Binding>(resource)).items) {
+        const isTold = findCondition(binding.status?.conditions, BINDING_CURRENT) !== undefined;
+        if (isTold === (sinceMs !== undefined)) continue;
+        if (left === 0) return true;
+        left -= 1;
+        await this.#write(resource, binding, { sinceMs, term });
+      }
+    }
+    if (sinceMs !== undefined) this.#mayBeTold = true;
+    return sinceMs !== undefined;
+  }
+
+  async #write(
+    resource: ResourceRef,
+    binding: Binding,
+    { sinceMs, term }: { sinceMs: number | undefined; term: number },
+  ): Promise<void> {
+    const others = (binding.status?.conditions ?? []).filter(({ type }) => type !== BINDING_CURRENT);
+    const since = sinceMs === undefined ? '' : formatTime(sinceMs);
+    const message = `no majority of the clusters has answered since ${since}: nothing is placed anew, and what other clusters have told is of that time`;
+    const condition = {
+      type: BINDING_CURRENT,
+      status: 'False',
+      reason: 'NoMajority',
+      message,
+      lastTransitionTime: since,
+    };
+    const conditions = sinceMs === undefined ? others : [...others, condition];
+    try {
+      const changed = { ...binding, status: { ...binding.status, conditions } } as KubeObject;
+      await this.#options.client.update(resource, changed, { subresource: 'status', term });
+    } catch (error) {
+      if (isApiError(error, 'Conflict') || isApiError(error, 'NotFound')) return; // The next look finds it as it is then.
+      throw error;
+    }
+    const { apiVersion, kind, ...metadata } = binding.spec.resource;
+    this.#recorder.record(
+      { apiVersion, kind, metadata },
+      sinceMs === undefined
+        ? { type: 'Normal', reason: 'StatusCurrent', message: 'a majority of the clusters answers again' }
+        : { type: 'Warning', reason: 'StatusNotCurrent', message },
+    );
+  }
+}

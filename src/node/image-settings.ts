@@ -1,0 +1,32 @@
+/** The settings `images`: whose login has to be good for images that are on this node already. Pure. */
+import { readImageReference } from '#src/base/image-reference.ts';
+import type { ImageVerification } from '#src/base/ports/runtime.ts';
+import { wrongImageName } from '#src/kubelet/image-name.ts';
+
+const POLICIES = ['NeverVerifyPreloadedImages', 'NeverVerify', 'NeverVerifyAllowlistedImages', 'AlwaysVerify'] as const;
+const ENTRIES = 'a list of images without tag, or with /* at the end: registry.example.com/team/*';
+
+const isEntry = (value: unknown): boolean =>
+  typeof value === 'string' &&
+  wrongImageName(value.replace(/\/\*$/, '/x')) === undefined &&
+  readImageReference(value).version === '';
+
+/** `fail` says what is wrong with which setting. */
+export function imageVerificationOf(
+  input: unknown,
+  fail: (field: string, value: unknown, want: string) => never,
+): ImageVerification {
+  if (typeof input !== 'object' || input === null || Array.isArray(input)) return fail('images', input, 'a mapping');
+  const { verification = POLICIES[0], allowlist, ...others } = input as Record<string, unknown>;
+  for (const [name, value] of Object.entries(others))
+    fail(`images.${name}`, value, 'left out; known settings here: verification, allowlist');
+  const policy = POLICIES.find((one) => one === verification);
+  if (policy === undefined) return fail('images.verification', verification, `one of ${POLICIES.join(', ')}`);
+  if (allowlist === undefined) return { policy };
+  if (!Array.isArray(allowlist)) return fail('images.allowlist', allowlist, ENTRIES);
+  const wrong = allowlist.findIndex((value) => !isEntry(value));
+  if (wrong >= 0) return fail(`images.allowlist[${wrong}]`, allowlist[wrong], ENTRIES);
+  if (policy !== 'NeverVerifyAllowlistedImages')
+    return fail('images.allowlist', allowlist, 'beside images.verification: NeverVerifyAllowlistedImages');
+  return { policy, allowlist: allowlist as string[] };
+}

@@ -1,0 +1,76 @@
+/** The settings `ingress`: how this node takes traffic from outside. Pure. */
+import { parseCidr } from '#src/api/cidr.ts';
+import type { IngressSettings } from '#src/network/ingress/messages.ts';
+
+export type Fail = (field: string, value: unknown, want: string) => never;
+
+const RANGES = 'a list of addresses and ranges of balancers, such as 192.0.2.10 or 192.0.2.64/28';
+
+const YEAR_SECONDS = 31_536_000;
+/** Each worker keeps one core busy at most. */
+const WORKERS_MAX = 64;
+
+/** An address alone is a range, too. */
+const rangeOf = (value: unknown): string | undefined => {
+  if (typeof value !== 'string') return undefined;
+  const range = value.includes('/') ? value : `${value}/${value.includes(':') ? 128 : 32}`;
+  return parseCidr(range) === undefined ? undefined : range;
+};
+
+/** `fail` says what is wrong with which setting. */
+export function ingressOf(
+  input: unknown,
+  fail: (field: string, value: unknown, want: string) => never,
+): IngressSettings {
+  if (typeof input !== 'object' || input === null || Array.isArray(input)) return fail('ingress', input, 'a mapping');
+  const { proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport, ...others } = input as Record<
+    string,
+    unknown
+  >;
+  for (const [name, value] of Object.entries(others))
+    fail(
+      `ingress.${name}`,
+      value,
+      'left out; known settings here: proxyProtocolFrom, forwardedFrom, workers, defaultCertificate, strictTransport',
+    );
+  const isCount = Number.isInteger(workers) && Number(workers) >= 1 && Number(workers) <= WORKERS_MAX;
+  if (workers !== undefined && !isCount) fail('ingress.workers', workers, `a whole number from 1 to ${WORKERS_MAX}`);
+  const rangesOf = (name: string, given: unknown): string[] => {
+    if (!Array.isArray(given)) return fail(`ingress.${name}`, given, RANGES);
+    return given.map((value, i) => rangeOf(value) ?? fail(`ingress.${name}[${i}]`, value, RANGES));
+  };
+  return {
+    ...(workers === undefined ? {} : { workers: Number(workers) }),
+    ...(defaultCertificate === undefined ? {} : { defaultCertificate: secretOf(defaultCertificate, fail) }),
+    ...(strictTransport === undefined ? {} : { strictTransport: strictTransportOf(strictTransport, fail) }),
+    ...(proxyProtocolFrom === undefined ? {} : { proxyProtocolFrom: rangesOf('proxyProtocolFrom', proxyProtocolFrom) }),
+    ...(forwardedFrom === undefined ? {} : { forwardedFrom: rangesOf('forwardedFrom', forwardedFrom) }),
+  };
+}
+
+type FailWith = (field: string, value: unknown, want: string) => never;
+
+const secretOf = (value: unknown, fail: FailWith): string =>
+  typeof value === 'string' && /^[a-z0-9-]+\/[a-z0-9.-]+$/.test(value)
+    ? value
+    : fail('ingress.defaultCertificate', value, 'NAMESPACE/NAME of a Secret');
+
+/** Returns the value of the header; '' sends none. */
+function strictTransportOf(value: unknown, fail: FailWith): string {
+  const want = 'false, or a mapping with maxAgeSeconds, includeSubDomains and preload';
+  if (value === false) return '';
+  if (typeof value !== 'object' || value === null) return fail('ingress.strictTransport', value, want);
+  const {
+    maxAgeSeconds = YEAR_SECONDS,
+    includeSubDomains = true,
+    preload = false,
+    ...others
+  } = value as Record<string, unknown>;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) return fail(`ingress.strictTransport.${unknown}`, others[unknown], 'left out');
+  if (!Number.isInteger(maxAgeSeconds) || Number(maxAgeSeconds) < 0)
+    return fail('ingress.strictTransport.maxAgeSeconds', maxAgeSeconds, 'a whole number of seconds');
+  for (const [name, flag] of Object.entries({ includeSubDomains, preload }))
+    if (typeof flag !== 'boolean') fail(`ingress.strictTransport.${name}`, flag, 'true or false');
+  return `max-age=${String(maxAgeSeconds)}${includeSubDomains === true ? '; includeSubDomains' : ''}${preload === true ? '; preload' : ''}`;
+}

@@ -1,0 +1,42 @@
+/** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
+import { type Mode, MODES, type PodSecuritySettings, type Policy } from '#src/api/pod-security.ts';
+import { isLevel, isVersion, LEVELS, POD_SECURITY_DEFAULTS } from '#src/server/registry/admission/pod-security.ts';
+import type { Fail } from './ingress-settings.ts';
+
+const EXEMPTIONS = ['usernames', 'runtimeClasses', 'namespaces'] as const;
+
+/** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
+export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
+  const fields = (value: unknown, field: string, names: readonly string[]): Record<string, unknown> => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');
+    const given = value as Record<string, unknown>;
+    const unknown = Object.keys(given).find((name) => !names.includes(name));
+    return unknown === undefined
+      ? given
+      : fail(`${field}.${unknown}`, given[unknown], `left out; known here: ${names.join(', ')}`);
+  };
+  const given = fields(input, 'podSecurity', ['defaults', 'exemptions']);
+  const names = MODES.flatMap((mode) => [mode, `${mode}-version`]);
+  const defaults = fields(given['defaults'] ?? {}, 'podSecurity.defaults', names);
+  const policyOf = (mode: Mode): Policy => {
+    const usual = POD_SECURITY_DEFAULTS.defaults[mode];
+    const { [mode]: level = usual.level, [`${mode}-version`]: version = usual.version } = defaults;
+    if (!isLevel(level)) return fail(`podSecurity.defaults.${mode}`, level, `one of ${LEVELS.join(', ')}`);
+    if (!isVersion(version)) return fail(`podSecurity.defaults.${mode}-version`, version, 'latest, or v1.36');
+    return { level, version };
+  };
+  const exemptions = fields(given['exemptions'] ?? {}, 'podSecurity.exemptions', EXEMPTIONS);
+  const listOf = (name: (typeof EXEMPTIONS)[number]): string[] => {
+    const list: unknown = exemptions[name] ?? [];
+    const isList = Array.isArray(list) && list.every((one) => typeof one === 'string' && one !== '');
+    return isList ? (list as string[]) : fail(`podSecurity.exemptions.${name}`, list, 'a list of names');
+  };
+  return {
+    defaults: { enforce: policyOf('enforce'), audit: policyOf('audit'), warn: policyOf('warn') },
+    exemptions: {
+      usernames: listOf('usernames'),
+      runtimeClasses: listOf('runtimeClasses'),
+      namespaces: listOf('namespaces'),
+    },
+  };
+}

@@ -1,0 +1,34 @@
+/** Ranges of a cluster that would take addresses from each other, or from the machine's own network. Pure. */
+import { overlaps, parseRange } from '#src/cluster/admission.ts';
+
+export interface ClusterRanges {
+  pods: string;
+  services: string;
+}
+
+const FREE = 'such as 10.64.0.0/16 and 10.65.0.0/16';
+const REACHED = 'other machines there would not be reached';
+
+/**
+ * Conflicts between address ranges, each in a sentence with the settings and the fix. `subnets`: those of this machine, each
+ * written with its own address. `wrong` ranges cannot work; `doubtful` ones do as long as no other machine uses the addresses.
+ */
+export function rangeConflicts(
+  { pods, services }: ClusterRanges,
+  subnets: readonly string[],
+): { wrong: string[]; doubtful: string[] } {
+  const [wrong, doubtful]: [string[], string[]] = [[], []];
+  if (overlaps(parseRange(pods), parseRange(services)))
+    wrong.push(
+      `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that lie apart, ${FREE}`,
+    );
+  for (const [name, range] of Object.entries({ pods, services }))
+    for (const subnet of subnets) {
+      if (!overlaps(parseRange(range), parseRange(subnet))) continue;
+      const isOwn = overlaps(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
+      (isOwn ? wrong : doubtful).push(
+        `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose a range that nobody uses`,
+      );
+    }
+  return { wrong, doubtful };
+}

@@ -1,0 +1,50 @@
+/** The resolvers for names outside of the cluster: those of the node's settings, and without any those of the host's resolv.conf. */
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { DatagramTarget } from '#src/base/ports/datagrams.ts';
+import type { DnsSurroundings } from '#src/network/dns/respond.ts';
+
+export interface DnsSettings {
+  /** Resolvers for names outside of the cluster, as ADDRESS or ADDRESS:PORT; absent: those of the host. */
+  upstream?: string[];
+  /** The same for domains of their own. */
+  stubDomains: Record<string, string[]>;
+}
+
+const PORT = 53;
+/** A machine that moves to another network has other resolvers. */
+const LOOK_AGAIN_MS = 5000;
+
+/** A router that announces itself is known by its device, too: `fe80::1%eth0`. */
+const isServer6 = (text: string): boolean => isIpv6(text.replace(/^(fe[89ab][\da-f]:.*)%[\w.-]{1,15}$/i, '$1'));
+
+/** `10.0.0.2`, `10.0.0.2:5353`, `fd00::2`, `[fd00::2]:5353`; undefined for anything else. */
+export function serverAt(text: string): DatagramTarget | undefined {
+  if (isIpv4(text) || isServer6(text)) return { host: text, port: PORT };
+  const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const port = Number(digits);
+  const isAddress = six === undefined ? isIpv4(four ?? '') : isServer6(six);
+  return isAddress && port > 0 && port < 65_536 ? { host: six ?? four ?? '', port } : undefined;
+}
+
+const serversOf = (texts: readonly string[]): DatagramTarget[] => texts.flatMap((text) => serverAt(text) ?? []);
+
+export function createSurroundings(options: {
+  clock: Clock;
+  settings: DnsSettings;
+  resolvers: (() => { nameservers: string[]; searches: string[] }) | undefined;
+}): () => DnsSurroundings {
+  const { clock, settings, resolvers } = options;
+  const stubDomains = Object.fromEntries(
+    Object.entries(settings.stubDomains).map(([domain, servers]) => [domain, serversOf(servers)]),
+  );
+  let known: DnsSurroundings | undefined;
+  let lookedAtMs = 0;
+  return () => {
+    if (known !== undefined && clock.monotonicMs() - lookedAtMs < LOOK_AGAIN_MS) return known;
+    lookedAtMs = clock.monotonicMs();
+    const host = resolvers?.() ?? { nameservers: [], searches: [] };
+    known = { servers: serversOf(settings.upstream ?? host.nameservers), stubDomains, searches: host.searches };
+    return known;
+  };
+}

@@ -1,0 +1,57 @@
+/**
+ * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
+ *   GET  secrets       a SealingReport
+ *   POST secrets       a SealingOrder; a resource is named as for kubectl
+ *   GET  secrets/key   the key that opens backups
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { Route } from '#src/server/apiserver/route.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import type { SealingOrder } from '#src/server/registry/sealing/orders.ts';
+import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
+import { clusterRoute, jsonOf } from './cluster-route.ts';
+
+const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
+
+/**
+ * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
+ *   GET  secrets       a SealingReport
+ *   POST secrets       a SealingOrder; a resource is named as for kubectl
+ *   GET  secrets/key   the key that opens backups
+ */
+export function createSecretsRoutes(options: {
+  sealing: Pick<Sealing, 'orders'>;
+  kinds: Registry['kinds'];
+  clusterId: string;
+  /** The key that opens a backup of now, in hex. */
+  clusterKey: () => string;
+}): Route[] {
+  const { sealing, kinds, clusterId, clusterKey } = options;
+  return [
+    clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
+    clusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
+    clusterRoute('POST secrets', 'administrator', async ({ request }) => ({
+      message: await sealing.orders.give(orderOf(await jsonOf(request), kinds)),
+    })),
+  ];
+}
+
+/** Faults: CLUSTER_REQUEST. */
+function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
+  const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
+  if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')
+    throw new Fault('CLUSTER_REQUEST', `action must be one of ${ACTIONS.join(', ')}, and name a text`, 'never');
+  if (action === 'remove') return { action, object: name };
+  if (action !== 'include' && action !== 'exclude') return { action } as SealingOrder;
+  const wanted = name.toLowerCase();
+  const kind = kinds
+    .all()
+    .find(({ resource, group, shortNames, singular }) =>
+      [resource, `${resource}.${group}`, singular, ...shortNames].includes(wanted),
+    );
+  if (kind === undefined) {
+    const message = `'${name.slice(0, 100)}' is no resource of this cluster; name it as for kubectl: secrets, configmaps, widgets.example.com`;
+    throw new Fault('CLUSTER_REQUEST', message, 'never');
+  }
+  return { action, resource: kind.storagePrefix.slice(0, -1) };
+}

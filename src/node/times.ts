@@ -1,0 +1,60 @@
+/** The times of a node: their defaults, and which go together. */
+import { FEDERATION_TIMES, type FederationTimes } from '#src/federation/settings.ts';
+import { fail, integer, known, record } from './setting-values.ts';
+
+export interface NodeTimes extends FederationTimes {
+  heartbeatMs: number;
+  electionMinMs: number;
+  electionMaxMs: number;
+  /** The interval at which a node renews its Lease (Kubernetes: 10 s). */
+  leaseRenewMs: number;
+  /** Silence before a node counts as Unknown (Kubernetes: 40 s). */
+  nodeGraceMs: number;
+  /** Further silence before its Pods are evicted (Kubernetes: 300 s). */
+  podEvictionMs: number;
+  /** Silence of a voter before a standby takes its place. */
+  voterReplaceMs: number;
+  /** The time that members whose last write is torn after a power cut wait for a voter that may have it whole. */
+  powerCutWaitMs: number;
+  /** The time that a request waits for the election of a leader before it is refused. */
+  leaderWaitMs: number;
+}
+
+export const KUBERNETES_TIMES: NodeTimes = {
+  heartbeatMs: 50,
+  electionMinMs: 300,
+  electionMaxMs: 600,
+  leaseRenewMs: 10_000,
+  nodeGraceMs: 40_000,
+  podEvictionMs: 300_000,
+  voterReplaceMs: 30_000,
+  powerCutWaitMs: 30_000,
+  leaderWaitMs: 5000,
+  ...FEDERATION_TIMES,
+};
+
+/** Times as given, the rest as Kubernetes has them. Faults: CONFIG_INVALID. */
+export function parseTimes(input: unknown): NodeTimes {
+  const given = record(input ?? {}, 'times');
+  known(given, 'times', Object.keys(KUBERNETES_TIMES));
+  const times = { ...KUBERNETES_TIMES };
+  for (const name of Object.keys(times) as (keyof NodeTimes)[]) {
+    if (given[name] !== undefined) times[name] = integer(given[name], `times.${name}`, 10, 3_600_000);
+  }
+  /** Of two that do not go together the one that was given is wrong, and not a default that nobody wrote. */
+  const requireTimes = (long: keyof NodeTimes, short: keyof NodeTimes, factor: number, many: string): void => {
+    if (times[long] >= factor * times[short]) return;
+    if (given[long] === undefined && given[short] !== undefined)
+      fail(`times.${short}`, times[short], `at most ${Math.floor(times[long] / factor)}, or ${long} longer: ${many}`);
+    fail(`times.${long}`, times[long], `at least ${many} (${factor * times[short]})`);
+  };
+  requireTimes('electionMinMs', 'heartbeatMs', 3, 'three heartbeats');
+  if (times.electionMaxMs <= times.electionMinMs) {
+    if (given['electionMaxMs'] === undefined)
+      fail('times.electionMinMs', times.electionMinMs, `below electionMaxMs (${times.electionMaxMs})`);
+    fail('times.electionMaxMs', times.electionMaxMs, `above electionMinMs (${times.electionMinMs})`);
+  }
+  requireTimes('federationElectionMs', 'federationHeartbeatMs', 5, 'five heartbeats');
+  requireTimes('nodeGraceMs', 'leaseRenewMs', 2, 'twice leaseRenewMs');
+  return times;
+}

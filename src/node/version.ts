@@ -1,0 +1,29 @@
+/** The version of this program, and the Kubernetes version whose API it serves. */
+import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
+
+/** The version of the release, as in package.json. */
+export const VERSION = '0.2.0';
+const KUBERNETES = { major: '1', minor: '36', patch: '0' };
+/** The number of digits that git shows of a commit. */
+const SHORT_DIGITS = 7;
+
+const shortOf = (commit: string | undefined): string[] => (commit === undefined ? [] : [commit.slice(0, SHORT_DIGITS)]);
+
+/** `0.2.0+abc1234`; without a commit, where nothing tells which one it is, `0.2.0`. */
+export const versionOf = (commit?: string): string => [VERSION, ...shortOf(commit)].join('+');
+
+/** Clients read `gitVersion` as a semantic version, which has one `+` (semver.org §10): `v1.36.0+kontiki.0.2.0.abc1234`. */
+export function versionInfo(commit?: string): VersionInfo {
+  const build = ['kontiki', VERSION, ...shortOf(commit)].join('.');
+  return {
+    major: KUBERNETES.major,
+    minor: KUBERNETES.minor,
+    gitVersion: `v${KUBERNETES.major}.${KUBERNETES.minor}.${KUBERNETES.patch}+${build}`,
+    gitCommit: commit ?? '',
+    gitTreeState: 'clean',
+    buildDate: '1970-01-01T00:00:00Z',
+    goVersion: 'none',
+    compiler: 'none',
+    platform: 'linux/amd64',
+  };
+}

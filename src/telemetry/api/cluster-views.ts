@@ -1,0 +1,142 @@
+/** The targets, rules and alerts of the whole cluster. Each node knows its own targets; the leader's node evaluates the rules. */
+import type { Answers } from '#src/telemetry/telemetry.ts';
+import type { Metadata } from '../scrape/exposition.ts';
+import { compileMatchers, type Labels } from '../series/series.ts';
+import { ANSWER_MS_MAX, type Data, limited } from './data.ts';
+import { unpackJson } from './pack.ts';
+import { Params, selectorOf } from './params.ts';
+import type { AlertView, GroupView, TargetsView } from './views.ts';
+
+/** What this node knows, and how it asks the others. */
+export interface ViewSources {
+  askOthers: (question: string, body: unknown, how: { timeoutMs: number }) => Promise<Answers>;
+  targets: () => TargetsView;
+  /** The groups of rules, if this node evaluates them. */
+  groups: () => GroupView[] | undefined;
+  /** What is known of the metrics of this node, by their names. */
+  metadata: () => ReadonlyMap<string, Metadata>;
+  /** The metrics of this node's targets. */
+  targetsMetadata: () => Promise<TargetMetadata[]>;
+}
+
+export type TargetMetadata = Metadata & { target: Labels; metric: string };
+
+export interface ClusterViews {
+  targets(params: Params, namespace: string | undefined): Promise<Data>;
+  rules(params: Params, namespace: string | undefined): Promise<Data>;
+  alerts(namespace: string | undefined): Promise<Data>;
+  metadata(params: Params): Promise<Data>;
+  targetsMetadata(params: Params, namespace: string | undefined): Promise<Data>;
+  pools(namespace: string | undefined): Promise<Data>;
+}
+
+export function createClusterViews(own: ViewSources): ClusterViews {
+  /** Collects the same view from each node. */
+  async function views<T>(question: string, here: T): Promise<{ all: T[]; missing: string[] }> {
+    const { answers, away } = await own.askOthers(question, null, { timeoutMs: ANSWER_MS_MAX });
+    const others = answers.filter(({ answer }) => answer !== undefined).map(({ answer }) => unpackJson(answer) as T);
+    return { all: [here, ...others], missing: away.map(({ node }) => node) };
+  }
+
+  async function targets(params: Params, namespace: string | undefined): Promise<Data> {
+    const { all, missing } = await views('metrics.targets', own.targets());
+    const isOurs = (own: Record<string, string>): boolean => namespace === undefined || own['namespace'] === namespace;
+    const state = params.get('state') ?? 'any';
+    const pool = params.get('scrapePool');
+    const active = all.flatMap((one) => one.activeTargets).filter((one) => isOurs(one.labels));
+    return {
+      data: {
+        activeTargets: state === 'dropped' ? [] : active.filter((one) => !pool || one.scrapePool === pool),
+        droppedTargets:
+          state === 'active'
+            ? []
+            : all.flatMap((one) => one.droppedTargets).filter((one) => isOurs(one.discoveredLabels)),
+      },
+      missing,
+    };
+  }
+
+  async function groups(namespace: string | undefined): Promise<{ found: GroupView[]; missing: string[] }> {
+    const known = own.groups();
+    const { all, missing } = known ? { all: [known], missing: [] } : await views('metrics.groups', known);
+    const found = all.find((one) => one !== undefined && one !== null) ?? [];
+    return { found: namespace === undefined ? found : confined(found, namespace), missing };
+  }
+
+  async function rules(params: Params, namespace: string | undefined): Promise<Data> {
+    const { found, missing } = await groups(namespace);
+    const type = { alert: 'alerting', record: 'recording' }[params.get('type') ?? ''];
+    const wants = (name: string, value: string): boolean => {
+      const asked = params.all(name);
+      return asked.length === 0 || asked.includes(value);
+    };
+    const shown = found
+      .filter(({ name, file }) => wants('rule_group[]', name) && wants('file[]', file))
+      .map((group) => ({
+        ...group,
+        rules: group.rules.filter(
+          (rule) => (type === undefined || rule.type === type) && wants('rule_name[]', rule.name),
+        ),
+      }));
+    return { data: { groups: shown.filter((group) => group.rules.length > 0) }, missing };
+  }
+
+  async function alerts(namespace: string | undefined): Promise<Data> {
+    const { found, missing } = await groups(namespace);
+    const all = found.flatMap((group) => group.rules.flatMap((rule): AlertView[] => rule.alerts ?? []));
+    return { data: { alerts: all }, missing };
+  }
+
+  async function metadata(params: Params): Promise<Data> {
+    const wanted = params.get('metric') || undefined;
+    const [limit, perMetric] = [params.limit() || Infinity, params.limit('limit_per_metric') || Infinity];
+    const { all, missing } = await views('metrics.metadata', [...own.metadata()]);
+    const found = new Map<string, Map<string, Metadata>>();
+    for (const [name, one] of all.flat()) {
+      if (wanted !== undefined && name !== wanted) continue;
+      const known = found.get(name) ?? new Map<string, Metadata>();
+      // Programs may differ in what they say of a metric.
+      if (known.size < perMetric && (found.has(name) || found.size < limit))
+        found.set(name, known.set(JSON.stringify([one.type, one.help, one.unit]), one));
+    }
+    return { data: Object.fromEntries(Array.from(found, ([name, some]) => [name, [...some.values()]])), missing };
+  }
+
+  async function targetsMetadata(params: Params, namespace: string | undefined): Promise<Data> {
+    const metric = params.get('metric') || undefined;
+    const selector = params.get('match_target') || undefined;
+    const fits = compileMatchers(selector === undefined ? [] : selectorOf(selector));
+    const { all, missing } = await views('metrics.targets-metadata', await own.targetsMetadata());
+    const found = all
+      .flat()
+      .filter((one) => metric === undefined || one.metric === metric)
+      .filter(({ target }) => (namespace === undefined || target['namespace'] === namespace) && fits(target))
+      // A question for one metric need not repeat its name.
+      .map(({ metric: name, ...one }) => ({ ...one, ...(metric === undefined && { metric: name }) }));
+    const cut = limited(found, params);
+    return { data: cut.found, warnings: cut.warnings, missing };
+  }
+
+  async function pools(namespace: string | undefined): Promise<Data> {
+    const { data, missing = [] } = await targets(new Params([]), namespace);
+    const { activeTargets } = data as TargetsView;
+    return { data: { scrapePools: [...new Set(activeTargets.map((one) => one.scrapePool))].toSorted() }, missing };
+  }
+
+  return { targets, rules, alerts, metadata, targetsMetadata, pools };
+}
+
+/**
+ * Limits the view of the rules to what a user of one namespace may see.
+ * Keeps the rules of this namespace's objects, and the alerts about the namespace.
+ */
+function confined(groups: readonly GroupView[], namespace: string): GroupView[] {
+  return groups.flatMap((group) => {
+    const isOwn = group.file.startsWith(`${namespace}/`);
+    const rules = group.rules.flatMap((rule) => {
+      const alerts = rule.alerts?.filter(({ labels }) => labels['namespace'] === namespace);
+      return isOwn || (alerts?.length ?? 0) > 0 ? { ...rule, ...(alerts && { alerts }) } : [];
+    });
+    return rules.length === 0 ? [] : { ...group, rules };
+  });
+}

@@ -1,0 +1,60 @@
+/** Finds the Pods that ask for it by annotations: `prometheus.io/scrape: "true"`, with `port`, `path` and `scheme`. Pure. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
+import { hostPort, isPort, type Labels } from './found.ts';
+import { openingsOf } from './meta-labels.ts';
+import { INTERVAL_MS } from './monitors.ts';
+
+const ANNOTATION = 'prometheus.io/';
+
+/** The targets of one Pod. Without a port, each declared one is scraped. */
+export function annotated(pod: Pod): ScrapeTarget[] {
+  const { metadata, status, spec } = pod;
+  const asked = (name: string): string | undefined => metadata.annotations?.[ANNOTATION + name];
+  if (asked('scrape') !== 'true' || status?.phase !== 'Running') return [];
+  // An init container that is no sidecar has ended before the Pod runs.
+  const declared = openingsOf(pod).flatMap(({ container, isInit, port: own }) =>
+    own === undefined || (isInit && container.restartPolicy !== 'Always')
+      ? []
+      : { container: container.name, port: own.containerPort },
+  );
+  const own = asked('port');
+  const port = Number(own);
+  const ports = own === undefined ? declared : [declared.find((one) => one.port === port) ?? { container: '', port }];
+  const path = asked('path') ?? '/metrics';
+  const scheme = asked('scheme') === 'https' ? 'https' : 'http';
+  return ports.flatMap((one) => {
+    if (!isPort(one.port)) return [];
+    const address = hostPort(status.podIP ?? '', one.port);
+    return {
+      pool: 'kubernetes-pods',
+      url: `${scheme}://${address}${path.startsWith('/') ? '' : '/'}${path}`,
+      labels: withoutEmpty({
+        ...{ ...placeLabels(pod, one.container), node: spec?.nodeName ?? '' },
+        job: `${metadata.namespace}/${workloadOf(pod)}`,
+        instance: address,
+        metrics_path: path,
+      }),
+      ...{ intervalMs: INTERVAL_MS, timeoutMs: 10_000, honorLabels: false, honorTimestamps: true },
+      ...{ relabelings: [], limits: SCRAPE_LIMITS },
+    };
+  });
+}
+
+const withoutEmpty = (labels: Labels): Labels =>
+  Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== ''));
+
+/** Finds the Pods that ask for it by annotations: `prometheus.io/scrape: "true"`, with `port`, `path` and `scheme`. Pure. */
+export const placeLabels = ({ metadata }: Pod, container: string): Labels => ({
+  namespace: metadata.namespace ?? '',
+  pod: metadata.name ?? '',
+  container,
+});
+
+/** The name of a Pod's workload. A Deployment's name is that of its ReplicaSet without the hash. */
+function workloadOf({ metadata }: Pod): string {
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller);
+  const hash = metadata.labels?.['pod-template-hash'];
+  if (owner === undefined) return metadata.name ?? '';
+  return hash !== undefined && owner.name.endsWith(`-${hash}`) ? owner.name.slice(0, -hash.length - 1) : owner.name;
+}

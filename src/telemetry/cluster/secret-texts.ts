@@ -1,0 +1,33 @@
+/** Reads the texts in Secrets and ConfigMaps. */
+import { isApiError } from '#src/api/api-error.ts';
+import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
+import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
+import type { Client } from '#src/client/client.ts';
+
+/** The object cannot be read until somebody acts: it is encrypted, and the key is lost. */
+export class Unreadable extends Error {}
+
+/**
+ * Returns the values of one object by their keys; undefined when there is no such object. Faults: ApiError when it cannot be read now;
+ * Unreadable.
+ */
+export type ReadObject = (place: {
+  kind: 'Secret' | 'ConfigMap';
+  namespace: string;
+  name: string;
+}) => Promise<ReadonlyMap<string, string> | undefined>;
+
+export function objectReader(client: Client): ReadObject {
+  return async ({ kind, namespace, name }) => {
+    try {
+      const ref = kind === 'Secret' ? SECRETS : CONFIG_MAPS;
+      const { data = {} } = await client.get<Secret | ConfigMap>(ref, name, { namespace });
+      const textOf = (value: string): string =>
+        kind === 'Secret' ? new TextDecoder().decode(Uint8Array.fromBase64(value)) : value;
+      return new Map(Object.entries(data).map(([key, value]) => [key, textOf(value)]));
+    } catch (error) {
+      if (isApiError(error, 'NotFound')) return undefined;
+      throw isApiError(error, 'InternalError') ? new Unreadable(error.message, { cause: error }) : error;
+    }
+  };
+}

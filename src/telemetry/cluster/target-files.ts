@@ -1,0 +1,65 @@
+/**
+ * The files that ScrapeConfigs name (`fileSDConfigs`). Prometheus' operator puts ConfigMaps and Secrets into Prometheus' container as files; here
+ * a path leads to those of the ScrapeConfig's own namespace:
+ *   /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
+ */
+import { GROUPS_FORM, isTargetGroups, type TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
+import type { ReadTargets, ScrapeConfig } from './scrape-configs.ts';
+import type { ReadObject } from './secret-texts.ts';
+
+const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
+
+/** Reads the objects behind all files at once, so that the targets can be found without waiting. Faults: those of `read`. */
+export async function readTargetFiles(
+  configs: readonly ScrapeConfig[],
+  read: ReadObject,
+  parse: (text: string) => unknown,
+): Promise<ReadTargets> {
+  const objects = new Map<string, ReadonlyMap<string, string> | undefined>();
+  for (const { metadata, spec } of configs)
+    for (const path of (spec?.fileSDConfigs ?? []).flatMap(({ files = [] }) => files)) {
+      const place = placeOf(metadata.namespace ?? '', path);
+      if (place !== undefined && !objects.has(place.id)) objects.set(place.id, await read(place));
+    }
+  return (namespace, path) => {
+    const place = placeOf(namespace, path);
+    if (place === undefined)
+      throw new Error(
+        `files has '${path}'; it must be a key of a ConfigMap or Secret, /etc/prometheus/configmaps/NAME/KEY or /etc/prometheus/secrets/NAME/KEY`,
+      );
+    const { kind, name, key } = place;
+    const entries = [...(objects.get(place.id) ?? [])].filter(([own]) => isMatch(key, own));
+    if (entries.length === 0) throw new Error(`there is no ${kind} ${namespace}/${name} with the key '${key}'`);
+    return entries.flatMap(([own, text]) => groupsIn(text, parse, `the key '${own}' of ${kind} ${namespace}/${name}`));
+  };
+}
+
+function placeOf(
+  namespace: string,
+  path: string,
+): (Parameters<ReadObject>[0] & { key: string; id: string }) | undefined {
+  const [, folder, name, key] = PATH.exec(path) ?? [];
+  if (folder === undefined || name === undefined || key === undefined) return undefined;
+  const kind = folder === 'secrets' ? 'Secret' : 'ConfigMap';
+  return { kind, namespace, name, key, id: `${kind}/${namespace}/${name}` };
+}
+
+/** The last part of a path may have one `*`. */
+function isMatch(pattern: string, key: string): boolean {
+  const [begin = '', ...rest] = pattern.split('*');
+  if (rest.length === 0) return key === pattern;
+  const end = rest.join('*');
+  return key.length >= begin.length + end.length && key.startsWith(begin) && key.endsWith(end);
+}
+
+function groupsIn(text: string, parse: (text: string) => unknown, where: string): readonly TargetGroup[] {
+  let value: unknown;
+  try {
+    value = parse(text);
+  } catch {
+    // What the parser says repeats the text, which may be a secret; Events show this message.
+    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${GROUPS_FORM}`);
+  }
+  if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${GROUPS_FORM}`);
+  return value as TargetGroup[];
+}

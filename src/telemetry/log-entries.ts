@@ -1,0 +1,151 @@
+/** Joins the logs that nodes found into one history: lines, and between them the restarts and Events of that time. Pure. */
+import type { Event } from '#src/api/objects/event.ts';
+import type { FoundSpan } from '#src/telemetry/traces/span.ts';
+import type { LogAnswer, LogFilter, LoggedRun } from './log-questions.ts';
+
+interface Entry {
+  /** The time in RFC 3339, with microseconds. */
+  time: string;
+  namespace: string;
+  pod: string;
+}
+
+export interface LineEntry extends Entry {
+  kind: 'line';
+  node: string;
+  container: string;
+  stream: 'stdout' | 'stderr';
+  text: string;
+}
+
+export interface RestartEntry extends Entry {
+  kind: 'restart';
+  node: string;
+  container: string;
+  /** The number of restarts so far. */
+  restarts: number;
+  text: string;
+}
+
+export interface EventEntry extends Entry {
+  kind: 'event';
+  type: string;
+  reason: string;
+  text: string;
+}
+
+/** A step of a request, between the lines that carry the id of its trace. */
+export interface SpanEntry extends Entry {
+  kind: 'span';
+  service: string;
+  name: string;
+  durationMs: number;
+  isError: boolean;
+  spanId: string;
+  parentId: string;
+  /** The number of spans above this one. */
+  depth: number;
+  attributes: Record<string, unknown>;
+}
+
+export type LogEntry = LineEntry | RestartEntry | EventEntry | SpanEntry;
+
+export interface NodeAnswer {
+  node: string;
+  answer: LogAnswer;
+}
+
+/** Joins spans with the lines that were found by the id of the trace; restarts and Events are left out. */
+export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpan[]): LogEntry[] {
+  const parents = new Map(spans.map(({ spanId, parentId }) => [spanId, parentId]));
+  const depthOf = (id: string): number => {
+    let depth = 0;
+    // A trace that leads back to itself has no root.
+    for (let at = parents.get(id); at !== undefined && parents.has(at) && depth < parents.size; at = parents.get(at))
+      depth += 1;
+    return depth;
+  };
+  const shown = spans.map((span): SpanEntry => {
+    const { namespace, pod, service, name, isError, spanId, parentId, attributes } = span;
+    return {
+      ...{
+        kind: 'span',
+        time: timeOf(span.beganUs),
+        namespace,
+        pod,
+        service,
+        name,
+        isError,
+        spanId,
+        parentId,
+        attributes,
+      },
+      ...{ durationMs: (span.endedUs - span.beganUs) / 1000, depth: depthOf(spanId) },
+    };
+  });
+  const lines = entries.filter(({ kind }) => kind === 'line');
+  return [...shown, ...lines].toSorted((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time)));
+}
+
+export const timeOf = (atUs: number): string =>
+  `${new Date(Math.floor(atUs / 1000)).toISOString().slice(0, -1)}${String(atUs % 1000).padStart(3, '0')}Z`;
+
+export function lineEntries({ node, answer }: NodeAnswer): (LineEntry & { atUs: number })[] {
+  return answer.lines.flatMap(({ run, atUs, isError, text }) => {
+    const at = answer.runs[run];
+    if (at === undefined) return [];
+    const { namespace, pod, container } = at;
+    const stream = isError ? ('stderr' as const) : ('stdout' as const);
+    return [{ kind: 'line' as const, atUs, time: timeOf(atUs), node, namespace, pod, container, stream, text }];
+  });
+}
+
+/** Joins the newest `linesMax` lines with the restarts and Events of their Pods from the first of these lines on. */
+export function mergeLogs(
+  answers: readonly NodeAnswer[],
+  events: readonly Event[],
+  filter: LogFilter & { linesMax: number },
+): { entries: LogEntry[]; isCut: boolean } {
+  const all = answers.flatMap(lineEntries).toSorted((a, b) => a.atUs - b.atUs);
+  const lines = all.slice(-filter.linesMax);
+  const isCut = all.length > lines.length || answers.some(({ answer }) => answer.isCut);
+  const fromUs = isCut ? (lines[0]?.atUs ?? filter.sinceUs) : filter.sinceUs;
+  const isSearch = filter.search !== undefined || filter.regexp !== undefined;
+  const shown = new Set(lines.map(podKey));
+  const runs = answers.flatMap(({ node, answer }) => answer.runs.map((run) => ({ ...run, node })));
+  const known = new Set(runs.map(podKey));
+  const isWanted = (of: { namespace: string; pod: string }, atUs: number): boolean =>
+    atUs >= fromUs && atUs <= filter.untilUs && (isSearch ? shown : known).has(podKey(of));
+  const restarts = runs.flatMap((run) =>
+    run.begunUs !== undefined && isWanted(run, run.begunUs) ? [restartEntry(run, run.begunUs)] : [],
+  );
+  const happened = events.flatMap((event) => {
+    const found = eventEntry(event);
+    return found !== undefined && isWanted(found, found.atUs) ? [found] : [];
+  });
+  const entries = [...restarts, ...happened, ...lines]
+    .toSorted((a, b) => a.atUs - b.atUs)
+    .map(({ atUs: _, ...entry }) => entry);
+  return { entries, isCut };
+}
+
+const podKey = ({ namespace, pod }: { namespace: string; pod: string }): string => `${namespace}/${pod}`;
+
+export function restartEntry(run: LoggedRun & { node: string }, atUs: number): RestartEntry & { atUs: number } {
+  const { node, namespace, pod, container, attempt, why } = run;
+  const text = `${container} restarted${why === undefined ? '' : `; ${why}`}`;
+  return { kind: 'restart', atUs, time: timeOf(atUs), node, namespace, pod, container, restarts: attempt, text };
+}
+
+/** Makes an entry of an Event; the result is undefined when the Event is not about a Pod. */
+export function eventEntry(event: Event): (EventEntry & { atUs: number }) | undefined {
+  const { involvedObject: about, type = 'Normal', reason = '', message = '' } = event;
+  if (about.kind !== 'Pod' || about.name === undefined) return undefined;
+  const last = event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.firstTimestamp;
+  const atUs = Date.parse(last ?? event.metadata.creationTimestamp ?? '') * 1000;
+  if (Number.isNaN(atUs)) return undefined;
+  const count = event.series?.count ?? event.count ?? 1;
+  const text = count > 1 ? `${message} (${count} times)` : message;
+  const namespace = about.namespace ?? event.metadata.namespace ?? '';
+  return { kind: 'event', atUs, time: timeOf(atUs), namespace, pod: about.name, type, reason, text };
+}

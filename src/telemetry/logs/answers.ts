@@ -1,0 +1,75 @@
+/** Answers questions about the history: a search, and the lines that came after it. */
+import {
+  type Cursor,
+  type FollowQuestion,
+  type LogAnswer,
+  type LoggedRun,
+  runFilter,
+  type SearchQuestion,
+} from '#src/telemetry/log-questions.ts';
+import type { FoundLine } from './line.ts';
+import type { History, Run } from './store/history.ts';
+import { matchOf } from './store/line-match.ts';
+import { linesFrom } from './store/ranges.ts';
+import { searchHistory } from './store/search.ts';
+
+/** The most lines in one answer to a client that follows the logs; it asks again at once. */
+const FOLLOWED_MAX = 5000;
+
+/** Answers a search. Faults: LOGS_PATTERN, errors of SQLite. */
+export async function answerSearch(history: History, question: SearchQuestion): Promise<LogAnswer> {
+  const cursor: Cursor = {};
+  for (const { id, next } of history.sources.values()) cursor[id] = next;
+  const found = await searchHistory(history, { ...question, isSought: runFilter(question) });
+  // Lines that came during the search are left out, since the cursor brings them again.
+  const lines = found.lines.filter(({ source, number }) => number < (cursor[source] ?? Infinity));
+  return { ...answerOf(lines, found.runs), isCut: found.isCut, cursor };
+}
+
+/** Answers with the lines after a cursor. Faults: those of answerSearch. */
+export function answerFollow(history: History, nodeName: string, question: FollowQuestion): LogAnswer {
+  const before = question.cursors[nodeName];
+  const isSought = runFilter(question);
+  const match = matchOf(question, history.grams);
+  const cursor: Cursor = {};
+  const lines: (FoundLine & { run: Run })[] = [];
+  const runs: Run[] = [];
+  for (const source of history.sources.values()) {
+    const from = before === undefined ? source.next : (before[source.id] ?? 0);
+    cursor[source.id] = Math.max(from, source.next);
+    if (from >= source.next) continue;
+    if (!isSought(source)) continue;
+    if (lines.length >= FOLLOWED_MAX) {
+      cursor[source.id] = from;
+      continue;
+    }
+    const next = linesFrom(history, source, from, FOLLOWED_MAX);
+    cursor[source.id] = (next.at(-1)?.number ?? source.next - 1) + 1;
+    const places = match.find?.(next.map(({ text }) => text).join('\n'));
+    const matching = places === undefined ? next : next.filter((_, at) => places.includes(at));
+    // The start of a run is told only once, with its first lines.
+    runs.push(from === 0 ? source : { ...source, begunUs: undefined });
+    for (const line of matching) lines.push({ ...line, run: runs.at(-1) ?? source });
+  }
+  lines.sort((a, b) => a.atUs - b.atUs || a.source - b.source || a.number - b.number);
+  return { ...answerOf(lines, runs), isCut: lines.length >= FOLLOWED_MAX, cursor };
+}
+
+function answerOf(
+  lines: readonly (FoundLine & { run: Run })[],
+  runs: readonly Run[],
+): Pick<LogAnswer, 'runs' | 'lines'> {
+  const places = new Map(runs.map((run, at) => [run, at]));
+  return {
+    runs: runs.map(({ namespace, pod, podUid, container, attempt, begunUs, note }): LoggedRun => ({
+      ...{ namespace, pod, podUid, container, attempt },
+      ...(begunUs === undefined || attempt === 0 ? {} : { begunUs }),
+      ...(note === undefined ? {} : { why: note }),
+    })),
+    lines: lines.map(({ run, atUs, stream, text }) => ({
+      ...{ run: places.get(run) ?? 0, atUs },
+      ...(stream === 'stderr' ? { isError: true as const } : {}),
+      text,
+    })),
+  };
+}

@@ -1,0 +1,63 @@
+/**
+ * Reads the output of a container whose file this process may not read, as with Docker on a node that is not root: the node asks the engine
+ * for it. Output of the last seconds before the container's removal may be missing.
+ */
+import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
+import { type Line, LINE_CHARS_MAX } from '../line.ts';
+import type { Follower } from './follower.ts';
+import { createTimes } from './raw-lines.ts';
+
+/** The interval of the questions: each costs the engine more than a look at a file. */
+const ASK_MS = 5000;
+
+interface Position {
+  /** The time of the last line that was read, as the engine writes it. */
+  since: string;
+  /** The number of lines with exactly this time that were read. */
+  count: number;
+}
+
+/**
+ * Reads the output of a container whose file this process may not read, as with Docker on a node that is not root: the node asks the engine
+ * for it. Output of the last seconds before the container's removal may be missing.
+ */
+export function createAskedFollower(options: {
+  /** Asks for the lines from a time on, or from the first one when `since` is undefined. */
+  ask: (since: string | undefined) => Promise<AskedOutput>;
+  known: string | undefined;
+  nowMs: () => number;
+}): Follower {
+  const { ask, known, nowMs } = options;
+  const timeOf = createTimes();
+  // A position in a file is of no use here: then the output is read from its beginning.
+  const given = known === undefined ? undefined : (JSON.parse(known) as Partial<Position>);
+  let at: Position = { since: given?.since ?? '', count: given?.count ?? 0 };
+  let nextMs = 0;
+  return {
+    async read() {
+      if (nowMs() < nextMs) return undefined;
+      nextMs = nowMs() + ASK_MS;
+      const output = await ask(at.since === '' ? undefined : at.since);
+      const lines: Line[] = [];
+      let skip = at.count;
+      for (const [isError, row] of output.rows) {
+        const end = row.indexOf(' ');
+        const time = end < 0 ? row : row.slice(0, end);
+        const atUs = timeOf(time);
+        if (Number.isNaN(atUs) || time < at.since) continue;
+        if (time === at.since && skip > 0) {
+          skip -= 1;
+          continue;
+        }
+        at = time === at.since ? { since: time, count: at.count + 1 } : { since: time, count: 1 };
+        skip = 0;
+        const text = end < 0 ? '' : row.slice(end + 1, end + 1 + LINE_CHARS_MAX);
+        lines.push({ atUs, stream: isError ? 'stderr' : 'stdout', text });
+      }
+      if (lines.length === 0) return undefined;
+      if (output.isCut) nextMs = 0;
+      return { lines, position: JSON.stringify(at), hasMore: output.isCut, isGone: false, hasLost: false };
+    },
+    close: () => undefined,
+  };
+}

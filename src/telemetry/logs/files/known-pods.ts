@@ -1,0 +1,81 @@
+/** Remembers what the node knows of the Pods whose logs are read: their labels, how their containers ended, and which lines to leave out. */
+import type { PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
+import type { Followed } from './folder.ts';
+import { type Sieve, sieveOf } from './leave-out.ts';
+
+/** The interval at which the facts about running Pods are asked again: their labels and annotations may change. */
+const REFRESH_MS = 60_000;
+/** The number of restarts that are remembered for each Pod; the newest are kept. */
+const RESTARTS_MAX = 50;
+
+interface KnownPod {
+  facts: PodFacts;
+  sieve: Sieve;
+  /** The expressions that the sieve is made of. */
+  patterns: string;
+}
+
+export interface KnownPods {
+  get(uid: string): KnownPod | undefined;
+  /** Asks the node about the Pods of new logs, and now and then about all. */
+  learn(logs: Iterable<Followed>): Promise<void>;
+}
+
+/** The interval at which the node is asked whether a container with a line that was begun has ended. */
+const END_MS = 5000;
+
+function asksForEnd(log: Followed, nowMs: number): boolean {
+  if (log.follower?.isWithinLine !== true || nowMs < (log.askEndMs ?? 0)) return false;
+  log.askEndMs = nowMs + END_MS;
+  return true;
+}
+
+/** Remembers what the node knows of the Pods whose logs are read: their labels, how their containers ended, and which lines to leave out. */
+export function createKnownPods(options: {
+  /** Asks the node for facts about Pods. The answer leaves out Pods that the node does not know. */
+  factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
+  /** The expressions for lines that are left out of the logs of all Pods. */
+  leaveOut: () => string;
+  /** Called when the labels of a Pod have changed. */
+  changed: (facts: PodFacts) => void;
+  nowMs: () => number;
+}): KnownPods {
+  const { factsOf, leaveOut, changed, nowMs } = options;
+  const pods = new Map<string, KnownPod>();
+  let refreshedMs = nowMs();
+  let usedForAll = leaveOut();
+
+  function take(now: PodFacts): void {
+    const known = pods.get(now.uid);
+    // A container may have ended more than once between two looks.
+    const restarts = [...now.restarts, ...(known?.facts.restarts ?? [])].slice(0, RESTARTS_MAX);
+    const facts = { ...now, restarts };
+    const patterns = `${usedForAll}\n${facts.leaveOut ?? ''}`;
+    const sieve = known?.patterns === patterns ? known.sieve : sieveOf(patterns);
+    pods.set(facts.uid, { facts, patterns, sieve });
+    if (known !== undefined && JSON.stringify(known.facts.labels) !== JSON.stringify(facts.labels)) changed(facts);
+  }
+
+  return {
+    get: (uid) => pods.get(uid),
+    async learn(logs) {
+      const forAll = leaveOut();
+      const isDue = nowMs() - refreshedMs >= REFRESH_MS || forAll !== usedForAll;
+      usedForAll = forAll;
+      const here = new Set<string>();
+      const asked = new Map<string, PodName>();
+      for (const log of logs) {
+        const { run, noteUntilMs } = log;
+        here.add(run.podUid);
+        if (pods.has(run.podUid) && !isDue && noteUntilMs < nowMs() && !asksForEnd(log, nowMs())) continue;
+        asked.set(run.podUid, { uid: run.podUid, namespace: run.namespace, name: run.pod });
+      }
+      if (isDue) {
+        refreshedMs = nowMs();
+        for (const uid of pods.keys()) if (!here.has(uid)) pods.delete(uid);
+      }
+      if (asked.size === 0) return;
+      for (const facts of await factsOf([...asked.values()])) take(facts);
+    },
+  };
+}

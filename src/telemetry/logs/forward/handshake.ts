@@ -1,0 +1,49 @@
+/** The greeting of the forward protocol where both sides share a key: HELO from the server, PING from the client, PONG from the server. */
+import { createHash, timingSafeEqual } from 'node:crypto';
+import { pack, type Unpacked } from './msgpack.ts';
+
+const digestOf = (...parts: (string | Uint8Array)[]): string => {
+  const hash = createHash('sha512');
+  for (const part of parts) hash.update(part);
+  return hash.digest('hex');
+};
+
+const bytesOf = (value: Unpacked | undefined): Buffer => (Buffer.isBuffer(value) ? value : Buffer.alloc(0));
+
+export const helloOf = (nonce: Uint8Array): Buffer => pack(['HELO', { nonce, auth: '', keepalive: true }]);
+
+/** Makes the client's answer to HELO. Its salt is text here, since some servers take no other. */
+export function pingOf(hello: Unpacked[], { host, salt, key }: { host: string; salt: string; key: string }): Buffer {
+  const options = hello[1];
+  const nonce = bytesOf(options instanceof Map ? options.get('nonce') : undefined);
+  return pack(['PING', host, salt, digestOf(salt, host, nonce, key), '', '']);
+}
+
+/** Checks a PING and makes the server's answer to it. */
+export function pongOf(
+  ping: Unpacked[],
+  { host, nonce, key }: { host: string; nonce: Uint8Array; key: string },
+): { isRight: boolean; answer: Buffer } {
+  const [, client, salt, digest] = ping;
+  const wanted = Buffer.from(digestOf(bytesOf(salt), bytesOf(client), nonce, key));
+  const given = bytesOf(digest);
+  const isRight = given.length === wanted.length && timingSafeEqual(given, wanted);
+  const answer = isRight
+    ? pack(['PONG', true, '', host, digestOf(bytesOf(salt), host, nonce, key)])
+    : pack(['PONG', false, 'shared_key mismatch', '', '']);
+  return { isRight, answer };
+}
+
+/** Returns the reason why the server's answer is not accepted, or undefined when it is. */
+export function wrongPong(
+  pong: Unpacked[],
+  hello: Unpacked[],
+  { salt, key }: { salt: string; key: string },
+): string | undefined {
+  const [, isRight, reason, host, digest] = pong;
+  if (isRight !== true) return `it refuses the key: ${bytesOf(reason).toString('utf8')}`;
+  const options = hello[1];
+  const nonce = bytesOf(options instanceof Map ? options.get('nonce') : undefined);
+  const wanted = digestOf(salt, bytesOf(host), nonce, key);
+  return bytesOf(digest).toString('utf8') === wanted ? undefined : 'it does not know the key itself';
+}

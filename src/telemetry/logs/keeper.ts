@@ -1,0 +1,153 @@
+/**
+ * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
+ * disk is given room, and a damaged history is begun anew.
+ */
+import { statfsSync } from 'node:fs';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import { createLoop, type Loop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Containers, Gap } from './files/containers.ts';
+import type { History } from './store/history.ts';
+import { troubleOf } from './store/segment.ts';
+
+const LOOK_MS = 1000;
+/** The time that new lines wait in memory. After a crash they are read again. */
+const WRITE_MS = 5000;
+const TIDY_MS = 60_000;
+/** The pause after a failure, as when the disk is full. */
+const PAUSE_MS = 15_000;
+/** The least free part of the disk. The node evicts Pods below a tenth (kubelet/eviction); the history makes room before that. */
+const FREE_PART_MIN = 0.12;
+
+interface KeeperOptions {
+  directory: string;
+  clock: Clock;
+  log: Log;
+  /** Opens the history and what reads into it. Faults: errors of SQLite. */
+  open: () => { history: History; containers: Containers };
+  /** Called when the history has been opened, also again. */
+  opened: (history: History) => void;
+  /** Tells whether it is known which lines are left out; nothing is read before. */
+  isReady: () => boolean;
+}
+
+/**
+ * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
+ * disk is given room, and a damaged history is begun anew.
+ */
+export class Keeper {
+  readonly #options: KeeperOptions;
+  /** Undefined before the first look, and after damage that the next look repairs. */
+  #open: { history: History; containers: Containers } | undefined;
+  readonly #loop: Loop;
+  #writtenMs: number;
+  #tidiedMs = -Infinity;
+  #hasTold = false;
+
+  constructor(options: KeeperOptions) {
+    this.#options = options;
+    this.#writtenMs = options.clock.monotonicMs();
+    this.#loop = createLoop({
+      ...{ clock: options.clock, pauseMs: LOOK_MS, retryMs: PAUSE_MS },
+      look: () => this.#look(),
+      failed: (error) => this.#failed(error),
+      log: options.log,
+      problem: {
+        part: 'log-history',
+        effect: 'The output of containers is not stored.',
+        remedy: 'Check the free space and the permissions of the data directory.',
+      },
+    });
+  }
+
+  /** Begins to look, at once. */
+  start(): void {
+    this.#loop.start(0);
+  }
+
+  /** Faults: LOGS_CLOSED while the history cannot be opened. */
+  get history(): History {
+    if (this.#open !== undefined) return this.#open.history;
+    const why = 'the history of logs cannot be opened at the moment; the log of the node says why';
+    throw new Fault('LOGS_CLOSED', why, 'later');
+  }
+
+  get gaps(): readonly Gap[] {
+    return this.#open?.containers.gaps() ?? [];
+  }
+
+  get isOpen(): boolean {
+    return this.#open !== undefined;
+  }
+
+  async #look(): Promise<number | void> {
+    const hasMore = await this.#work();
+    if (this.#hasTold) this.#options.log.info('the output of containers is kept again');
+    this.#hasTold = false;
+    // A container that writes without a pause is read without one.
+    if (hasMore) return 0;
+  }
+
+  #failed(error: unknown): void {
+    const why = messageOf(error);
+    if (!this.#hasTold) this.#options.log.warn('the output of containers is not kept at the moment', { why });
+    this.#hasTold = true;
+    this.#recover(error);
+  }
+
+  /** Returns whether there is more to read. */
+  async #work(): Promise<boolean> {
+    const { clock, directory, isReady } = this.#options;
+    const { history, containers } = this.#opened();
+    const now = clock.monotonicMs();
+    if (now - this.#tidiedMs >= TIDY_MS) {
+      history.tidy();
+      this.#tidiedMs = now;
+    }
+    if (!hasRoom(directory)) {
+      history.makeRoom();
+      throw new Error('the disk is nearly full');
+    }
+    if (!isReady()) return false;
+    const hasMore = await containers.look();
+    if (now - this.#writtenMs < WRITE_MS) return hasMore;
+    history.flush();
+    this.#writtenMs = now;
+    return hasMore;
+  }
+
+  #opened(): { history: History; containers: Containers } {
+    if (this.#open !== undefined) return this.#open;
+    this.#open = this.#options.open();
+    this.#options.opened(this.#open.history);
+    return this.#open;
+  }
+
+  #recover(error: unknown): void {
+    const trouble = troubleOf(error);
+    if (this.#open === undefined || trouble === 'other') return;
+    const { history, containers } = this.#open;
+    try {
+      if (trouble === 'full') history.makeRoom();
+      else {
+        this.#open = undefined;
+        containers.close();
+        history.abandon();
+      }
+    } catch (again) {
+      this.#options.log.error('the history of logs cannot be repaired', { why: messageOf(again) });
+    }
+  }
+
+  /** Writes the waiting lines. */
+  close(): void {
+    this.#loop.stop();
+    this.#open?.containers.close();
+    this.#open?.history.close();
+  }
+}
+
+function hasRoom(directory: string): boolean {
+  const { bavail, blocks } = statfsSync(directory);
+  return blocks === 0 || bavail / blocks >= FREE_PART_MIN;
+}

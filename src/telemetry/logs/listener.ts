@@ -1,0 +1,75 @@
+/**
+ * Keeps a port open as the settings ask for it: there is one server at a time, however quickly the settings change, and a port that another
+ * program holds is tried again.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+
+/** The pause before a port is tried again. */
+export const RETRY_MS = 5000;
+
+export interface Listener<T> {
+  /** Listens as `wanted` says from now on, or no longer without it. A server that already does so stays, with its connections. */
+  use(wanted: T | undefined): void;
+}
+
+export function createListener<T extends { port: number }>(options: {
+  clock: Clock;
+  log: Log;
+  /** The subject of the log's lines, such as 'spans'. */
+  what: string;
+  /** Opens the port. Faults: those of listening. */
+  listen: (wanted: T) => Promise<{ close: () => void }>;
+}): Listener<T> {
+  const { clock, log, what, listen } = options;
+  let wanted: T | undefined;
+  let server: { close: () => void } | undefined;
+  let retry: Timer | undefined;
+  let isOpening = false;
+  let hasWarned = false;
+  const problem: ProblemKind = {
+    part: 'telemetry-receiver',
+    effect: `This node does not receive ${what}.`,
+    remedy: 'Free the port, or name another one in the settings.',
+    afterMs: 0,
+  };
+
+  async function open(): Promise<void> {
+    retry = undefined;
+    if (isOpening || wanted === undefined) return;
+    isOpening = true;
+    const asked = wanted;
+    const { port } = asked;
+    try {
+      const opened = await listen(asked);
+      // The settings may have changed in the meantime, and then nobody else would close this server.
+      if (asked === wanted) server = opened;
+      else opened.close();
+      log.problems.ended(problem);
+      if (server !== undefined) log.info(`${what} are received`, { port });
+    } catch (error) {
+      if (asked === wanted) {
+        if (!hasWarned) log.warn(`${what} are not received; the port is tried again`, { port, why: messageOf(error) });
+        hasWarned = true;
+        log.problems.failed(problem, messageOf(error));
+        retry = clock.after(RETRY_MS, () => void open());
+      }
+    }
+    isOpening = false;
+    if (asked !== wanted) void open();
+  }
+
+  return {
+    use(next) {
+      if (JSON.stringify(next) === JSON.stringify(wanted)) return;
+      wanted = next;
+      hasWarned = false;
+      log.problems.ended(problem);
+      retry?.cancel();
+      server?.close();
+      server = undefined;
+      void open();
+    },
+  };
+}

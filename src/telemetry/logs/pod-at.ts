@@ -1,0 +1,33 @@
+/** Finds the Pod behind an address, on whatever node it runs. */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { PodFacts } from '#src/telemetry/pod-facts.ts';
+import type { PartOptions } from '#src/telemetry/telemetry.ts';
+import { ASK_MS_MAX } from './settings-watch.ts';
+
+/** The time that an answer is kept, since another Pod may get the address. */
+const KEPT_MS = 10_000;
+
+const KEPT_MAX = 10_000;
+
+/** Creates the search. Every process that has this function's part answers the question. */
+export function createPodAt(
+  { askNode, askOthers, clock }: { askNode: PartOptions['askNode']; askOthers: PartOptions['askOthers']; clock: Clock },
+  question: string,
+): (ip: string) => Promise<PodFacts | undefined> {
+  const known = new Map<string, { untilMs: number; pod: Promise<PodFacts | undefined> }>();
+  const ask = async (ip: string): Promise<PodFacts | undefined> => {
+    const own = (await askNode('logs.sender', { ip }, { timeoutMs: ASK_MS_MAX })) as PodFacts | null;
+    if (own !== null) return own;
+    const { answers } = await askOthers(question, { ip }, { timeoutMs: ASK_MS_MAX });
+    return answers.map(({ answer }) => answer as PodFacts | null).find((pod) => pod !== null) ?? undefined;
+  };
+  return (ip) => {
+    const found = known.get(ip);
+    if (found !== undefined && found.untilMs > clock.monotonicMs()) return found.pod;
+    if (known.size >= KEPT_MAX) known.clear();
+    const pod = ask(ip);
+    known.set(ip, { untilMs: clock.monotonicMs() + KEPT_MS, pod });
+    pod.catch(() => known.delete(ip));
+    return pod;
+  };
+}

@@ -1,0 +1,64 @@
+/** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
+import { messageOf } from '#src/base/fault.ts';
+import { comesAgain, type Destination, type Outcome, outcomeOf, post, type Posted, type Target } from './outcome.ts';
+import { idOf, recordOf, type SentLine } from './sent-line.ts';
+
+/** The default index. By its own templates, Elasticsearch makes a data stream of this name. */
+const INDEX_DEFAULT = 'logs-kontiki-default';
+const THERE_ALREADY = 409;
+
+interface Item {
+  status?: number;
+  error?: { type?: string; reason?: string };
+}
+
+/** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
+export function toElasticsearch(target: Target, index = INDEX_DEFAULT): Destination {
+  return {
+    send: (lines) =>
+      outcomeOf(
+        lines,
+        () =>
+          post(target, `/${encodeURIComponent(index)}/_bulk`, { type: 'application/x-ndjson', body: bulkOf(lines) }),
+        (answer) => judge(lines, answer),
+      ),
+    close: () => undefined,
+  };
+}
+
+function bulkOf(lines: readonly SentLine[]): string {
+  const rows = lines.flatMap((line) => [
+    // Data streams accept only `create`.
+    { create: { _id: idOf(line) } },
+    { '@timestamp': new Date(line.atUs / 1000).toISOString(), ...recordOf(line) },
+  ]);
+  return rows.map((row) => `${JSON.stringify(row)}\n`).join('');
+}
+
+/** Checks each line's result: the request may succeed while some of its lines fail. */
+function judge(lines: readonly SentLine[], { body }: Posted): Outcome {
+  let items: Item[];
+  try {
+    const answer = JSON.parse(body) as { items?: Record<string, Item>[] };
+    items = (answer.items ?? []).flatMap((item) => Object.values(item));
+  } catch (error) {
+    return { state: 'again', lines, why: `the answer is none of Elasticsearch: ${messageOf(error)}` };
+  }
+  if (items.length !== lines.length)
+    return { state: 'again', lines, why: `${items.length} answers came for ${lines.length} lines` };
+  const again: SentLine[] = [];
+  const refused: string[] = [];
+  let why = '';
+  for (const [at, { status = 0, error }] of items.entries()) {
+    const line = lines[at];
+    if (line === undefined || (status >= 200 && status < 300) || status === THERE_ALREADY) continue;
+    const reason = `${error?.type ?? `status ${status}`}: ${error?.reason ?? ''}`;
+    // An index that is missing or may not be written (403, 404) is for somebody to mend: until then its lines wait.
+    if (comesAgain(status) || status >= 500) {
+      again.push(line);
+      why = reason;
+    } else refused.push(reason);
+  }
+  const lost = refused[0] === undefined ? {} : { refused: { count: refused.length, why: refused[0] } };
+  return again.length > 0 ? { state: 'again', lines: again, why, ...lost } : { state: 'done', ...lost };
+}

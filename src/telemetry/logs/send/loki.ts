@@ -1,0 +1,50 @@
+/** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
+import { type Destination, outcomeOf, post, type Target } from './outcome.ts';
+import { nanosOf, type SentLine, textOf } from './sent-line.ts';
+
+/** Loki's operator has blocked these lines: they are not taken, and must not come again. */
+const BLOCKED = 260;
+const APP_LABELS = ['app.kubernetes.io/name', 'app'];
+
+/** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
+export function toLoki(target: Target): Destination {
+  return {
+    send: (lines) =>
+      outcomeOf(
+        lines,
+        () =>
+          post(target, '/loki/api/v1/push', {
+            type: 'application/json',
+            body: JSON.stringify({ streams: streamsOf(lines) }),
+          }),
+        ({ status, body }) =>
+          status === BLOCKED
+            ? { state: 'done', refused: { count: lines.length, why: body.trim() } }
+            : { state: 'done' },
+      ),
+    close: () => undefined,
+  };
+}
+
+interface Stream {
+  stream: Record<string, string>;
+  /** The lines: their times in nanoseconds, and their texts. */
+  values: [string, string][];
+}
+
+function streamsOf(lines: readonly SentLine[]): Stream[] {
+  const streams = new Map<string, Stream>();
+  for (const line of lines) {
+    const { run, node, stream } = line;
+    const app = APP_LABELS.map((name) => run.labels[name]).find((value) => value !== undefined && value !== '');
+    const labels = {
+      ...{ namespace: run.namespace, pod: run.pod, container: run.container, node, stream },
+      ...(app === undefined ? {} : { app }),
+    };
+    const key = JSON.stringify(labels);
+    const found: Stream = streams.get(key) ?? { stream: labels, values: [] };
+    streams.set(key, found);
+    found.values.push([nanosOf(line), textOf(line)]);
+  }
+  return [...streams.values()];
+}

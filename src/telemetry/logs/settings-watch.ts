@@ -1,0 +1,81 @@
+/** Follows the settings of logs and traces. A mistake is reported once, and the settings before it stay in use. */
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import { secretNamesIn } from '#src/telemetry/settings-object.ts';
+import type { SettingsAnswer } from '#src/telemetry/settings.ts';
+import type { PartOptions } from '#src/telemetry/telemetry.ts';
+import { type LogSettings, parseLogSettings, type Secrets } from './settings.ts';
+
+const LOOK_MS = 15_000;
+/** The pause after a failure, such as those while the node starts. */
+const FAILED_MS = 2000;
+export const ASK_MS_MAX = 5000;
+
+/** Follows the settings of logs and traces. A mistake is reported once, and the settings before it stay in use. */
+export function watchSettings(options: {
+  askNode: PartOptions['askNode'];
+  clock: Clock;
+  log: Log;
+  changed: (settings: LogSettings, secrets: Secrets) => void;
+}): { stop(): void } {
+  const { askNode, clock, log, changed } = options;
+  let used = '';
+  let told = '';
+  let secretNames: string[] = [];
+  let isStopped = false;
+  let isAnswered = false;
+
+  async function look(): Promise<void> {
+    const ask = async (): Promise<SettingsAnswer> => {
+      isAnswered = false;
+      const answer = (await askNode(
+        'logs.settings',
+        { secrets: secretNames },
+        { timeoutMs: ASK_MS_MAX },
+      )) as SettingsAnswer;
+      isAnswered = true;
+      return answer;
+    };
+    let answer = await ask();
+    const settings = parseLogSettings(answer.text);
+    const names = secretNamesIn(settings);
+    if (names.some((name) => !secretNames.includes(name))) {
+      secretNames = names;
+      answer = await ask();
+    }
+    told = '';
+    const now = JSON.stringify(answer);
+    if (now === used || isStopped) return;
+    used = now;
+    changed(settings, answer.secrets);
+  }
+
+  const loop = createLoop({
+    ...{ clock, look, pauseMs: LOOK_MS, retryMs: FAILED_MS },
+    failed(error) {
+      const why = messageOf(error);
+      const until = used === '' ? '; until it is right, no output is read' : '';
+      // Without a leader nobody answers, which is no mistake in the settings, and has ever other words.
+      const what = isAnswered ? why : 'no answer';
+      if (what === told) log.debug('the settings of logs are asked for again', { why });
+      else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });
+      else log.info('the settings of logs cannot be read yet', { why });
+      told = what;
+    },
+    log,
+    problem: {
+      part: 'log-settings',
+      effect: 'The log settings have no effect.',
+      remedy: "Correct them with 'kubectl edit settings cluster'.",
+      needsLeader: true,
+    },
+  });
+  loop.start(0);
+  return {
+    stop() {
+      isStopped = true;
+      loop.stop();
+    },
+  };
+}

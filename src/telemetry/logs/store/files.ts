@@ -1,0 +1,85 @@
+/**
+ * The files of the history in their folder, and how one follows the other: `lines-000001.db` and so on, the newest
+ * last. A damaged file gets another name.
+ */
+import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import { openSegment, type Segment } from './segment.ts';
+import { copySources } from './sources.ts';
+
+/** Makes the next file, with the rows of the runs that go on. Faults: errors of SQLite. */
+export function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
+  // The file gets its name only when it has the rows: without them all logs would be read again.
+  const path = fileOf(directory, (filesIn(directory).at(-1)?.number ?? 0) + 1);
+  const begun = `${path}.new`;
+  removeFile(begun);
+  const made = openSegment(begun, { isReadOnly: false });
+  try {
+    copySources(before, made, kept);
+    made.complete();
+  } finally {
+    made.close();
+  }
+  renameSync(begun, path);
+  return openSegment(path, { isReadOnly: false });
+}
+
+/** Closes a file to which no more lines come. */
+export function complete(segment: Segment, { nowMs, log }: { nowMs: () => number; log: Log }): void {
+  try {
+    segment.complete();
+  } catch (error) {
+    log.warn('a part of the log history stays in several files', { path: segment.path, why: messageOf(error) });
+  }
+  segment.close();
+  // The time of the file becomes that of its last line.
+  utimesSync(segment.path, nowMs() / 1000, nowMs() / 1000);
+}
+
+const FILE = /^lines-(\d{6,})\.db$/;
+const DAMAGED = /^lines-(\d{6,})\.db\.damaged$/;
+/** The endings of the files that SQLite keeps beside one that is being written. */
+const BESIDE = ['-wal', '-shm', '-journal'];
+
+interface StoredFile {
+  path: string;
+  number: number;
+  bytes: number;
+  /** The time when the file was last written. */
+  atMs: number;
+  isDamaged: boolean;
+}
+
+/**
+ * The files of the history in their folder: `lines-000001.db` and so on, the newest last. A damaged file gets another name.
+ * Lists the files, the oldest first.
+ */
+export function filesIn(directory: string): StoredFile[] {
+  return readdirSync(directory)
+    .flatMap((name) => {
+      const [, number] = FILE.exec(name) ?? DAMAGED.exec(name) ?? [];
+      if (number === undefined) return [];
+      const path = join(directory, name);
+      const facts = statSync(path, { throwIfNoEntry: false });
+      if (facts === undefined) return [];
+      const { size: bytes, mtimeMs: atMs } = facts;
+      return [{ path, number: Number(number), bytes, atMs, isDamaged: DAMAGED.test(name) }];
+    })
+    .toSorted((a, b) => a.number - b.number);
+}
+
+export const fileOf = (directory: string, number: number): string =>
+  join(directory, `lines-${String(number).padStart(6, '0')}.db`);
+
+export function removeFile(path: string): void {
+  for (const end of ['', ...BESIDE]) rmSync(path + end, { force: true });
+}
+
+/** Renames a damaged file. It stays until its age is over, for people who can repair it. */
+export function setAside(path: string, nowMs: number): void {
+  for (const end of BESIDE) rmSync(path + end, { force: true });
+  renameSync(path, `${path}.damaged`);
+  utimesSync(`${path}.damaged`, nowMs / 1000, nowMs / 1000);
+}

@@ -1,0 +1,97 @@
+/**
+ * Tests whether lines match a search: a text, as `grep -i -F` looks for it, or a regular expression of JavaScript. Expressions come from
+ * users, and some take for ever on some lines, so they run under a limit of time.
+ */
+import { createContext, Script } from 'node:vm';
+import { Fault } from '#src/base/fault.ts';
+import { patternOf } from '#src/telemetry/pattern.ts';
+import type { Grams } from './match.ts';
+
+/** The time that an expression may take for the lines of one block. */
+const EXPRESSION_MS_MAX = 200;
+/**
+ * The number of tries after a timeout. On a busy machine this process waits for others, and only time that the expression itself has used
+ * counts against it.
+ */
+const TRIES_MAX = 20;
+
+export interface Match {
+  /** The query of FTS5 for the index; undefined when any block may have such lines. */
+  query: string | undefined;
+  /** Returns the places in the text of the lines that match; undefined when all lines match. */
+  find: ((texts: string) => number[]) | undefined;
+}
+
+/** Compiles a search. Faults: LOGS_PATTERN names the mistake in an expression. */
+export function matchOf(asked: { search?: string; regexp?: string }, grams: Grams): Match {
+  if (asked.regexp !== undefined && asked.search !== undefined)
+    throw new Fault('LOGS_PATTERN', 'look for a text or for a regular expression, not for both', 'never');
+  if (asked.regexp !== undefined) {
+    const test = expressionOf(asked.regexp);
+    return { query: grams.query(literalsOf(asked.regexp)), find: (texts) => test(texts.split('\n')) };
+  }
+  const sought = asked.search?.toLowerCase();
+  if (sought === undefined || sought === '') return { query: undefined, find: undefined };
+  return { query: grams.query(sought), find: (texts) => linesWith(texts.toLowerCase(), sought) };
+}
+
+function linesWith(texts: string, sought: string): number[] {
+  const found: number[] = [];
+  let line = 0;
+  let counted = 0;
+  for (let at = texts.indexOf(sought); at >= 0;) {
+    for (let end = texts.indexOf('\n', counted); end >= 0 && end < at; end = texts.indexOf('\n', counted)) {
+      line += 1;
+      counted = end + 1;
+    }
+    found.push(line);
+    const next = texts.indexOf('\n', at);
+    if (next < 0) break;
+    at = texts.indexOf(sought, next);
+  }
+  return found;
+}
+
+/** Returns a function for the places of the lines that match. Faults: LOGS_PATTERN. */
+export function expressionOf(pattern: string): (lines: readonly string[]) => number[] {
+  const expression = patternOf(pattern);
+  const place = {
+    lines: [] as readonly string[],
+    found: [] as number[],
+    run() {
+      for (const [at, line] of place.lines.entries()) if (expression.test(line)) place.found.push(at);
+    },
+  };
+  const context = createContext({ run: () => place.run() });
+  const script = new Script('run()');
+  return (lines) => {
+    place.lines = lines;
+    for (let tries = 1; ; tries += 1) {
+      place.found = [];
+      const before = process.cpuUsage();
+      try {
+        script.runInContext(context, { timeout: EXPRESSION_MS_MAX });
+        return place.found;
+      } catch (error) {
+        if ((error as { code?: string }).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
+        const usedMs = process.cpuUsage(before).user / 1000;
+        if (usedMs < EXPRESSION_MS_MAX / 2 && tries < TRIES_MAX) continue;
+        throw new Fault('LOGS_PATTERN', `'${pattern}' takes too long; repeat less within repetitions`, 'never', error);
+      }
+    }
+  };
+}
+
+/** The texts that every match must have, as far as that is plain to see; texts in groups or alternatives are left out. */
+export function literalsOf(pattern: string): string {
+  const source = pattern.replace(/^\(\?i\)/, '');
+  if (/[|()]/.test(source)) return '';
+  return (
+    source
+      .replace(/\[(?:\\.|[^\]\\])*\]/g, '\u0080')
+      // A letter after a backslash stands for something else, and the digits of \x41 do not stand for themselves.
+      .replace(/\\(?:[xuck]\S*|.)/g, '\u0080')
+      .replace(/.(?:[?*]|\{[^}]*\})/g, '\u0080')
+      .replace(/[.^$+]/g, '\u0080')
+  );
+}

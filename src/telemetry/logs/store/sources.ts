@@ -1,0 +1,92 @@
+/** The runs of containers, as the files of the history list them. Each file begins with a copy of the runs that go on. */
+import type { ContainerRun, Line, Micros } from '../line.ts';
+import type { Segment } from './segment.ts';
+
+/** A run of a container, with the facts that are known about it. */
+export interface Run extends ContainerRun {
+  /** The labels of the Pod. */
+  labels: Record<string, string>;
+  begunUs?: Micros;
+  /** The note how the run before had ended. */
+  note?: string;
+}
+
+/** A run whose lines are numbered in this history. */
+export interface Source extends Run {
+  readonly id: number;
+  /** The number of the next line. */
+  next: number;
+  /** The number of the first line in the file that is written now. */
+  begun: number;
+  /** The position where reading of the log goes on, in the form of its follower. */
+  position: string | undefined;
+  /** True when no more lines are expected. */
+  isGone: boolean;
+  pending: Line[];
+  /** The number of lines and characters that have no block yet, including the pending ones. */
+  loose: { lines: number; chars: number };
+}
+
+/** Reads all runs of a file. Each counts as gone until its log is found again. */
+export function sourcesIn(segment: Segment): Source[] {
+  const rows = segment
+    .sql(
+      `SELECT sources.*, uid, namespace, name, labels,
+        (SELECT count(*) FROM recent WHERE source = sources.id) AS lines,
+        (SELECT coalesce(sum(length(text)), 0) FROM recent WHERE source = sources.id) AS chars,
+        coalesce((SELECT min(first) FROM blocks WHERE source = sources.id),
+          (SELECT min(number) FROM recent WHERE source = sources.id), next) AS begun
+      FROM sources JOIN pods ON pods.id = pod`,
+    )
+    .all();
+  return rows.map((row) => ({
+    ...{ id: Number(row['id']), podUid: String(row['uid']), namespace: String(row['namespace']) },
+    ...{ pod: String(row['name']), container: String(row['container']), attempt: Number(row['attempt']) },
+    ...{ next: Number(row['next']), begun: Number(row['begun']), isGone: true, pending: [] },
+    position: row['position'] === null ? undefined : String(row['position']),
+    labels: JSON.parse(String(row['labels'])) as Record<string, string>,
+    ...begunOf(row),
+    loose: { lines: Number(row['lines']), chars: Number(row['chars']) },
+  }));
+}
+
+/** Adds the row of a new run. Its Pod has a row already. */
+export function addSource(segment: Segment, { id, container, attempt, begunUs, podUid }: Source): void {
+  segment
+    .sql(
+      `INSERT INTO sources (id, pod, container, attempt, next, began_us)
+      SELECT ?, id, ?, ?, 0, ? FROM pods WHERE uid = ?`,
+    )
+    .run(id, container, attempt, begunUs ?? null, podUid);
+}
+
+/** Copies the rows that the next file needs for these runs and their senders. */
+export function copySources(from: Segment, to: Segment, ids: ReadonlySet<number>): void {
+  const sources = from
+    .sql('SELECT * FROM sources')
+    .all()
+    .filter(({ id }) => ids.has(Number(id)));
+  const pods = new Set(sources.map(({ pod }) => pod));
+  to.transaction(() => {
+    for (const row of from.sql('SELECT * FROM pods').all()) if (pods.has(row['id'] ?? null)) insert(to, 'pods', row);
+    for (const row of sources) insert(to, 'sources', row);
+    for (const row of from.sql('SELECT * FROM sent').all())
+      // The row without a run tells that the destination is known.
+      if (row['source'] === 0 || ids.has(Number(row['source']))) insert(to, 'sent', row);
+  });
+}
+
+function insert(into: Segment, table: string, row: Record<string, unknown>): void {
+  const names = Object.keys(row);
+  into
+    .sql(`INSERT INTO ${table} (${names.join(', ')}) VALUES (${names.map(() => '?').join(', ')})`)
+    .run(...(Object.values(row) as (string | number | null)[]));
+}
+
+/** Reads the start and the note from a row of `sources`. */
+export const begunOf = (row: Record<string, unknown>): Pick<Run, 'begunUs' | 'note'> => ({
+  ...(row['began_us'] === null ? {} : { begunUs: Number(row['began_us']) }),
+  ...(typeof row['note'] === 'string' ? { note: row['note'] } : {}),
+});
+
+export const keyOf = ({ podUid, container, attempt }: ContainerRun): string => `${podUid}/${container}/${attempt}`;

@@ -1,0 +1,23 @@
+/** The messages between a node and its telemetry process, over the socket between them. */
+import type { LogFields } from '#src/base/ports/clock.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { Spoken } from './dialogue.ts';
+import type { TelemetrySettings } from './settings.ts';
+
+/** The messages between a node and its telemetry process, over the socket between them. */
+export type ToTelemetry =
+  /** `begin` is the first message. */
+  | {
+      type: 'begin';
+      /** Absent: a server. */ role?: 'agent';
+      nodeName: string;
+      version: string;
+      settings: TelemetrySettings;
+    }
+  | Spoken
+  | { type: 'end' };
+
+export type FromTelemetry =
+  | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields?: LogFields }
+  | ProblemMessage
+  | Spoken;

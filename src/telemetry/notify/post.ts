@@ -1,0 +1,61 @@
+/** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
+import { request as requestPlainly } from 'node:http';
+import { request as requestSecurely } from 'node:https';
+import { trustIn } from '#src/drivers/trust.ts';
+import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
+
+/** The most bytes of an answer that are kept for the message about it. */
+const SAID_BYTES_MAX = 1000;
+
+/** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
+export interface Answer {
+  status: number;
+  /** The beginning of the answer's body. */
+  said: string;
+  retryAfterMs?: number;
+}
+
+/** Sends a POST request. @throws Error when there is no answer. */
+export function post(
+  url: string,
+  {
+    headers,
+    body,
+    timeoutMs,
+    trust: { ca, serverName } = {},
+  }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTrust },
+): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const bytes = Buffer.from(body);
+    const asked = (url.startsWith('https:') ? requestSecurely : requestPlainly)(
+      url,
+      {
+        method: 'POST',
+        signal: AbortSignal.timeout(timeoutMs),
+        ...(url.startsWith('https:') && trustIn({ authorityPem: ca && textOf(ca), serverName })),
+        headers: { 'user-agent': 'Kontiki', 'content-length': String(bytes.length), ...headers },
+      },
+      (answer) => {
+        let said = '';
+        answer.setEncoding('utf8');
+        answer.on('data', (text: string) => {
+          if (said.length < SAID_BYTES_MAX) said = (said + text).slice(0, SAID_BYTES_MAX);
+        });
+        answer.once('error', reject);
+        answer.once('end', () => {
+          const seconds = Number(answer.headers['retry-after']);
+          const wait = Number.isFinite(seconds) && seconds > 0 ? { retryAfterMs: seconds * 1000 } : {};
+          resolve({ status: answer.statusCode ?? 0, said, ...wait });
+        });
+      },
+    );
+    asked.once('error', (error) =>
+      reject(
+        error.name === 'TimeoutError' || error.name === 'AbortError'
+          ? new Error(`no answer within ${timeoutMs / 1000} s`)
+          : error,
+      ),
+    );
+    asked.end(bytes);
+  });
+}

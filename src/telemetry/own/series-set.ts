@@ -1,0 +1,59 @@
+/** Series that this program makes itself, without a page of text. Their labels are made once; a series without a new value ends. */
+import { type Labels, type Sample, STALE } from '../series/series.ts';
+
+interface Known {
+  sample: Sample;
+  round: number;
+}
+
+const SEPARATOR = '\u0000';
+
+/** A series without a new value ends. */
+export class SeriesSet {
+  readonly common: Labels;
+  readonly #begun: (name: string) => void;
+  readonly #known = new Map<string, Known>();
+  #samples: Sample[] = [];
+  #round = 0;
+
+  /**
+   * `common` has labels for all series. A series' own label of the same name wins, even if it is empty. `begun` is called for each new series.
+   */
+  constructor(common: Labels, begun: (name: string) => void = () => undefined) {
+    this.common = common;
+    this.#begun = begun;
+  }
+
+  /** Adds a sample; an undefined value was not measured and is left out. */
+  add(name: string, labels: Labels, value: number | undefined): void {
+    if (value === undefined || !Number.isFinite(value)) return;
+    let key = name;
+    for (const label in labels) key += SEPARATOR + labels[label];
+    let known = this.#known.get(key);
+    if (known === undefined) {
+      const all = Object.entries({ ...this.common, ...labels, __name__: name }).filter(([, text]) => text !== '');
+      known = { sample: { labels: Object.fromEntries(all), value }, round: -1 };
+      this.#known.set(key, known);
+      this.#begun(name);
+    }
+    if (known.round === this.#round) return;
+    known.round = this.#round;
+    known.sample.value = value;
+    this.#samples.push(known.sample);
+  }
+
+  /** Returns all samples since the last call, and the ends of series that had none. */
+  take(): Sample[] {
+    const samples = this.#samples;
+    if (samples.length < this.#known.size)
+      for (const [key, { sample, round }] of this.#known) {
+        if (round === this.#round) continue;
+        this.#known.delete(key);
+        sample.value = STALE;
+        samples.push(sample);
+      }
+    this.#samples = [];
+    this.#round += 1;
+    return samples;
+  }
+}

@@ -1,0 +1,17 @@
+/** Regular expressions of users for lines of logs: those of JavaScript, with `(?i)` in front to ignore case, as in other languages. */
+import { Fault } from '#src/base/fault.ts';
+
+const CHARS_MAX = 1000;
+
+/** Compiles an expression. Run it under a limit of time only (logs/store/match.ts). Faults: LOGS_PATTERN. */
+export function patternOf(text: string): RegExp {
+  const ignoresCase = text.startsWith('(?i)');
+  const source = ignoresCase ? text.slice(4) : text;
+  if (source.length > CHARS_MAX)
+    throw new Fault('LOGS_PATTERN', `a regular expression has at most ${CHARS_MAX} characters`, 'never');
+  try {
+    return new RegExp(source, ignoresCase ? 'i' : '');
+  } catch {
+    throw new Fault('LOGS_PATTERN', `'${text}' is no regular expression of JavaScript`, 'never');
+  }
+}

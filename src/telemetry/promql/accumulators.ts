@@ -1,0 +1,68 @@
+/** The aggregations that need one series at a time: they take the values of all steps of one after the other. */
+import { ABSENT, absentRow } from './rows.ts';
+import { Totals } from './totals.ts';
+
+/** The aggregations that need one series at a time: they take the values of all steps of one after the other. */
+export interface Accumulator {
+  /** Takes one number a step. The array may be used again afterwards. */
+  add(values: Float64Array): void;
+  /** The result so far. */
+  row(): Float64Array;
+}
+
+export const ACCUMULATORS: ReadonlyMap<string, (steps: number) => Accumulator> = new Map([
+  ['sum', (steps) => accumulating(new Totals(steps), (totals) => totals.sum())],
+  ['avg', (steps) => accumulating(new Totals(steps), (totals) => totals.mean())],
+  ['count', (steps) => accumulating(new Counts(steps), ({ counts }) => counts)],
+  [
+    'group',
+    (steps) => accumulating(new Counts(steps), ({ counts }) => counts.map((one) => (one === ABSENT ? one : 1))),
+  ],
+  ['max', (steps) => accumulating(new Extremes(steps, 1), ({ best }) => best)],
+  ['min', (steps) => accumulating(new Extremes(steps, -1), ({ best }) => best)],
+]);
+
+function accumulating<T extends { add(values: Float64Array): void }>(
+  all: T,
+  row: (all: T) => Float64Array,
+): Accumulator {
+  return { add: (values) => all.add(values), row: () => row(all) };
+}
+
+class Counts {
+  readonly counts: Float64Array;
+
+  constructor(steps: number) {
+    this.counts = absentRow(steps);
+  }
+
+  add(values: Float64Array): void {
+    const { counts } = this;
+    for (let step = 0; step < counts.length; step++) {
+      if (values[step] === ABSENT) continue;
+      counts[step] = counts[step] === ABSENT ? 1 : (counts[step] ?? 0) + 1;
+    }
+  }
+}
+
+/** The largest or smallest value at each step; NaN only if all values are NaN. */
+class Extremes {
+  readonly best: Float64Array;
+  readonly #sign: 1 | -1;
+
+  constructor(steps: number, sign: 1 | -1) {
+    this.best = absentRow(steps);
+    this.#sign = sign;
+  }
+
+  add(values: Float64Array): void {
+    const { best } = this;
+    const sign = this.#sign;
+    for (let step = 0; step < best.length; step++) {
+      const value = values[step] ?? ABSENT;
+      const known = best[step] ?? ABSENT;
+      if (value === ABSENT) continue;
+      if (known === ABSENT || value * sign > known * sign || Number.isNaN(known)) best[step] = value;
+    }
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * rate, increase and delta of all steps of a series at once. The edges of the windows depend on the times only, which many series share, so
+ * that a step costs two values of the series and a few operations.
+ * Source: promql/functions.go (extrapolatedRate) of Prometheus 3.
+ */
+import type { Samples } from './read-series.ts';
+import { ABSENT } from './rows.ts';
+import type { Reading, Windows } from './windows.ts';
+
+/** By how much the increase in each window is stretched to the window's edges. Series with the same times share it. */
+export class Stretch {
+  /** The factor when both gaps are filled; for a rate, divided by the length of the window. */
+  readonly whole: Float64Array;
+  /** The largest number of samples in a window. */
+  longest = 0;
+  /** The largest part of its increase by which a counter is continued to the start of a window. */
+  ratio = 0;
+  /** The part of a window that its samples cover, and the gaps to its edges that are filled, in seconds. */
+  readonly #covered: Float64Array;
+  readonly #toStart: Float64Array;
+  readonly #toEnd: Float64Array;
+  readonly #seconds: number;
+
+  /**
+   * A gap to an edge that is not much larger than the usual distance of samples is covered in full, a larger one by half that distance, for the
+   * series probably begins or ends there.
+   */
+  constructor(
+    { times, counts }: Pick<Samples, 'times' | 'counts'>,
+    { from, to }: Windows,
+    { firstMs, stepMs, rangeMs, seconds }: Reading & { seconds: number },
+  ) {
+    const steps = from.length;
+    this.#seconds = seconds;
+    this.#covered = new Float64Array(steps);
+    this.#toStart = new Float64Array(steps);
+    this.#toEnd = new Float64Array(steps);
+    this.whole = new Float64Array(steps);
+    for (let step = 0; step < steps; step++) {
+      const at = from[step] ?? 0;
+      const last = (to[step] ?? 0) - 1;
+      if (last <= at) continue;
+      const endMs = firstMs + step * stepMs;
+      const covered = ((times[last] ?? 0) - (times[at] ?? 0)) / 1000;
+      const average = covered / (counts === undefined ? last - at : sumAfter(counts, at, last));
+      const filled = (gapMs: number): number => (gapMs / 1000 >= average * 1.1 ? average / 2 : gapMs / 1000);
+      const toStart = filled((times[at] ?? 0) - (endMs - rangeMs));
+      const toEnd = filled(endMs - (times[last] ?? 0));
+      this.#covered[step] = covered;
+      this.#toStart[step] = toStart;
+      this.#toEnd[step] = toEnd;
+      this.whole[step] = (covered + toStart + toEnd) / covered / seconds;
+      this.longest = Math.max(this.longest, last - at + 1);
+      this.ratio = Math.max(this.ratio, (toStart / covered) * 1.001);
+    }
+  }
+
+  /** The factor for a counter, which is not continued to where it would have been negative. */
+  factor(step: number, first: number, increase: number): number {
+    const covered = this.#covered[step] ?? 0;
+    const toStart = this.#toStart[step] ?? 0;
+    // Divisions are slow, and few windows are near enough to zero to need them.
+    if (increase > 0 && first >= 0 && first * covered <= increase * toStart * 1.001) {
+      const toZero = covered * (first / increase);
+      if (toZero < toStart) return (covered + toZero + (this.#toEnd[step] ?? 0)) / covered / this.#seconds;
+    }
+    return this.whole[step] ?? 1;
+  }
+}
+
+function sumAfter(numbers: Float64Array, from: number, last: number): number {
+  let sum = 0;
+  for (let at = from + 1; at <= last; at++) sum += numbers[at] ?? 0;
+  return sum;
+}
+
+/** Computes all steps of one series; a step without a result is ABSENT. The result is written to `room` if that is given. */
+export type SeriesFunction = (series: Samples, windows: Windows, room?: Float64Array) => Float64Array;
+
+export interface Extrapolation {
+  isCounter: boolean;
+  isRate: boolean;
+}
+
+export const EXTRAPOLATED: ReadonlyMap<string, Extrapolation> = new Map([
+  ['rate', { isCounter: true, isRate: true }],
+  ['increase', { isCounter: true, isRate: false }],
+  ['delta', { isCounter: false, isRate: false }],
+]);
+
+/** Returns a function that computes all steps of one series after the other. */
+export function extrapolator({ isCounter, isRate }: Extrapolation, reading: Reading): SeriesFunction {
+  let known: { windows: Windows; stretch: Stretch } | undefined;
+  const seconds = isRate ? reading.rangeMs / 1000 : 1;
+  return ({ times, values, counts, losses = NONE }, windows, room) => {
+    if (known?.windows !== windows)
+      known = { windows, stretch: new Stretch({ times, counts }, windows, { ...reading, seconds }) };
+    const result = room ?? new Float64Array(windows.from.length);
+    if (isCounter) increases({ values, losses }, windows, known.stretch, result);
+    else differences(values, windows, known.stretch, result);
+    return result;
+  };
+}
+
+const NONE = new Float64Array();
+
+function increases(
+  { values, losses }: { values: Float64Array; losses: Float64Array },
+  { from, to }: Windows,
+  stretch: Stretch,
+  result: Float64Array,
+): void {
+  const falls = losses.length > 0;
+  for (let step = 0; step < result.length; step++) {
+    const at = from[step] ?? 0;
+    const last = (to[step] ?? 0) - 1;
+    if (last <= at) {
+      result[step] = ABSENT;
+      continue;
+    }
+    const first = values[at] ?? 0;
+    let difference = (values[last] ?? 0) - first;
+    if (falls) for (let next = at + 1; next <= last; next++) difference += losses[next] ?? 0;
+    result[step] = difference * stretch.factor(step, first, difference);
+  }
+}
+
+function differences(values: Float64Array, { from, to }: Windows, { whole }: Stretch, result: Float64Array): void {
+  for (let step = 0; step < result.length; step++) {
+    const at = from[step] ?? 0;
+    const last = (to[step] ?? 0) - 1;
+    result[step] = last <= at ? ABSENT : ((values[last] ?? 0) - (values[at] ?? 0)) * (whole[step] ?? 1);
+  }
+}

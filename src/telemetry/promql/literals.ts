@@ -1,0 +1,71 @@
+/** Numbers, durations and strings as PromQL writes them: much as Go does. */
+
+const UNIT_MS: Record<string, number> = {
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+  y: 31_536_000_000,
+};
+
+/** Reads `1h30m` as milliseconds; the result is undefined when the text is no duration with units. */
+export function durationMs(text: string): number | undefined {
+  if (!/^(\d+y)?(\d+w)?(\d+d)?(\d+h)?(\d+m)?(\d+s)?(\d+ms)?$/.test(text) || text === '') return undefined;
+  let ms = 0;
+  for (const [, count, unit] of text.matchAll(/(\d+)(ms|[ywdhms])/g)) ms += Number(count) * (UNIT_MS[unit ?? ''] ?? 0);
+  return ms;
+}
+
+/** Reads a number, or a duration as seconds; the result is undefined when the text is neither. */
+export function numberOf(text: string): number | undefined {
+  const sign = text.startsWith('-') ? -1 : 1;
+  const digits = text.replace(/^[+-]\s*/, '').toLowerCase();
+  if (digits === 'inf') return sign * Infinity;
+  if (digits === 'nan') return NaN;
+  const duration = durationMs(digits);
+  if (duration !== undefined) return (sign * duration) / 1000;
+  const plain = digits.replaceAll('_', '');
+  // As in Go, a leading zero means octal.
+  const value = /^0[0-7]+$/.test(plain) ? parseInt(plain, 8) : Number(plain);
+  return Number.isNaN(value) ? undefined : sign * value;
+}
+
+/** Writes a value as the HTTP API does: `NaN`, `+Inf`, and exponents of two digits as Go has them. */
+export function valueText(value: number): string {
+  if (value === Infinity) return '+Inf';
+  if (value === -Infinity) return '-Inf';
+  if (value === 0) return Object.is(value, -0) ? '-0' : '0';
+  const text = String(value);
+  return text.includes('e')
+    ? text.replace(/e([+-])(\d)$/, (_, sign: string, digit: string) => `e${sign}0${digit}`)
+    : text;
+}
+
+/** Writes a value as `count_values` does in its label: never with an exponent. */
+export function plainValueText(value: number): string {
+  const text = valueText(value);
+  const [, sign = '', whole = '', fraction = '', exponent] = /^(-?)(\d+)(?:\.(\d+))?e([+-]\d+)$/.exec(text) ?? [];
+  if (exponent === undefined) return text;
+  const digits = whole + fraction;
+  const point = whole.length + Number(exponent);
+  if (point <= 0) return `${sign}0.${'0'.repeat(-point)}${digits}`;
+  return sign + digits.padEnd(point, '0');
+}
+
+/** Writes a duration in its shortest form with units: `1h30m`. */
+export function durationText(ms: number): string {
+  if (ms === 0) return '0s';
+  let rest = Math.abs(ms);
+  let text = ms < 0 ? '-' : '';
+  for (const unit of ['y', 'w', 'd', 'h', 'm', 's', 'ms']) {
+    const size = UNIT_MS[unit] ?? 1;
+    // Years and weeks are used only where they leave no rest: 8d is clearer than 1w1d.
+    if ((unit === 'y' || unit === 'w') && rest % size !== 0) continue;
+    const count = Math.floor(rest / size);
+    if (count > 0) text += `${count}${unit}`;
+    rest -= count * size;
+  }
+  return text;
+}

@@ -1,0 +1,185 @@
+/** Operators between two vectors: they find the elements that belong together, and report when that is not clear. */
+import { combine, dropsName } from './operators.ts';
+import { QueryProblem } from './problems.ts';
+import {
+  ABSENT,
+  absentRow,
+  isEmpty,
+  joined,
+  keyOf,
+  keyWith,
+  keyWithout,
+  labelsText,
+  NAME,
+  only,
+  type Row,
+  sameLabels,
+  withLabel,
+  without,
+} from './rows.ts';
+import type { Arithmetic, Comparison, Matching, SetOperator } from './tree.ts';
+
+const EQUAL: Matching = { on: false, labels: [], many: undefined, include: [] };
+
+/** Elements match when these keys are equal. */
+function signature(matching: Matching): (row: Row) => string {
+  if (matching.on) return ({ labels }) => keyWith(labels, matching.labels);
+  const ignored = new Set([...matching.labels, NAME]);
+  return ({ labels }) => keyWithout(labels, ignored);
+}
+
+function bySignature(rows: readonly Row[], matching: Matching): Map<string, Row[]> {
+  const sign = signature(matching);
+  const groups = new Map<string, Row[]>();
+  for (const row of rows) {
+    const key = sign(row);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [row]);
+    else group.push(row);
+  }
+  return groups;
+}
+
+/** Marks the steps at which one of the rows has a value. */
+function presence(rows: readonly Row[], steps: number): Uint8Array {
+  const present = new Uint8Array(steps);
+  for (const { values } of rows)
+    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT) present[step] = 1;
+  return present;
+}
+
+export function combineSets(
+  { operator, matching = EQUAL, steps }: { operator: SetOperator; matching: Matching | undefined; steps: number },
+  left: readonly Row[],
+  right: readonly Row[],
+): Row[] {
+  const keep = (rows: readonly Row[], others: readonly Row[], wanted: 0 | 1): Row[] => {
+    const groups = bySignature(others, matching);
+    const presences = new Map(Array.from(groups, ([key, group]) => [key, presence(group, steps)]));
+    const sign = signature(matching);
+    return rows.flatMap((row) => {
+      const present = presences.get(sign(row));
+      if (present === undefined) return wanted === 0 ? [row] : [];
+      const values = row.values.map((value, step) => (present[step] === wanted ? value : ABSENT));
+      return isEmpty(values) ? [] : [{ labels: row.labels, values }];
+    });
+  };
+  if (operator === 'and') return keep(left, right, 1);
+  if (operator === 'unless') return keep(left, right, 0);
+  return joined([...left, ...keep(right, left, 0)]);
+}
+
+export interface VectorOperation {
+  readonly operator: Arithmetic | Comparison;
+  readonly bool: boolean;
+  readonly matching: Matching | undefined;
+  readonly steps: number;
+}
+
+/** Combines the elements that match. @throws QueryProblem when an element has several partners */
+export function combineVectors(operation: VectorOperation, left: readonly Row[], right: readonly Row[]): Row[] {
+  const { matching = EQUAL, steps } = operation;
+  if (left.length === 0 || right.length === 0) return [];
+  const swapped = matching.many === 'right';
+  const [many, one] = swapped ? [right, left] : [left, right];
+  // Where one vector is empty at a step, the result is empty, too, and duplicates in the other vector are no error.
+  const [inMany, inOne] = [presence(many, steps), presence(one, steps)];
+  const both = inMany.map((present, step) => present & (inOne[step] ?? 0));
+  const ones = bySignature(one, matching);
+  for (const group of ones.values()) refuseTwins(group, both, matching);
+  const sign = signature(matching);
+  const results = new Results(operation, matching);
+  for (const row of many) {
+    const key = sign(row);
+    for (const partner of ones.get(key) ?? []) results.add(key, row, partner);
+  }
+  return results.rows();
+}
+
+/** Refuses duplicates: the side of the one has at most one element for each signature and step. */
+function refuseTwins(group: readonly Row[], both: Uint8Array, matching: Matching): void {
+  if (group.length < 2) return;
+  const seen: (Row | undefined)[] = [];
+  for (const row of group)
+    for (const [step, value] of row.values.entries()) {
+      if (value === ABSENT || both[step] === 0) continue;
+      const other = seen[step];
+      if (other === undefined) {
+        seen[step] = row;
+        continue;
+      }
+      const labels = matching.on
+        ? only(row.labels, matching.labels)
+        : without(row.labels, new Set([...matching.labels, NAME]));
+      const side = matching.many === 'right' ? 'left' : 'right';
+      throw new QueryProblem(
+        'execution',
+        `found duplicate series for the match group ${labelsText(labels)} on the ${side} hand-side of the operation: ` +
+          `[${labelsText(row.labels)}, ${labelsText(other.labels)}];many-to-many matching not allowed: matching labels must be unique on one side`,
+      );
+    }
+}
+
+class Results {
+  readonly #operation: VectorOperation;
+  readonly #matching: Matching;
+  readonly #compute: (left: number, right: number) => number;
+  readonly #byKey = new Map<string, Row & { signatures: string[] }>();
+  /** For one-to-one matching: the steps at which a left element has met its partner, by signature. */
+  readonly #met = new Map<string, Uint8Array>();
+
+  constructor(operation: VectorOperation, matching: Matching) {
+    this.#operation = operation;
+    this.#matching = matching;
+    this.#compute = combine(operation.operator, operation.bool);
+  }
+
+  add(signature: string, many: Row, one: Row): void {
+    const { steps } = this.#operation;
+    const swapped = this.#matching.many === 'right';
+    const met = this.#matching.many === undefined ? this.#metAt(signature) : undefined;
+    const labels = this.#labels(many, one);
+    const key = keyOf(labels);
+    const result = this.#byKey.get(key) ?? { labels, values: absentRow(steps), signatures: [] };
+    for (let step = 0; step < steps; step++) {
+      const [from, to] = [many.values[step] ?? ABSENT, one.values[step] ?? ABSENT];
+      if (from === ABSENT || to === ABSENT) continue;
+      if (met !== undefined) {
+        if (met[step] === 1) throw multiple('many-to-one matching must be explicit (group_left/group_right)');
+        met[step] = 1;
+      }
+      const value = swapped ? this.#compute(to, from) : this.#compute(from, to);
+      if (value === ABSENT) continue;
+      if (result.values[step] !== ABSENT)
+        throw result.signatures.includes(signature)
+          ? multiple('grouping labels must ensure unique matches')
+          : sameLabels();
+      result.values[step] = value;
+    }
+    result.signatures.push(signature);
+    this.#byKey.set(key, result);
+  }
+
+  rows(): Row[] {
+    return [...this.#byKey.values()].filter(({ values }) => !isEmpty(values));
+  }
+
+  #metAt(signature: string): Uint8Array {
+    const met = this.#met.get(signature) ?? new Uint8Array(this.#operation.steps);
+    this.#met.set(signature, met);
+    return met;
+  }
+
+  #labels(many: Row, one: Row): Row['labels'] {
+    const { on, labels: names, many: side, include } = this.#matching;
+    let labels = many.labels;
+    if (dropsName(this.#operation.operator, this.#operation.bool)) labels = without(labels, new Set([NAME]));
+    if (side === undefined) labels = on ? only(labels, names) : without(labels, new Set(names));
+    for (const name of include) labels = withLabel(labels, name, one.labels[name] ?? '');
+    return labels;
+  }
+}
+
+function multiple(reason: string): QueryProblem {
+  return new QueryProblem('execution', `multiple matches for labels: ${reason}`);
+}

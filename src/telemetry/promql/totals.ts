@@ -1,0 +1,48 @@
+/** Sums rows at each step, one after the other, with the error of each addition carried along. */
+import { ABSENT } from './rows.ts';
+
+/** Sums rows at each step, one after the other, with the error of each addition carried along. */
+export class Totals {
+  readonly counts: Int32Array;
+  readonly #totals: Float64Array;
+  readonly #lost: Float64Array;
+
+  constructor(steps: number) {
+    this.counts = new Int32Array(steps);
+    // A minus before zero stays only if nothing else was added.
+    this.#totals = new Float64Array(steps).fill(-0);
+    this.#lost = new Float64Array(steps);
+  }
+
+  /** `members`: the number of series of which `values` is the sum. */
+  add(values: Float64Array, members = 1): void {
+    const { counts } = this;
+    const totals = this.#totals;
+    const lost = this.#lost;
+    for (let step = 0; step < counts.length; step++) {
+      const value = values[step] ?? ABSENT;
+      if (value === ABSENT) continue;
+      counts[step] = (counts[step] ?? 0) + members;
+      // Most counters stand still most of the time.
+      if (value === 0 && (counts[step] ?? 0) > members) continue;
+      const total = totals[step] ?? 0;
+      const next = total + value;
+      const added = next - total;
+      lost[step] = (lost[step] ?? 0) + (total - (next - added)) + (value - added);
+      totals[step] = next;
+    }
+  }
+
+  sum(): Float64Array {
+    return this.#totals.map((total, step) => {
+      if (this.counts[step] === 0) return ABSENT;
+      // An infinite sum has lost no low bits.
+      const lost = this.#lost[step] ?? 0;
+      return lost === 0 || !Number.isFinite(total) ? total : total + lost;
+    });
+  }
+
+  mean(): Float64Array {
+    return this.sum().map((total, step) => (total === ABSENT ? ABSENT : total / (this.counts[step] ?? 1)));
+  }
+}

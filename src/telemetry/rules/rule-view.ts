@@ -1,0 +1,44 @@
+/** Writes the state of a rule as Prometheus' API shows it. */
+import type { RuleView } from '../api/views.ts';
+import type { Alert, Rule } from './alerts.ts';
+
+export interface RuleHealth {
+  health: RuleView['health'];
+  error: string;
+  /** The duration of the last evaluation, and its time. */
+  seconds: number;
+  atMs: number;
+}
+
+/** Writes the state of a rule as Prometheus' API shows it. */
+export function ruleView({
+  rule,
+  alerts,
+  health,
+  error,
+  seconds,
+  atMs,
+}: RuleHealth & { rule: Rule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
+  const { name, isAlert, query, labels, annotations, forMs, keepFiringForMs } = rule;
+  const common = {
+    ...{ name, query, labels, health, evaluationTime: seconds, lastEvaluation: new Date(atMs).toISOString() },
+    ...(error !== '' && { lastError: error }),
+  };
+  if (!isAlert) return { type: 'recording', ...common };
+  const live = [...alerts.values()].flatMap(({ state, ...alert }) =>
+    state === 'resolved'
+      ? []
+      : {
+          ...{ labels: alert.labels, annotations: alert.annotations, state },
+          ...{
+            activeAt: new Date(alert.activeAtMs).toISOString(),
+            value: alert.value.toExponential().replace(/e([+-])(\d)$/, 'e$10$2'),
+          },
+        },
+  );
+  const state = live.some((one) => one.state === 'firing') ? 'firing' : live.length > 0 ? 'pending' : 'inactive';
+  return {
+    ...{ type: 'alerting', ...common, annotations, state, alerts: live },
+    ...{ duration: forMs / 1000, keepFiringFor: keepFiringForMs / 1000 },
+  };
+}

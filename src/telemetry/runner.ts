@@ -1,0 +1,85 @@
+/** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
+import { Fault } from '#src/base/fault.ts';
+import { keepCompanion } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Companions } from '#src/base/ports/companions.ts';
+import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import { createDialogue, type Questions } from './dialogue.ts';
+import type { FromTelemetry, ToTelemetry } from './messages.ts';
+import type { TelemetrySettings } from './settings.ts';
+
+const COMMAND = 'telemetry';
+const FOLDER = 'telemetry';
+/** The delay of the first start, since the node starts Pods first. A question before that starts the process at once. */
+const FIRST_START_MS = 3000;
+const RETRY_MS = 500;
+const RETRY_MS_MAX = 60_000;
+/** The limit leaves room for a large question. */
+const HEAP_MB_MAX = 256;
+
+interface Runner {
+  start(): void;
+  stop(): void;
+  /** Asks the process. Faults: TELEMETRY_OFF; those of Dialogue.ask. */
+  ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
+}
+
+/** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
+export function createRunner(options: {
+  companions: Companions;
+  clock: Clock;
+  log: Log;
+  /** Absent: this node is a server. */
+  role?: 'agent' | undefined;
+  nodeName: string;
+  version: string;
+  settings: TelemetrySettings;
+  /** The questions that the process may ask. */
+  questions: () => Questions;
+  /** Called when a new process has started, which knows nothing yet. */
+  started: () => void;
+}): Runner {
+  const { companions, clock, log, role, nodeName, version, settings, started } = options;
+  const dialogue = createDialogue({
+    ...{ clock, questions: options.questions },
+    send: (message: ToTelemetry) => companion.send(message),
+  });
+
+  function take(message: Exclude<FromTelemetry, ProblemMessage>): void {
+    if (message.type === 'log') log[message.level](message.message, message.fields);
+    else dialogue.take(message);
+  }
+
+  const companion = keepCompanion({
+    ...{ companions, clock, log, command: COMMAND, what: 'the telemetry process' },
+    needs: { folder: FOLDER, heapMbMax: HEAP_MB_MAX, isSecondary: true, hasBytes: true },
+    ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX },
+    first() {
+      started();
+      return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies ToTelemetry];
+    },
+    message: (message) => take(message as Exclude<FromTelemetry, ProblemMessage>),
+    ended: (why) => dialogue.lost(`the telemetry of this node ended: ${why}`),
+    problem: {
+      part: 'telemetry',
+      effect: 'This node stores no metrics, logs or traces. While it leads, no alerts are sent.',
+    },
+  });
+
+  return {
+    start: () => companion.start(FIRST_START_MS),
+    stop() {
+      dialogue.lost('this node stops');
+      companion.stop();
+    },
+    async ask(question, body, { timeoutMs }) {
+      if (companion.state === 'stopped')
+        throw new Fault('TELEMETRY_OFF', 'the telemetry of this node does not run', 'elsewhere');
+      // After a crash the pause holds, so that questions cannot restart the process in a busy loop.
+      if (companion.state === 'ended')
+        throw new Fault('TELEMETRY_LOST', 'the telemetry of this node starts again', 'later');
+      if (companion.state === 'waiting') companion.startNow();
+      return await dialogue.ask(question, body, { timeoutMs });
+    },
+  };
+}

@@ -1,0 +1,121 @@
+/**
+ * The series of one target. The text of a sample leads to the labels under which it is stored, which are made once, when the series is new.
+ * When a series is missing on a page, its end is stored.
+ */
+import type { Relabel } from '#src/telemetry/relabel.ts';
+import { type Labels, type Sample, STALE } from '../series/series.ts';
+import { ExpositionProblem, labelsOf, withNumbers } from './exposition.ts';
+import type { ScrapeLimits } from './target.ts';
+
+interface Known {
+  /** The stored sample; undefined when relabelling drops it. */
+  sample: Sample | undefined;
+  /** The numbers of the first and the last page that had the series. */
+  since: number;
+  page: number;
+  hasOwnTime: boolean;
+}
+
+export interface PageSeriesOptions {
+  labels: Labels;
+  honorLabels: boolean;
+  relabel: Relabel;
+  limits: ScrapeLimits;
+}
+
+/**
+ * The series of one target. The text of a sample leads to the labels under which it is stored, which are made once, when the series is new.
+ * When a series is missing on a page, its end is stored.
+ */
+export class PageSeries {
+  readonly #options: PageSeriesOptions;
+  readonly #known = new Map<string, Known>();
+  #page = 0;
+  /** The type of the metric whose samples come now. */
+  type = '';
+  /** The numbers of samples on the present page, before and after relabelling. */
+  scraped = 0;
+  kept = 0;
+
+  constructor(options: PageSeriesOptions) {
+    this.#options = options;
+  }
+
+  begin(): void {
+    this.#page += 1;
+    this.scraped = 0;
+    this.kept = 0;
+  }
+
+  /** Returns the stored form of a sample, or undefined when it is dropped. @throws ExpositionProblem beyond a limit. */
+  take(series: string, value: number, hasOwnTime: boolean): Sample | undefined {
+    let known = this.#known.get(series);
+    if (known === undefined) {
+      // The key must be a copy: a part of the page's text would keep the whole page in memory.
+      known = { sample: this.#made(series), since: this.#page, page: this.#page, hasOwnTime };
+      this.#known.set(ownCopy(series), known);
+    }
+    this.scraped += 1;
+    known.page = this.#page;
+    known.hasOwnTime = hasOwnTime;
+    if (known.sample === undefined) return undefined;
+    this.kept += 1;
+    if (this.kept > this.#options.limits.samplesMax)
+      throw new ExpositionProblem(`it has more than ${this.#options.limits.samplesMax} samples (sampleLimit)`);
+    known.sample.value = value;
+    return known.sample;
+  }
+
+  /** Refuses the present page, and forgets the series that only this page had, since nothing was stored of them. */
+  refuse(): void {
+    for (const [series, { since }] of this.#known) if (since === this.#page) this.#known.delete(series);
+    this.begin();
+  }
+
+  /** Marks the end of each series that the present page lacks, except series with times of their own, which end by themselves. */
+  *gone(): Generator<Sample> {
+    for (const [series, known] of this.#known) {
+      if (known.page === this.#page) continue;
+      this.#known.delete(series);
+      if (known.sample === undefined || known.hasOwnTime) continue;
+      known.sample.value = STALE;
+      yield known.sample;
+    }
+  }
+
+  #made(series: string): Sample | undefined {
+    const { labels: ofTarget, honorLabels, relabel, limits } = this.#options;
+    const labels = withNumbers(labelsOf(series), this.type);
+    for (const [name, value] of Object.entries(ofTarget)) {
+      const own = labels[name];
+      if (own === undefined || own === '') labels[name] = value;
+      else if (!honorLabels) {
+        let exported = `exported_${name}`;
+        while (labels[exported] !== undefined) exported = `exported_${exported}`;
+        labels[exported] = own;
+        labels[name] = value;
+      }
+    }
+    const last = relabel(labels);
+    if (last === undefined) return undefined;
+    const stored = Object.fromEntries(Object.entries(last).filter(([, value]) => value !== ''));
+    checkLimits(stored, limits);
+    return { labels: stored, value: 0 };
+  }
+}
+
+function checkLimits(labels: Labels, limits: ScrapeLimits): void {
+  const names = Object.keys(labels);
+  const fail = (what: string, limit: number, field: string): never => {
+    throw new ExpositionProblem(`${labels['__name__']?.slice(0, 100)} has ${what} than ${limit} (${field})`);
+  };
+  if (names.length > limits.labelsMax) fail('more labels', limits.labelsMax, 'labelLimit');
+  for (const name of names) {
+    if (name.length > limits.labelNameLengthMax)
+      fail('a label with a longer name', limits.labelNameLengthMax, 'labelNameLengthLimit');
+    if ((labels[name]?.length ?? 0) > limits.labelValueLengthMax)
+      fail('a label with a longer value', limits.labelValueLengthMax, 'labelValueLengthLimit');
+  }
+}
+
+const ownCopy = (text: string): string => Buffer.from(text).toString();

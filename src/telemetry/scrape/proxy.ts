@@ -1,0 +1,178 @@
+/** Connections through a proxy: HTTP (RFC 9110 §9.3.6) and SOCKS 5 (RFC 1928, 1929). */
+import { type IncomingMessage, request } from 'node:http';
+import { BlockList, connect, isIP, isIPv6, type LookupFunction, type Socket } from 'node:net';
+import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
+import { trustIn } from '#src/drivers/trust.ts';
+
+/** A proxy that was chosen for one request. */
+export interface Via {
+  url: URL;
+  /** Finds the address of the proxy. */
+  lookup: LookupFunction;
+  headers: Record<string, string[]>;
+  isVerified: boolean;
+}
+
+interface Destination {
+  host: string;
+  port: number;
+}
+
+/** Connections through a proxy: HTTP (RFC 9110 §9.3.6) and SOCKS 5 (RFC 1928, 1929). */
+export const portOf = ({ protocol, port }: URL): number =>
+  Number(port) || ({ 'https:': 443, 'socks5:': 1080 }[protocol] ?? 80);
+export const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');
+
+/** Tells whether a list such as `10.0.0.0/8, .example.com, web:8080` names the destination. */
+export function isNamed(list: string, { host, port }: Destination): boolean {
+  return list.split(',').some((item) => {
+    const text = item.trim().toLowerCase();
+    if (text === '') return false;
+    if (text === '*') return true;
+    const [, range = '', prefix] = /^(.+)\/(\d+)$/.exec(text) ?? [];
+    if (isIP(range) > 0) {
+      if (isIP(host) === 0 || Number(prefix) > (isIPv6(range) ? 128 : 32)) return false;
+      const block = new BlockList();
+      block.addSubnet(range, Number(prefix), isIPv6(range) ? 'ipv6' : 'ipv4');
+      return block.check(host, isIPv6(host) ? 'ipv6' : 'ipv4');
+    }
+    if (isIP(text) > 0) return text === host;
+    const [, name = '', ownPort] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(text) ?? [];
+    if (ownPort !== undefined && Number(ownPort) !== port) return false;
+    const domain = name.replace(/^\*?\./, '');
+    // A domain with a dot before it does not name the host itself.
+    return host.endsWith(`.${domain}`) || (host === domain && domain === name);
+  });
+}
+
+/** The proxy that the environment names for an address. */
+export function proxyOfEnvironment(url: URL, env: NodeJS.ProcessEnv): { url: string; noProxy: string } | undefined {
+  const valueOf = (name: string): string | undefined => env[name.toLowerCase()] || env[name] || undefined;
+  const proxy = valueOf(url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY');
+  if (proxy === undefined) return undefined;
+  return { url: proxy.includes('://') ? proxy : `http://${proxy}`, noProxy: valueOf('NO_PROXY') ?? '' };
+}
+
+function credentialsOf({ username, password }: URL): { user: string; password: string } | undefined {
+  return username === '' ? undefined : { user: decodeURIComponent(username), password: decodeURIComponent(password) };
+}
+
+/** The headers for a proxy of HTTP. */
+export function proxyHeaders({ url, headers }: Via): Record<string, string | string[]> {
+  const login = credentialsOf(url);
+  if (login === undefined) return { ...headers };
+  const text = Buffer.from(`${login.user}:${login.password}`).toString('base64');
+  return { ...headers, 'proxy-authorization': `Basic ${text}` };
+}
+
+/** Connects to the proxy itself. */
+export async function connectToProxy({ url, lookup, isVerified }: Via, signal: AbortSignal): Promise<Socket> {
+  const place = { host: hostOf(url), port: portOf(url), lookup };
+  if (url.protocol !== 'https:') return await opened(connect(place), 'connect', signal);
+  return await opened(
+    connectSecurely({ ...place, ...trustIn({ serverName: place.host }), rejectUnauthorized: isVerified }),
+    'secureConnect',
+    signal,
+  );
+}
+
+/** Opens a connection to the destination through the proxy. @throws Error when the proxy refuses it. */
+export async function tunnel(via: Via, to: Destination, signal: AbortSignal): Promise<Socket> {
+  const socket = await connectToProxy(via, signal);
+  try {
+    if (via.url.protocol === 'socks5:') await askSocks(socket, to, credentialsOf(via.url));
+    else await askHttp(socket, to, { headers: proxyHeaders(via), signal });
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+/** Begins TLS on a connection. */
+export function secured(socket: Socket, options: ConnectionOptions, signal: AbortSignal): Promise<Socket> {
+  return opened(connectSecurely({ ...options, socket }), 'secureConnect', signal);
+}
+
+function opened(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const end = (): void => void socket.destroy(signal.reason as Error);
+    signal.addEventListener('abort', end, { once: true });
+    socket.once('close', () => signal.removeEventListener('abort', end));
+    socket.once(event, () => resolve(socket));
+    // The listener stays: an error after the answer was read must not end the process.
+    socket.on('error', reject);
+  });
+}
+
+const hostPort = ({ host, port }: Destination): string => (isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`);
+
+function askHttp(
+  socket: Socket,
+  to: Destination,
+  { headers, signal }: { headers: Record<string, string | string[]>; signal: AbortSignal },
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const path = hostPort(to);
+    const asked = request({
+      ...{ method: 'CONNECT', path, signal, createConnection: () => socket },
+      headers: { host: path, ...headers },
+    });
+    const refused = ({ statusCode }: IncomingMessage): void => reject(new Error(`the proxy answered ${statusCode}`));
+    asked.once('connect', (answer) => (answer.statusCode === 200 ? resolve() : refused(answer)));
+    asked.once('response', refused);
+    asked.once('error', reject);
+    asked.end();
+  });
+}
+
+const VERSION = 5;
+const NO_LOGIN = 0;
+const WITH_PASSWORD = 2;
+const REFUSALS = [
+  ...['', 'general failure', 'not allowed by its rules', 'the network is unreachable', 'the host is unreachable'],
+  ...['connection refused', 'too many hops', 'it cannot connect', 'unknown type of address'],
+];
+
+async function askSocks(
+  socket: Socket,
+  { host, port }: Destination,
+  login: ReturnType<typeof credentialsOf>,
+): Promise<void> {
+  socket.write(Buffer.from(login === undefined ? [VERSION, 1, NO_LOGIN] : [VERSION, 2, NO_LOGIN, WITH_PASSWORD]));
+  const [version, way] = await bytesOf(socket, 2);
+  if (version !== VERSION) throw new Error('the proxy does not speak SOCKS 5');
+  if (way === WITH_PASSWORD && login !== undefined) {
+    const [user, password] = [Buffer.from(login.user), Buffer.from(login.password)];
+    socket.write(Buffer.concat([Buffer.from([1, user.length]), user, Buffer.from([password.length]), password]));
+    const [, status] = await bytesOf(socket, 2);
+    if (status !== 0) throw new Error('the proxy refuses the name or the password');
+  } else if (way !== NO_LOGIN) throw new Error('the proxy asks for another way to log in');
+  socket.write(Buffer.concat([Buffer.from([VERSION, 1, 0]), addressBytes(host), Buffer.from([port >> 8, port & 255])]));
+  const [, reply = 1, , type] = await bytesOf(socket, 4);
+  if (reply !== 0) throw new Error(`the proxy cannot connect: ${REFUSALS[reply] ?? `code ${reply}`}`);
+  const length = type === 1 ? 4 : type === 4 ? 16 : ((await bytesOf(socket, 1))[0] ?? 0);
+  await bytesOf(socket, length + 2);
+}
+
+function addressBytes(host: string): Buffer {
+  if (isIP(host) === 4) return Buffer.from([1, ...host.split('.').map(Number)]);
+  // A name is found by the proxy; most proxies read an IPv6 address as one, too.
+  const name = Buffer.from(host);
+  return Buffer.concat([Buffer.from([3, name.length]), name]);
+}
+
+async function bytesOf(socket: Socket, count: number): Promise<Buffer> {
+  for (;;) {
+    const found = socket.read(count) as Buffer | null;
+    if (found !== null && found.length === count) return found;
+    if (socket.readableEnded || socket.destroyed) throw new Error('the proxy closed the connection');
+    await new Promise<void>((resolve) => {
+      const go = (): void => {
+        for (const event of ['readable', 'end', 'close']) socket.off(event, go);
+        resolve();
+      };
+      for (const event of ['readable', 'end', 'close']) socket.once(event, go);
+    });
+  }
+}

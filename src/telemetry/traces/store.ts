@@ -1,0 +1,89 @@
+/** Keeps the spans of one day in a database of their own. */
+import { rmSync } from 'node:fs';
+import { DatabaseSync } from 'node:sqlite';
+import type { FoundSpan, Span, TraceQuestion } from './span.ts';
+
+const KEPT_MS = 24 * 3_600_000;
+const FOUND_MAX = 10_000;
+/** The part of the spans that is deleted when there are too many; the oldest are deleted first. */
+const PART_REMOVED = 0.1;
+/** The version of the table. Raise it with every change; a file of an earlier release has the spans of one day only, and is removed. */
+const FORMAT = 1;
+
+interface SpanStore {
+  add(spans: readonly Span[], of: { namespace: string; pod: string }): void;
+  /** Finds the spans of a trace, in the order of their beginning. */
+  find(question: TraceQuestion): FoundSpan[];
+  tidy(): void;
+  close(): void;
+}
+
+/** Opens the database. A damaged file is removed. */
+export function openSpans(path: string, { bytesMax, nowMs }: { bytesMax: number; nowMs: () => number }): SpanStore {
+  const database = opened(path);
+  const numberOf = (sql: string): number => Number(Object.values(database.prepare(sql).get() ?? {})[0] ?? 0);
+  const add = database.prepare('INSERT OR REPLACE INTO spans VALUES (?, ?, ?, ?, ?, ?)');
+  return {
+    add(spans, { namespace, pod }) {
+      database.exec('BEGIN');
+      try {
+        for (const span of spans) add.run(span.traceId, span.spanId, namespace, pod, nowMs(), JSON.stringify(span));
+        database.exec('COMMIT');
+      } catch (error) {
+        // A full disk ends the transaction by itself.
+        if (database.isTransaction) database.exec('ROLLBACK');
+        throw error;
+      }
+    },
+    find({ traceId, namespaces }) {
+      const rows = database
+        .prepare('SELECT namespace, pod, span FROM spans WHERE trace = ? LIMIT ?')
+        .all(traceId, FOUND_MAX);
+      return rows
+        .map((row) => ({
+          ...(JSON.parse(String(row['span'])) as Span),
+          ...{ namespace: String(row['namespace']), pod: String(row['pod']) },
+        }))
+        .filter(({ namespace }) => namespaces?.includes(namespace) !== false)
+        .toSorted((a, b) => a.beganUs - b.beganUs);
+    },
+    tidy() {
+      database.prepare('DELETE FROM spans WHERE at_ms < ?').run(nowMs() - KEPT_MS);
+      const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
+      if (pages * numberOf('PRAGMA page_size') < bytesMax) return;
+      const count = Math.ceil(numberOf('SELECT count(*) FROM spans') * PART_REMOVED);
+      database
+        .prepare('DELETE FROM spans WHERE at_ms <= (SELECT at_ms FROM spans ORDER BY at_ms LIMIT 1 OFFSET ?)')
+        .run(count);
+    },
+    close: () => database.close(),
+  };
+}
+
+function opened(path: string): DatabaseSync {
+  try {
+    return ready(path);
+  } catch {
+    for (const end of ['', '-wal', '-shm']) rmSync(path + end, { force: true });
+    return ready(path);
+  }
+}
+
+function ready(path: string): DatabaseSync {
+  const database = new DatabaseSync(path);
+  try {
+    database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA cache_size = -1024');
+    const { user_version: format } = database.prepare('PRAGMA user_version').get() as { user_version: number };
+    if (format !== 0 && format !== FORMAT) throw new Error(`it has the format ${format}`);
+    database.exec(`
+      CREATE TABLE IF NOT EXISTS spans (
+        trace TEXT, id TEXT, namespace TEXT, pod TEXT, at_ms INTEGER, span TEXT, PRIMARY KEY (trace, id)
+      ) WITHOUT ROWID;
+      CREATE INDEX IF NOT EXISTS spans_by_time ON spans (at_ms);
+      PRAGMA user_version = ${FORMAT}`);
+    return database;
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}
