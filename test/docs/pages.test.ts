@@ -108,7 +108,7 @@ test('every command and flag in an example is known', async (t) => {
 });
 
 test('the settings page has every time, with its default', (t) => {
-  const page = read('docs/settings.md');
+  const page = read('docs/reference/node-settings.md');
   for (const [name, ms] of Object.entries(KUBERNETES_TIMES))
     t.regex(page, new RegExp(`^\\| \`times\\.${name}\` +\\| ${ms.toLocaleString('en-US')} +\\|`, 'm'));
 });
