@@ -87,8 +87,12 @@ class Executor {
         await this.#perform(step);
       }
     } catch (error) {
-      // The first failure says more. The next restore drops what is left.
-      for (const { to } of this.#filled) await this.#drop(to.id, to.id).catch(() => undefined);
+      for (const { to, claim } of this.#filled)
+        await this.#drop(to.id, to.id).catch((left: unknown) =>
+          this.#of.say(
+            `failed to delete the volume ${to.id}, which was filled for ${claim} and still takes space: ${messageOf(left)}`,
+          ),
+        );
       throw error;
     }
     return this.#troubles;
@@ -229,8 +233,9 @@ class Executor {
       if (!isUnusedFill(one, namespace)) throw changed(`the volume ${name} is in use`);
       return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
     });
-    await found(client.delete(PERSISTENT_VOLUMES, name));
+    // The PersistentVolume goes last: by it the next restore finds what a failure here has left.
     if (volume?.spec?.csi?.driver === REPLICATED) await volumes.drop(id);
+    await found(client.delete(PERSISTENT_VOLUMES, name));
   }
 
   /** Waits for a StatefulSet's controller: with a Pod left, or its former policy in mind, it would still delete claims. */

@@ -25,7 +25,7 @@ import { observe } from '#src/base/problems.ts';
 
 const NOT_PRUNED: ProblemKind = {
   part: 'backups',
-  effect: 'Old backups take more and more space.',
+  effect: 'Old backups or unused snapshots take more and more space.',
   afterMs: 0,
 };
 
@@ -134,7 +134,12 @@ export function createBackupSchedule(options: {
     }
   }
 
-  async function takeOne(text: string, known: BackupRecord, now: number): Promise<BackupRecord> {
+  /** `isAsked`: somebody wants a backup of this moment, not the rest of an unfinished one. */
+  async function takeOne(
+    text: string,
+    known: BackupRecord,
+    { now, isAsked }: { now: number; isAsked: boolean },
+  ): Promise<BackupRecord> {
     const { triedAt: _tried, settings: _settings, error: _error, trouble: _trouble, next: _next, ...last } = known;
     const { place, disk } = known;
     const tried = { triedAt: timeOf(clock.wallMs()), settings: text };
@@ -146,6 +151,7 @@ export function createBackupSchedule(options: {
         const { directory } = settings;
         const isSame = directory !== undefined && place?.startsWith(`${directory.replace(/\/$/, '')}/`) === true;
         const isUnfinished =
+          !isAsked &&
           known.error === undefined &&
           known.missing !== undefined &&
           known.settings === text &&
@@ -239,8 +245,7 @@ export function createBackupSchedule(options: {
       }
       const { asked, ...last } = known;
       if (asked !== undefined || isDue(set.text, known, clock.wallMs())) {
-        const { missing: _missing, ...others } = last;
-        const taken = await takeOne(set.text, asked === undefined ? last : others, now);
+        const taken = await takeOne(set.text, last, { now, isAsked: asked !== undefined });
         if (term !== now) return;
         const uncovered = await uncoveredBy(set.text);
         // Meanwhile a rehearsal may have ended, or somebody may have asked for a backup of a later moment.

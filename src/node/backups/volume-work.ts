@@ -3,7 +3,7 @@
  * directory the node that has it, whose volume process reads the content from the others.
  * Read next: volumes.ts (the format), src/volumes/records/carrier.ts (moments of a volume).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -67,6 +67,8 @@ export interface Cuts {
   /** These have no cut: their files are read when their turn comes. */
   directories: Coverage['directories'];
   failed: string[];
+  /** Why snapshots of earlier backups still take space. */
+  trouble?: string | undefined;
 }
 
 export interface VolumeWork {
@@ -197,8 +199,14 @@ export function createVolumeWork(options: {
     async cut() {
       const views = await options.list();
       // A volume that was deleted while it was saved would wait for its last snapshot. What fails is tried by the next backup.
-      for (const { id, claim } of views)
-        if (claim === undefined || isParkedClaim(claim)) await dropCuts(id).catch(() => undefined);
+      let trouble: string | undefined;
+      for (const { id, claim, snapshots = 0 } of views) {
+        if (snapshots === 0 || (claim !== undefined && !isParkedClaim(claim))) continue;
+        await dropCuts(id).catch((error: unknown) => {
+          if (!isFault(error, 'VOLUME_UNKNOWN'))
+            trouble ??= `failed to delete a backup's snapshot of ${id}: ${messageOf(error)}`;
+        });
+      }
       const all = views.filter(
         ({ claim }) => claim !== undefined && !isParkedClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
       );
@@ -215,7 +223,7 @@ export function createVolumeWork(options: {
           }
       };
       await Promise.all(Array.from({ length: CUTS_AT_ONCE }, work));
-      return { volumes, failed, directories: (await options.coverage()).directories };
+      return { volumes, failed, trouble, directories: (await options.coverage()).directories };
     },
     async save({ place, bucket, time, cuts, times }) {
       const saved: SavedVolumes = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...cuts.failed] };

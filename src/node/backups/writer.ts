@@ -41,6 +41,7 @@ export function serveBackups(options: {
   const { wire, clock, ports, clusterId, openDirectory, chunks, placeOf, volumes } = options;
   /** A new leader may ask while the backup of its predecessor is still being written. */
   let running: Promise<Kept> | undefined;
+  let lastMs = -Infinity;
 
   function targetOf({ settings, credentials }: Pick<WriteRequest, 'settings' | 'credentials'>): BackupTarget {
     const { directory, s3 } = settings;
@@ -68,6 +69,8 @@ export function serveBackups(options: {
     const { settings, credentials, unfinishedMs } = request;
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
+    // Backups are named by their second. A second one of that name would take the volumes of the first for its own.
+    if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
     // Objects are saved after the volumes were cut, so that each of these has its claim.
     const failed = (error: unknown): Cuts => ({ volumes: [], directories: [], failed: [messageOf(error)] });
     const cuts = settings.volumes === false ? undefined : await volumes?.cut().catch(failed);
@@ -76,6 +79,8 @@ export function serveBackups(options: {
     const kept: Kept = isThere
       ? { place: placeIn(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
       : await keepBackup({ target, settings, clusterId, nowMs: clock.wallMs(), chunks: chunks() });
+    lastMs = kept.takenAtMs;
+    if (cuts?.trouble !== undefined) kept.trouble ??= cuts.trouble;
     if (cuts === undefined || cuts.volumes.length + cuts.directories.length + cuts.failed.length === 0)
       return { ...kept, isWithData };
     const times = (await target.list()).flatMap((one) => takenAt(clusterId, one) ?? []).map(timeText);

@@ -125,3 +125,38 @@ test('a backup that was asked for is written although the leader is lost', async
   t.like(after, { asked: undefined, error: undefined });
   t.true(after['goodAt']! > before['goodAt']!);
 });
+
+test('a backup that is asked for and fails does not hide that the last one lacks volumes', async (t) => {
+  const stage = new Stage({ seed: 44, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 1 *'\ndirectory: /backups\nrehearse: false\n"));
+  await stage.pass(40_000);
+  const data = { ...(await operator.record()), missing: 'shop/db: refused' };
+  await operator.send('PUT', `${MAPS}/backups-status`, { metadata: { name: 'backups-status' }, data });
+  // A leader reads the record when its term begins.
+  stage.cluster.crash('n1', 'power');
+  stage.cluster.start('n1');
+  await stage.pass(20_000);
+  const again = new Operator(stage);
+  await again.send('PUT', `${MAPS}/backups`, settingsOf("schedule: '0 3 1 1 *'\ndirectory: /backups\nnode: n7\n"));
+  await again.send('POST', '/cluster/v1/backups', {});
+  await stage.pass(5000);
+  const after = await again.record();
+  t.regex(after['error'] ?? '', /n7/);
+  t.like(after, { asked: undefined, missing: 'shop/db: refused' });
+});
+
+test('backups that follow each other within a second have names of their own', async (t) => {
+  const stage = new Stage({ seed: 45, nodes: 1 });
+  await stage.cluster.up();
+  const operator = new Operator(stage);
+  await operator.send('POST', MAPS, settingsOf("schedule: '0 3 1 1 *'\ndirectory: /backups\nrehearse: false\n"));
+  await stage.pass(40_000);
+  for (let count = 0; count < 3; count += 1) {
+    await operator.send('POST', '/cluster/v1/backups', {});
+    for (let looks = 0; looks < 100 && (await operator.record())['asked'] !== undefined; looks += 1)
+      await stage.pass(50);
+  }
+  t.is((await operator.files('n1', '/backups')).length, 4);
+});

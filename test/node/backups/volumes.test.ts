@@ -1,9 +1,6 @@
 /** Volumes in backups: each night only what has changed, and every night that is kept comes back whole. */
 import { readFileSync } from 'node:fs';
-import { promisify } from 'node:util';
-import { zstdCompress, zstdDecompress } from 'node:zlib';
 import test from 'ava';
-import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 import type { BackupPlace } from '#src/node/backups/target.ts';
@@ -14,42 +11,13 @@ import {
   readIndex,
   removeOldVolume,
   saveVolume,
-  volumeKey,
-  type Compression,
   type Piece,
   type VolumeIndex,
 } from '#src/node/backups/volumes.ts';
+import { compression, crypto, FOLDER, key, memoryPlace } from './memory-place.ts';
 
 const PAGES = isLong ? 6000 : 2000;
 const FIXTURE = new URL('../../fixtures/volume-backup.json', import.meta.url);
-const crypto = createCrypto();
-const compression: Compression = {
-  pack: async (bytes) => await promisify(zstdCompress)(bytes),
-  unpack: async (bytes) => await promisify(zstdDecompress)(bytes),
-};
-const key = volumeKey('ab'.repeat(32), 'k1', 'v', crypto);
-const FOLDER = 'kontiki-c-volumes/v';
-
-function memoryPlace(files: Map<string, Uint8Array>): BackupPlace {
-  return {
-    place: 'memory',
-    put: (name, bytes) => Promise.resolve(void files.set(name, bytes.slice())),
-    open(name) {
-      const bytes = files.get(name);
-      if (bytes === undefined) return Promise.reject(new Error(`there is no ${name}`));
-      return Promise.resolve({
-        size: bytes.length,
-        read: (at, length) => Promise.resolve(bytes.subarray(at, at + length)),
-      });
-    },
-    names: (folder) =>
-      Promise.resolve(
-        [...files.keys()].flatMap((name) => (name.startsWith(`${folder}/`) ? [name.slice(folder.length + 1)] : [])),
-      ),
-    remove: (name) => Promise.resolve(void files.delete(name)),
-  };
-}
-
 type Content = Map<number, Uint8Array>;
 
 /** A page that can be compressed to a few bytes, and tells which write it was. */

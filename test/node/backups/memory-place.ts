@@ -1,0 +1,42 @@
+/** A place for backups in memory, with the key under which the fixtures were written. */
+import { promisify } from 'node:util';
+import { zstdCompress, zstdDecompress } from 'node:zlib';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import type { BackupPlace } from '#src/node/backups/target.ts';
+import { volumeKey, type Compression, type VolumeStore } from '#src/node/backups/volumes.ts';
+
+export const crypto = createCrypto();
+export const compression: Compression = {
+  pack: async (bytes) => await promisify(zstdCompress)(bytes),
+  unpack: async (bytes) => await promisify(zstdDecompress)(bytes),
+};
+export const key = volumeKey('ab'.repeat(32), 'k1', 'v', crypto);
+export const FOLDER = 'kontiki-c-volumes/v';
+
+export function memoryPlace(files: Map<string, Uint8Array>): BackupPlace {
+  return {
+    place: 'memory',
+    put: (name, bytes) => Promise.resolve(void files.set(name, bytes.slice())),
+    open(name) {
+      const bytes = files.get(name);
+      if (bytes === undefined) return Promise.reject(new Error(`there is no ${name}`));
+      return Promise.resolve({
+        size: bytes.length,
+        read: (at, length) => Promise.resolve(bytes.subarray(at, at + length)),
+      });
+    },
+    names: (folder) =>
+      Promise.resolve(
+        [...files.keys()].flatMap((name) => (name.startsWith(`${folder}/`) ? [name.slice(folder.length + 1)] : [])),
+      ),
+    remove: (name) => Promise.resolve(void files.delete(name)),
+  };
+}
+
+export const memoryStore = (files: Map<string, Uint8Array>): VolumeStore => ({
+  place: memoryPlace(files),
+  folder: FOLDER,
+  crypto,
+  key,
+  compression,
+});

@@ -1,0 +1,60 @@
+/** What the first release with `restore --undo` and with the files of local-path claims in backups has stored still opens. */
+import { mkdtempSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import { ARCHIVES } from '#src/drivers/archives.ts';
+import { restoreFiles } from '#src/node/backups/claim-files.ts';
+import { planUndo } from '#src/node/backups/restore.ts';
+import { readIndex } from '#src/node/backups/volumes.ts';
+import { memoryStore } from './memory-place.ts';
+import { RestoreWorld } from './restore-world.ts';
+
+const fixture = (name: string): unknown =>
+  JSON.parse(readFileSync(new URL(`../../fixtures/${name}`, import.meta.url), 'utf8'));
+
+/** The Secrets of one saved state, and the PersistentVolume that its restore has set aside. */
+test('a state that a restore has saved comes back with its objects and its volume', async (t) => {
+  const world = await RestoreWorld.create();
+  const { admin, clock } = world.plane;
+  const objects = fixture('restore-saved-1.json') as KubeObject[];
+  for (const object of objects) {
+    const { namespace } = object.metadata!;
+    await world.plane.run(admin.create(world.kind(object.kind!), object, namespace ? { namespace } : {}));
+  }
+  await world.plane.pass(2000);
+  const undo = await world.plane.run(planUndo({ client: admin, clock, to: 'shop', number: 1 }));
+  t.deepEqual(await world.plane.run(undo.run(() => undefined)), []);
+  await world.plane.pass(5000);
+  t.deepEqual((await world.get<ConfigMap>('ConfigMap', 'prices'))?.data, { sail: 'friday' });
+  const name = objects.find(({ kind }) => kind === 'PersistentVolume')!.metadata!.name!;
+  t.is(await world.volumeOf('data'), name);
+  t.like(await world.get<PersistentVolume>('PersistentVolume', name), {
+    spec: { persistentVolumeReclaimPolicy: 'Delete' },
+    status: { phase: 'Bound' },
+  });
+});
+
+test('the files of a claim come back from a backup with their content, modes and links', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-files-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const stored = Object.entries(fixture('claim-files-backup-1.json') as Record<string, string>);
+  const store = memoryStore(new Map(stored.map(([name, text]) => [name, Uint8Array.fromBase64(text)])));
+  const chunks: Uint8Array[] = [];
+  const stream = {
+    write: (chunk: Uint8Array) => Promise.resolve(void chunks.push(chunk.slice())),
+    end: () => undefined,
+    read: () => ARCHIVES.unpack(folder, ReadableStream.from(chunks)),
+  } as unknown as ByteStream;
+  const peers = { openStream: () => Promise.resolve(stream) } as unknown as Peers;
+  const index = await readIndex(store, '20260101T000000Z.index');
+  await restoreFiles(store, { peers, index, directory: { id: 'v', node: 'n1' } });
+  t.is(readFileSync(join(folder, 'sub/gap'), 'latin1'), `before${'\0'.repeat(20_000)}after`);
+  t.is(readFileSync(join(folder, 'secret'), 'utf8'), 'ahoy');
+  t.is(statSync(join(folder, 'secret')).mode & 0o777, 0o640);
+  t.is(readlinkSync(join(folder, 'link')), 'sub/gap');
+});
