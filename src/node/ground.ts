@@ -47,6 +47,8 @@ import type {
   HttpUpgrade,
 } from '#src/base/ports/http.ts';
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
+import { recordsIn } from '#src/volumes/records/records.ts';
+import { cordonWarnings } from './cordon-warnings.ts';
 import type { SettingsChecks } from '#src/server/registry/core.ts';
 
 /** The things that exist before the parts of a node are made. */
@@ -157,6 +159,7 @@ export function registryOf({
       return record && podCidrOf(identity.ranges.pods, record.podIndex);
     },
     settingsChecks: SETTINGS_CHECKS,
+    cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: recordsIn(view) }),
     config: {
       serviceCidr: identity.ranges.services,
       secondServiceCidr: config.network.ipv6?.services ?? '',

@@ -33,6 +33,7 @@ import {
   type VolumesState,
   UNUSED,
 } from '#src/volumes/records/records.ts';
+import { volumeNamed } from '#src/volumes/names.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
@@ -332,13 +333,11 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
         throw new Fault('VOLUME_COPIES', 'one of `add`, `remove`, `use` and `discard` must be given', 'never');
       const { records: all } = await records.confirmed();
       const claimed = claimsOf(volumes.list());
-      const found = all.find(({ id }) => id === claim || claimed.get(id) === claim);
-      if (found === undefined)
-        throw new Fault(
-          'VOLUME_UNKNOWN',
-          `the claim ${claim} has no replicated volume: 'kontiki volume' lists them`,
-          'never',
-        );
+      const named = volumeNamed(
+        claim,
+        all.map(({ id }) => ({ id, claim: claimed.get(id) })),
+      );
+      const found = all.find(({ id }) => id === named.id)!;
       if (discard === '') await discardFound(found);
       else if (discard !== undefined) await keeper.choose(found, { discard });
       else if (use !== undefined) await keeper.choose(found, { use });

@@ -52,7 +52,7 @@ export interface VolumeSnapshot {
   at: string;
   /** Size of the volume then. */
   bytes: number;
-  /** Nodes whose copies have it; absent while it is made, empty when it is lost. A copy that is made anew later has none. */
+  /** Nodes whose copies have it; absent while it is made, empty when it is lost. Other copies fetch it from them. */
   nodes?: string[];
   /** All writes with an older mark are in it. */
   mark?: number;
@@ -76,6 +76,13 @@ export const isCarrier = ({ writer, copies }: VolumeRecord, node: string): boole
 
 /** Backups name their snapshots `backup-MS` (src/node/backups/volumes.ts). */
 export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
+
+/** The snapshot from which a volume is cloned. It is deleted when the clone is filled. */
+export const cloneName = (volume: string): string => `clone-${volume}`;
+
+/** The snapshots that every copy gets: those of users, unless they are still being taken or lost. */
+export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshot[] =>
+  snapshots.filter(({ id, nodes = [] }) => nodes.length > 0 && !isForBackup(id) && !id.startsWith(cloneName('')));
 
 export interface VolumeView extends Pick<VolumeRecord, 'id' | 'bytes' | 'wanted' | 'generation'> {
   /** `namespace/name`; absent: no claim uses it. */
@@ -109,8 +116,11 @@ export interface CopyView {
   isUnconfirmed?: boolean;
   /** Why its node cannot open it. */
   trouble?: string;
-  /** Snapshots that no other copy has. */
+  /** Snapshots that no other copy on a node that answers has. */
   lastSnapshots?: string[];
+  /** The number of snapshots that it has still to fetch, and what has come so far. */
+  missingSnapshots?: number;
+  receivedMiB?: number;
 }
 
 /** A copy with writes that the volume in use may not have. */

@@ -81,9 +81,6 @@ spec:
 
 /** The database goes on while its volume is copied, once from a snapshot and once as it is. */
 async function copies(t: ExecutionContext, lab: Lab): Promise<void> {
-  t.is((await lab.apply(SNAPSHOT)).code, 0);
-  const ready = ['get', 'vs', 'lines', '-o', 'jsonpath={.status.readyToUse} {.status.restoreSize}'];
-  await eventually('the snapshot is ready', 60_000, async () => (await lab.kubectl(...ready)).stdout === 'true 32Mi');
   await lab.apply(begunWith('restored', '{ apiGroup: snapshot.storage.k8s.io, kind: VolumeSnapshot, name: lines }'));
   await lab.apply(begunWith('cloned', '{ kind: PersistentVolumeClaim, name: data-db-0 }'));
   for (const name of ['restored', 'cloned']) {
@@ -95,16 +92,23 @@ async function copies(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.kubectl('delete', 'vs/lines', 'pod/restored', 'pod/cloned', 'pvc/restored', 'pvc/cloned')).code, 0);
 }
 
-/** While the database writes, its other copy goes to the third machine: after the loss it has no other. */
+/** While the database writes, its other copy goes to the third machine, with a snapshot: after the loss it has no other. */
 async function moveCopy(t: ExecutionContext, lab: Lab, writer: string): Promise<void> {
   const { volumes } = JSON.parse((await lab.kontiki('volume', '--json')).stdout) as VolumesView;
   const here = volumes.find(({ claim }) => claim === 'default/data-db-0')!.copies.map(({ node }) => node);
   const from = here.find((node) => node !== writer)!;
   const to = ['n1', 'n2', 'n3'].find((node) => !here.includes(node))!;
+  t.is((await lab.apply(SNAPSHOT)).code, 0);
+  const ready = ['get', 'vs', 'lines', '-o', 'jsonpath={.status.readyToUse} {.status.restoreSize}'];
+  await eventually('the snapshot is ready', 60_000, async () => (await lab.kubectl(...ready)).stdout === 'true 32Mi');
   const moved = await lab.kontiki('volume', 'move', 'data-db-0', from, to);
   t.is(moved.code, 0, moved.stderr);
-  t.regex(moved.stdout, new RegExp(`data-db-0 .* ${writer}, ${to} .*any node may be lost`));
+  t.regex(moved.stdout, new RegExp(`data-db-0 .* ${writer}, ${to} +any node may be lost`));
   t.regex((await lab.kontiki('volume', 'remove', 'data-db-0', from)).stderr, new RegExp(`${from} has no copy of it`));
+  t.is((await lab.kubectl('cordon', to)).stderr, '');
+  const { stderr } = await lab.kubectl('cordon', writer);
+  t.regex(stderr, new RegExp(`^Warning: ${writer} has the last copy of default/data-db-0`));
+  await lab.kubectl('uncordon', to, writer);
 }
 
 /** Two Pods add to one file. Each line that its Pod has acknowledged is on the disks. */
@@ -161,8 +165,8 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       await eventually('two copies are whole', 30_000, async () =>
         (await lab.kontiki('volume')).stdout.includes('any node may be lost'),
       );
-      await moveCopy(t, lab, lost);
       await eventually('ten lines', 30_000, async () => await Promise.resolve(lastWritten(lab, lost) > 9));
+      await moveCopy(t, lab, lost);
       await copies(t, lab);
       const left = ['n1', 'n2', 'n3'].find((name) => name !== lost)!;
       const added = (node: string): number => lastWritten(lab, node, 'added');

@@ -1,4 +1,5 @@
 /** The process that carries the bytes of volumes, on real mounts and loop devices. shared-mounts.ts has those that several nodes use. */
+import { createHash } from 'node:crypto';
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import {
   closeSync,
@@ -456,6 +457,67 @@ real('a snapshot keeps its content while the volume changes, and new volumes beg
     t.is(await restore(first!, 's1', 'old-5'), 'aone');
     await third!.content.drop('cut', 's1');
     await until('the oldest snapshot to go', () => kept() === 1);
+  }),
+);
+
+real(
+  'copies that come later fetch the snapshots, also on an agent, and keep them when all earlier copies are gone',
+  async (t) => {
+    const world = await VolumeWorld.start('n1', 'agent1');
+    t.teardown(() => world.end());
+    const [first, later] = world.nodes as [VolumeNode, VolumeNode];
+    await create(first, 'moved', 1);
+    const path = await first.publish('moved');
+    writeFileSync(join(path, 'same'), Buffer.alloc(8 * MB, 's'));
+    const contents: Buffer[] = [];
+    const imageOf = async (node: VolumeNode, name: string): Promise<Buffer> => {
+      const image = Buffer.alloc(64 * MB);
+      for await (const { offset, bytes } of node.content.read({ volume: 'moved', name })) image.set(bytes, offset);
+      return image;
+    };
+    for (const name of ['s1', 's2']) {
+      writeFileSync(join(path, 'changed'), Buffer.alloc(MB, name));
+      await first.content.snapshot('moved', name);
+      contents.push(await imageOf(first, name));
+    }
+    await first.content.snapshot('moved', 'backup-1');
+    await first.withdraw('moved');
+    const change = (to: Partial<VolumeRecord>): void => {
+      const record = world.records.get('moved')!;
+      world.answer({ change: { id: 'moved', revision: record.revision, to: { ...record, ...to } } });
+    };
+    change({ copies: [...world.records.get('moved')!.copies, { node: 'agent1', state: 'behind' }] });
+    await until('both snapshots', () => later.state['moved']?.copy?.cuts.join() === 's1,s2');
+    t.true(later.state['moved']!.cuts!['s2']! < 8 * MB, 'what has not changed is stored once');
+
+    await first.kill();
+    await later.kill();
+    await later.start();
+    const snapshots = world.records.get('moved')!.snapshots.map((one) => ({ ...one, nodes: ['agent1'] }));
+    change({ copies: [{ node: 'agent1', state: 'whole' }], snapshots });
+    t.true((await imageOf(later, 's1')).equals(contents[0]!));
+    await later.content.drop('moved', 's1');
+    await until('the older one to go', () => readdirSync(later.path('volumes/copies/moved/snapshots')).length === 1);
+    t.true((await imageOf(later, 's2')).equals(contents[1]!));
+  },
+);
+
+real('a copy whose files are made again does not pass off its new content as that of a snapshot', (t) =>
+  inWorld(t, ['n1', 'n2'], async (first, second) => {
+    await create(first!, 'anew', 2);
+    writeFileSync(join(await first!.publish('anew'), 'a'), 'one');
+    await first!.content.snapshot('anew', 's1');
+    await first!.withdraw('anew');
+    await second!.kill();
+    rmSync(second!.path('volumes/copies/anew/data'));
+    await second!.start();
+    await until('the snapshot', () => second!.state['anew']?.copy?.cuts.includes('s1'));
+    const digestOn = async ({ content }: VolumeNode): Promise<string> => {
+      const hash = createHash('sha256');
+      for await (const { bytes } of content.read({ volume: 'anew', name: 's1' })) hash.update(bytes);
+      return hash.digest('hex');
+    };
+    t.is(await digestOn(second!), await digestOn(first!));
   }),
 );
 

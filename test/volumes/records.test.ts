@@ -1,5 +1,6 @@
 /** The records of replicated volumes: who gets copies, which changes are refused, and how lost copies are replaced. */
 import test from 'ava';
+import { createProblems } from '#src/base/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createCarrier } from '#src/volumes/records/carrier.ts';
 import { createVolumesKeeper } from '#src/volumes/records/keeper.ts';
@@ -135,6 +136,13 @@ const ORDERS: [string, VolumeRecord, CopiesOrder, string[], string[] | RegExp][]
   [
     '… also if it was on a node whose copy has moved since',
     { ...RECORD, snapshots: [{ ...snapshots[0]!, nodes: ['b', 'gone'] }] },
+    { remove: 'b' },
+    ['a', 'b'],
+    /only b has its snapshot s/,
+  ],
+  [
+    '… or if the other node that has it does not answer',
+    { ...three, snapshots: [{ ...snapshots[0]!, nodes: ['b', 'c'] }] },
     { remove: 'b' },
     ['a', 'b'],
     /only b has its snapshot s/,
@@ -456,6 +464,49 @@ test('a node does not confirm a copy whose file is gone, though its process has 
   carrier.start();
   await new Promise((resolve) => setImmediate(resolve));
   t.deepEqual(carrier.room().states, { there: { copy }, gone: {} });
+  carrier.stop();
+});
+
+test('a process that hangs is a problem of its node and confirms no copy; so are the failures that it reports', async (t) => {
+  const { clock, move } = byHand();
+  const log = Object.assign(memoryLog(), { problems: createProblems(clock) });
+  const state = { there: { copy: { bytes: GB, generation: 1, even: 1, cuts: [] }, state: 'serving' } };
+  let [problems, pings] = [{} as object | undefined, 0];
+  let say: (message: object) => void;
+  const carrier = createCarrier({
+    process: {
+      ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
+      hasCopy: () => true,
+      connect({ message }) {
+        (say = message)({ state });
+        const send = (said: object): void => {
+          if ('ping' in said && problems !== undefined) message({ problems });
+          else if ('ping' in said) pings += 1;
+        };
+        return Promise.resolve({ send, close: () => undefined });
+      },
+    },
+    cluster: { mark: () => '1', ask: () => Promise.resolve({ records: [], peers: {} }) },
+    ...{ clock, log: { ...log, scope: () => log }, nodeName: 'a', host: '192.0.2.1', port: 0 },
+    certificates: () => ({ ca: '', cert: '', key: '' }),
+  });
+  const causesAfter = async (seconds: number): Promise<string[]> => {
+    for (let left = seconds; left > 0; left -= 1) {
+      await new Promise((resolve) => setImmediate(resolve));
+      move(1000);
+    }
+    return log.problems.list().map(({ cause }) => cause);
+  };
+  carrier.start();
+  t.deepEqual(await causesAfter(60), []);
+  problems = undefined;
+  t.regex((await causesAfter(60)).join(), /^the volume process has not answered for \d+ s$/);
+  t.deepEqual([carrier.room().states, pings], [{}, 3]);
+  say!({ problems: (problems = { mountPoints: { '/pod': 'no space left' } }) });
+  t.deepEqual(await causesAfter(20), ['/pod: no space left']);
+  t.deepEqual(carrier.room().states, state);
+  problems = {};
+  t.deepEqual(await causesAfter(10), []);
   carrier.stop();
 });
 

@@ -7,6 +7,7 @@ import { asTyped } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
 import type { CopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -51,9 +52,12 @@ export async function volumeCommand(args: string[]): Promise<number> {
   if (view.volumes.length === 0) console.log('no replicated volumes; a claim with the class replicated makes one');
   else
     console.log(
-      tableOf([['CLAIM', 'SIZE', 'WRITTEN ON', 'COPIES', 'IF A NODE IS LOST'], ...view.volumes.map(cellsOf)]),
+      tableOf([
+        ['CLAIM', 'SIZE', 'WRITTEN ON', 'COPIES', 'IF A NODE IS LOST'],
+        ...view.volumes.map((one) => cellsOf(one, view.volumes)),
+      ]),
     );
-  for (const line of view.volumes.flatMap(notesOf)) console.log(asTyped(line));
+  for (const line of view.volumes.flatMap((one) => notesOf(one, view.volumes))) console.log(asTyped(line));
   for (const { node, missing } of view.unable) console.log(`${node} carries none: ${missing}`);
   return 0;
 }
@@ -70,35 +74,32 @@ async function changeCopies(
     throw new UsageError(`the form is 'volume ${task} ${TASKS[task].names}'`);
   const claim = given.claim.includes('/') || given.claim.startsWith('pvc-') ? given.claim : `default/${given.claim}`;
   if (task !== 'move' && task !== 'remove') return await ask({ claim, [task]: first });
-  const copyOn = (view: VolumesView, node: string): CopyView | undefined =>
-    view.volumes.find((one) => one.claim === claim || one.id === claim)?.copies.find((copy) => copy.node === node);
-  let view = await ask();
-  const { lastSnapshots = [] } = copyOn(view, first) ?? {};
-  if (lastSnapshots.length > 0 && !given.isForced)
+  const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
+  let volume = volumeNamed(claim, (await ask()).volumes);
+  const copyOn = (node: string): CopyView | undefined => volume.copies.find((copy) => copy.node === node);
+  if (task === 'remove') {
+    const { lastSnapshots = [] } = copyOn(first) ?? {};
+    if (lastSnapshots.length === 0 || given.isForced) return await ask(removal);
     throw new Fault(
       'VOLUME_COPIES',
-      `only ${first} has the snapshot ${lastSnapshots.join(' and ')}, and snapshots do not move: make a claim from it or delete it, or add --force to lose it`,
+      `only ${first} has the snapshot ${lastSnapshots.join(' and ')}: 'kontiki volume move' takes it along, and --force loses it`,
       'never',
     );
-  const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
-  if (task === 'remove') return await ask(removal);
-  if (copyOn(view, first) === undefined) throw new UsageError(`${first} has no copy of ${claim}`);
+  }
+  if (copyOn(first) === undefined) throw new UsageError(`${first} has no copy of ${claim}`);
+  if (first === second) throw new UsageError(`FROM and TO are both ${first}`);
   // An earlier attempt may have begun.
-  if (copyOn(view, second) === undefined) view = await ask({ claim, add: second });
-  let [told, toldMs] = ['', performance.now()];
-  for (
-    let copy = copyOn(view, second);
-    copy?.state !== 'whole' || copy.isUnconfirmed === true;
-    copy = copyOn((view = await ask()), second)
-  ) {
+  if (copyOn(second) === undefined) volume = volumeNamed(claim, (await ask({ claim, add: second })).volumes);
+  for (let [shown, shownMs] = ['', performance.now()]; ; volume = volumeNamed(claim, (await ask()).volumes)) {
+    const copy = copyOn(second);
     if (copy === undefined)
       throw new Fault('VOLUME_COPIES', `the copy on ${second} was removed meanwhile; that on ${first} stays`, 'never');
-    const { missingMiB } = copy;
-    const text = `the copy on ${second} is being filled${missingMiB === undefined ? '' : `: ${missingMiB} MiB are left`}`;
-    if (text !== told) {
+    const text = progressOf(copy, given.isForced);
+    if (text === undefined) return await ask(removal);
+    if (text !== shown) {
       console.error(text);
-      [told, toldMs] = [text, performance.now()];
-    } else if (performance.now() - toldMs > STILL_MS)
+      [shown, shownMs] = [text, performance.now()];
+    } else if (performance.now() - shownMs > STILL_MS)
       throw new Fault(
         'VOLUME_COPIES',
         `nothing has come to the copy on ${second} for ${STILL_MS / 60_000} minutes; that on ${first} stays: see 'kontiki status', and type the same again`,
@@ -106,19 +107,32 @@ async function changeCopies(
       );
     await sleep(FILL_POLL_MS);
   }
-  return await ask(removal);
 }
 
-function cellsOf({ id, claim, bytes, writer, copies, wanted, loss, ...more }: VolumeView): string[] {
+const snapshotsText = (count: number): string => `${count} ${count === 1 ? 'snapshot' : 'snapshots'}`;
+
+/** Undefined: the copy has all that a move waits for. */
+function progressOf(copy: CopyView, isForced: boolean): string | undefined {
+  const { node, state, isUnconfirmed, missingMiB, missingSnapshots, receivedMiB = 0 } = copy;
+  if (state !== 'whole' || isUnconfirmed === true)
+    return `the copy on ${node} is being filled${missingMiB === undefined ? '' : `: ${missingMiB} MiB are left`}`;
+  if (missingSnapshots === undefined || isForced) return undefined;
+  return `the copy on ${node} is fetching ${snapshotsText(missingSnapshots)}: ${receivedMiB} MiB so far`;
+}
+
+function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
+  const { id, claim, bytes, writer, copies, wanted, loss, ...more } = volume;
   const { snapshots = 0, isDeleted = false } = more;
-  const kept = `${snapshots} ${snapshots === 1 ? 'snapshot' : 'snapshots'}`;
-  const name = isDeleted ? `${id} (deleted, kept for ${kept})` : (claim ?? id);
-  const told = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed }) => {
+  const unique = uniqueName(volume, all);
+  const full = claim === undefined || claim === unique ? unique : `${id} (${claim})`;
+  const name = isDeleted ? `${id} (deleted, kept for ${snapshotsText(snapshots)})` : full;
+  const told = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots }) => {
     const behind = isEmpty ? 'empty' : !missingMiB ? 'behind' : `${missingMiB} MiB behind`;
     const notes = [
       ...(state === 'whole' ? [] : [behind]),
       ...(isThere ? [] : ['no answer']),
       ...(isUnconfirmed ? ['not confirmed'] : []),
+      ...(missingSnapshots ? [`lacks ${snapshotsText(missingSnapshots)}`] : []),
     ];
     return notes.length === 0 ? node : `${node} (${notes.join(', ')})`;
   });
@@ -128,8 +142,9 @@ function cellsOf({ id, claim, bytes, writer, copies, wanted, loss, ...more }: Vo
 }
 
 /** What an administrator has to know or decide beyond the table. */
-function notesOf({ id, claim, copies, setAside = [], lostSnapshots = [], isFound }: VolumeView): string[] {
-  const name = claim ?? id;
+function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
+  const { id, claim, copies, setAside = [], lostSnapshots = [], isFound } = volume;
+  const name = uniqueName(volume, all);
   return [
     ...setAside.map(
       ({ node, writtenAt, usedBytes }) =>
@@ -160,10 +175,11 @@ export async function poorVolumes(layout: Layout, shape: Shape, node: string): P
   }).catch(() => undefined);
   const { volumes = [] } = (found ?? {}) as Partial<VolumesView>;
   return volumes.flatMap((volume) => {
-    const { id, claim, copies, wanted, loss } = volume;
+    const { copies, wanted, loss } = volume;
     const whole = copies.filter(({ state, isThere, isUnconfirmed }) => state === 'whole' && isThere && !isUnconfirmed);
-    return [...(whole.length < wanted ? [`${claim ?? id}: ${loss}`] : []), ...notesOf(volume)].map(
-      (line) => `volume ${line}`,
-    );
+    return [
+      ...(whole.length < wanted ? [`${uniqueName(volume, volumes)}: ${loss}`] : []),
+      ...notesOf(volume, volumes),
+    ].map((line) => `volume ${line}`);
   });
 }

@@ -2,6 +2,7 @@
  * `kontiki volumes DIR`: carries the bytes of replicated volumes. A node starts it for its data directory, and it outlives the node. Its memory
  * counts on every node, so it loads nothing of the other commands.
  */
+import { createClock } from '#src/drivers/clock.ts';
 import { readFileSync } from 'node:fs';
 import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
@@ -36,7 +37,8 @@ export async function volumesCommand(args: string[]): Promise<number> {
     program: programId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    answerFor: (isAgent) => answerFor(volumes, isAgent),
+    clock: createClock(),
+    answerFor: (agent) => answerFor(volumes, agent),
     gone: () => finished.resolve('gone'),
   });
   // Nobody reads it when the node has ended.

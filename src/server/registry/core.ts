@@ -1,4 +1,6 @@
 /** The parts that every verb of the registry uses, and the rule that a refusal is confirmed. */
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -112,6 +114,12 @@ export interface RegistryPorts {
   isFederated?: (view: StoreView) => boolean;
   /** The Pod range that the cluster has given a node; undefined: it has no record of that node. */
   podCidrOf?: (view: StoreView, node: string) => string | undefined;
+  /** Warnings about the data that only this node has. */
+  cordonWarnings?: (
+    view: StoreView,
+    node: string,
+    objects: { nodes: readonly Node[]; volumes: readonly PersistentVolume[] },
+  ) => string[];
   /** Judges the settings of Kontiki that people write. */
   settingsChecks?: SettingsChecks;
   /** The certificate that this server shows to aggregated API servers. */

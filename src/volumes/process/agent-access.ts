@@ -2,11 +2,17 @@
  * Which volumes an agent may open on this node: those that it writes or has a copy of, and those that are attached to it. The
  * records here answer the first two; for the rest the cluster is asked, and the agent's messages wait meanwhile.
  */
+import { messageOf } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
+import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /** A permission is asked for again after this time. Until the cluster says no, it holds: Pods go on without a leader. */
 const FRESH_MS = 30_000;
 const RETRY_MS = 1000;
+/** Without an answer of the cluster the messages are refused after this time. Their senders ask again. */
+const DECIDE_MS = 60_000;
 /** For each agent: volumes that it waits for, and messages for each. A sender says hello and then waits, so honest ones have few. */
 const VOLUMES_MAX = 256;
 const MESSAGES_MAX = 16;
@@ -26,13 +32,19 @@ export class AgentAccess {
   readonly #agents = new Map<string, Agent>();
   readonly #recordOf: (id: string) => VolumeRecord | undefined;
   readonly #ask: (node: string, id: string) => Promise<boolean>;
+  readonly #clock: Clock;
+  readonly #problems: ProcessProblems;
 
   constructor(of: {
+    clock: Clock;
+    problems: ProcessProblems;
     recordOf: (id: string) => VolumeRecord | undefined;
     ask: (node: string, id: string) => Promise<boolean>;
   }) {
     this.#recordOf = of.recordOf;
     this.#ask = of.ask;
+    this.#clock = of.clock;
+    this.#problems = of.problems;
   }
 
   /** Messages for one volume keep their order. */
@@ -43,7 +55,7 @@ export class AgentAccess {
     const record = this.#recordOf(id);
     if (waiting !== undefined) {
       // The newest ones are those of the newest link.
-      if (waiting.push(message) > MESSAGES_MAX) waiting.shift();
+      if (waiting.push(message) > MESSAGES_MAX) waiting.shift()!.refuse();
     } else if ((record !== undefined && isCarrier(record, node)) || this.#isAllowed(node, id, agent)) message.deliver();
     else if (agent.waiting.size >= VOLUMES_MAX) message.refuse();
     else {
@@ -60,8 +72,8 @@ export class AgentAccess {
   #isAllowed(node: string, id: string, { allowed }: Agent): boolean {
     const askedMs = allowed.get(id);
     if (askedMs === undefined) return false;
-    if (performance.now() - askedMs < FRESH_MS) return true;
-    allowed.set(id, performance.now());
+    if (this.#clock.monotonicMs() - askedMs < FRESH_MS) return true;
+    allowed.set(id, this.#clock.monotonicMs());
     this.#ask(node, id).then(
       (isAllowed) => isAllowed || allowed.delete(id),
       () => undefined, // The permission holds until the cluster answers.
@@ -70,19 +82,20 @@ export class AgentAccess {
   }
 
   async #decide(node: string, id: string, agent: Agent): Promise<void> {
-    for (;;) {
-      const answer = await this.#ask(node, id).catch(() => undefined);
+    const key = `${id} for ${node}`;
+    let isAllowed: boolean | undefined;
+    for (const untilMs = this.#clock.monotonicMs() + DECIDE_MS; ; await pause(this.#clock, RETRY_MS)) {
+      const answer = await this.#ask(node, id).catch((error: unknown) =>
+        this.#problems.failed('agents', key, `the cluster does not say whether this is allowed: ${messageOf(error)}`),
+      );
       const record = this.#recordOf(id);
-      const isAllowed = record !== undefined && isCarrier(record, node) ? true : answer;
-      if (isAllowed === undefined) {
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS).unref());
-        continue;
-      }
-      const waiting = agent.waiting.get(id) ?? [];
-      agent.waiting.delete(id);
-      if (isAllowed) agent.allowed.set(id, performance.now());
-      for (const message of waiting) message[isAllowed ? 'deliver' : 'refuse']();
-      return;
+      isAllowed = record !== undefined && isCarrier(record, node) ? true : (answer ?? undefined);
+      if (isAllowed !== undefined || this.#clock.monotonicMs() >= untilMs) break;
     }
+    this.#problems.ended('agents', key);
+    const waiting = agent.waiting.get(id) ?? [];
+    agent.waiting.delete(id);
+    if (isAllowed === true) agent.allowed.set(id, this.#clock.monotonicMs());
+    for (const message of waiting) message[isAllowed === true ? 'deliver' : 'refuse']();
   }
 }

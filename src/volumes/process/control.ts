@@ -8,6 +8,7 @@ import { chmod, rm } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight, CopyState } from '#src/volumes/records/records.ts';
+import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
 import type { Certificates } from './links.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
@@ -26,6 +27,8 @@ export interface FromNode {
   succeed?: { program: string[] };
   /** The cluster has no volumes any more. */
   end?: true;
+  /** The node asks whether this process still works. Answered with its problems. */
+  ping?: true;
   answer?: number;
   value?: unknown;
   error?: string;
@@ -76,7 +79,11 @@ export class Control {
   }
 
   tell(
-    message: { port: number; pid: number; program: string } | { state: Record<string, VolumeState> } | { log: string },
+    message:
+      | { port: number; pid: number; program: string }
+      | { state: Record<string, VolumeState> }
+      | { log: string }
+      | { problems: ProblemReport },
   ): void {
     this.#socket?.write(`${JSON.stringify(message)}\n`);
   }

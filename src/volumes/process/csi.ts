@@ -10,9 +10,9 @@ import { shortPath } from '#src/drivers/plugins/socket-path.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
 import { FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
-import { isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
+import { cloneName, isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { cloneName, copy, drop, lostSnapshot, snapshot } from './cuts.ts';
+import { copy, drop, lostSnapshot, snapshot } from './cuts.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const DRIVER = 'replicated.kontiki';

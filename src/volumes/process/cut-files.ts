@@ -4,7 +4,7 @@
  *
  * A cut never stops a write: when the old content cannot be kept, since the disk is full, the cuts that need it are given up on this node.
  */
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
@@ -13,11 +13,11 @@ import type { NewCut } from '#src/volumes/replication/copy.ts';
 import { CutChain, type Cut } from '#src/volumes/replication/cuts.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
 import type { CopyFiles } from './copy-files.ts';
+import { deleteFolder, namesIn, syncFolder, unlessMissing } from './folders.ts';
+import { ReceivedSnapshots } from './received-snapshots.ts';
+import { differences, readRegion, writeParts } from './regions.ts';
 
 const HEAD_BYTES = 4096;
-/** What is all zeros, or equal in both cuts, is not sent: so a small change costs no whole region. */
-const BLOCK_BYTES = 64 * 1024;
-const ZEROS = Buffer.alloc(BLOCK_BYTES);
 /** Regions in memory while they are copied. */
 const KEPT_AT_ONCE = 4;
 
@@ -44,6 +44,8 @@ interface CutsOptions {
 }
 
 export class CutFiles {
+  /** Those that were taken before this copy was whole. Reads and deletions here cover them, too. */
+  readonly received: ReceivedSnapshots;
   readonly #folder: string;
   readonly #files: CopyFiles;
   readonly #isRight: CutsOptions['isRight'];
@@ -52,7 +54,12 @@ export class CutFiles {
   /** Cuts are removed one after the other. */
   #removing: Promise<void> = Promise.resolve();
 
-  private constructor(folder: string, chain: CutChain<StoredCut>, { files, isRight, log }: CutsOptions) {
+  private constructor(
+    folder: string,
+    chain: CutChain<StoredCut>,
+    { files, isRight, log, received }: CutsOptions & { received: ReceivedSnapshots },
+  ) {
+    this.received = received;
     this.#folder = folder;
     this.#files = files;
     this.#isRight = isRight;
@@ -64,15 +71,17 @@ export class CutFiles {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
     const cuts: StoredCut[] = [];
-    for (const name of await readdir(folder).catch(() => [])) {
-      const cut = await openCut(join(folder, name));
+    for (const name of await namesIn(folder)) {
+      // A cut has only what was overwritten since. Beside new files of the copy it would give their content for its own.
+      const cut = files.stored === undefined ? undefined : await openCut(join(folder, name));
       if (cut !== undefined) cuts.push(cut);
       // It was being made, or removed.
-      else await rm(join(folder, name), { recursive: true, force: true });
+      else await deleteFolder(join(folder, name), 'head');
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
-    const opened = new CutFiles(folder, new CutChain(marks, cuts), options);
+    const received = await ReceivedSnapshots.open(files.folder, options.log);
+    const opened = new CutFiles(folder, new CutChain(marks, cuts), { ...options, received });
     opened.#removeDropped();
     return opened;
   }
@@ -166,11 +175,11 @@ export class CutFiles {
   // ── reads ───────────────────────────────────────────────────────────────────────────────────
 
   get names(): string[] {
-    return this.#chain.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
+    return [...this.#chain.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name])), ...this.received.names];
   }
 
   has(name: string): boolean {
-    return this.#chain.find(name) !== undefined;
+    return this.#chain.find(name) !== undefined || this.received.has(name);
   }
 
   /**
@@ -179,7 +188,7 @@ export class CutFiles {
    */
   async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<Piece, void, void> {
     const cut = this.#chain.find(name);
-    if (cut === undefined) throw gone(name);
+    if (cut === undefined) return yield* this.received.read(name, since?.name);
     const older = since && this.#chain.find(since.name);
     for (let region = 0; region < cut.marks.length; region += 1) {
       if (!(cut.marks[region]! > 0) || (since !== undefined && cut.marks[region]! < since.mark)) continue;
@@ -204,7 +213,7 @@ export class CutFiles {
 
   /** The room that each cut takes here. */
   async usedBytes(): Promise<Record<string, number>> {
-    const used: Record<string, number> = {};
+    const used = this.received.usedBytes;
     for (const { name, folder, isDropped } of this.#chain.all)
       if (!isDropped) used[name] = (await stat(join(folder, 'data'))).blocks * 512;
     return used;
@@ -213,7 +222,9 @@ export class CutFiles {
   // ── removal ─────────────────────────────────────────────────────────────────────────────────
 
   /** Drops the cuts that the record names no more. */
-  learn({ snapshots, revision = 0 }: VolumeRecord): void {
+  learn(record: VolumeRecord): void {
+    const { snapshots, revision = 0 } = record;
+    this.received.learn(record);
     const gone = this.#chain.all.filter(
       (cut) => !cut.isDropped && revision >= cut.revision && !snapshots.some(({ id }) => id === cut.name),
     );
@@ -247,6 +258,7 @@ export class CutFiles {
   }
 
   async close(): Promise<void> {
+    await this.received.close();
     await this.#removing;
     for (const { data } of this.#chain.all) await data.close();
   }
@@ -256,8 +268,8 @@ const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no cut $
 
 /** Of a copy that is not open. */
 export async function cutNamesIn(copy: string): Promise<string[]> {
-  const names: string[] = [];
-  for (const mark of await readdir(join(copy, 'cuts')).catch(() => [])) {
+  const names = await ReceivedSnapshots.namesIn(copy);
+  for (const mark of await namesIn(join(copy, 'cuts'))) {
     const cut = await openCut(join(copy, 'cuts', mark));
     await cut?.data.close();
     if (cut?.isDropped === false) names.push(cut.name);
@@ -266,8 +278,8 @@ export async function cutNamesIn(copy: string): Promise<string[]> {
 }
 
 async function openCut(folder: string): Promise<StoredCut | undefined> {
-  const whole = await readFile(join(folder, 'head')).catch(() => undefined);
-  const content = whole ?? (await readFile(join(folder, 'dropped')).catch(() => undefined));
+  const whole = await unlessMissing(readFile(join(folder, 'head')));
+  const content = whole ?? (await unlessMissing(readFile(join(folder, 'dropped'))));
   if (content === undefined) return undefined;
   const text = content.toString('utf8', 0, content.indexOf(0));
   const { name, revision, mark } = JSON.parse(text) as CutAbout & { mark: number };
@@ -280,44 +292,4 @@ async function openCut(folder: string): Promise<StoredCut | undefined> {
 async function markDropped({ folder }: StoredCut): Promise<void> {
   await rename(join(folder, 'head'), join(folder, 'dropped'));
   await syncFolder(folder);
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path);
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
-}
-
-async function readRegion(file: FileHandle, region: number): Promise<Buffer> {
-  const buffer = Buffer.alloc(REGION_BYTES);
-  // What lies past the end of the file was all zeros.
-  for (let at = 0; at < REGION_BYTES;) {
-    const { bytesRead } = await file.read(buffer, at, REGION_BYTES - at, region * REGION_BYTES + at);
-    if (bytesRead === 0) break;
-    at += bytesRead;
-  }
-  return buffer;
-}
-
-async function writeParts(file: FileHandle, parts: Iterable<Piece>): Promise<void> {
-  for (const { offset, bytes } of parts)
-    for (let at = 0; at < bytes.length;)
-      at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
-}
-
-/** The blocks that differ from those before, or from zeros, joined where they touch. */
-function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<Piece> {
-  let from: number | undefined;
-  for (let at = 0; at <= content.length; at += BLOCK_BYTES) {
-    const block = content.subarray(at, at + BLOCK_BYTES);
-    const isSame = block.length === 0 || block.equals(before?.subarray(at, at + BLOCK_BYTES) ?? ZEROS);
-    if (!isSame) from ??= at;
-    else if (from !== undefined) {
-      yield { offset: offset + from, bytes: content.subarray(from, at) };
-      from = undefined;
-    }
-  }
 }

@@ -5,7 +5,7 @@
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { ask, type Answerer } from '#src/drivers/pieces.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
+import { cloneName, isCarrier, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
 import type { CutAbout } from './cut-files.ts';
 import type { VolumesProcess } from './process.ts';
@@ -34,9 +34,10 @@ const FLUSH_BYTES = 32 * REGION_BYTES;
 const PAGE_BYTES = 4096;
 const CUTS_MAX = 256;
 
-export const answerFor = (process: VolumesProcess, isAgent: boolean): Answerer =>
+/** `agent`: the name of the node that asks, if it is an agent. */
+export const answerFor = (process: VolumesProcess, agent: string | undefined): Answerer =>
   async function* (asked: CutQuestion, given) {
-    if (isAgent) await refuseAgent(process, asked);
+    if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
     if (asked.make !== undefined) return yield* make(process, asked);
     if (asked.read !== undefined) return yield* read(process, asked);
@@ -49,8 +50,11 @@ export const answerFor = (process: VolumesProcess, isAgent: boolean): Answerer =
     );
   };
 
-/** An agent gets the content of a volume only to fill another one with it, and only while no server can do that. */
-async function refuseAgent(process: VolumesProcess, { make: making, read: reading, into }: CutQuestion): Promise<void> {
+/** An agent reads the snapshots of volumes that it carries. It gets others only to fill a volume, and only while no server can do that. */
+async function refuseAgent(process: VolumesProcess, agent: string, asked: CutQuestion): Promise<void> {
+  const { look, make: making, read: reading, into } = asked;
+  const isRead = reading !== undefined && look === undefined && making === undefined;
+  if (isRead && isCarrier(await process.newest(reading.volume), agent)) return;
   const from = (making ?? reading)?.volume;
   const source = from === undefined || into === undefined ? undefined : (await process.newest(into)).source;
   if (from === undefined || source?.volume !== from || !(await process.agentsMay('sources')))
@@ -230,9 +234,6 @@ export async function copy(process: VolumesProcess, volume: string): Promise<obj
   if (source.snapshot === undefined) await drop(process, from, name);
   return {};
 }
-
-/** Of the snapshot from which a volume is cloned. */
-export const cloneName = (volume: string): string => `clone-${volume}`;
 
 /** Copies drop what the record names no more. */
 export async function drop(process: VolumesProcess, volume: string, name: string): Promise<void> {

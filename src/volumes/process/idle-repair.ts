@@ -26,8 +26,8 @@ export interface IdleRepairOptions {
   log: (message: string) => void;
 }
 
-const lacksCopy = ({ writer, source, isDeleted, copies }: VolumeRecord): boolean =>
-  writer === undefined && source === undefined && isDeleted !== true && copies.some(({ state }) => state === 'behind');
+const lacksCopy = ({ writer, source, copies }: VolumeRecord): boolean =>
+  writer === undefined && source === undefined && copies.some(({ state }) => state === 'behind');
 
 export class IdleRepair {
   readonly #options: IdleRepairOptions;

@@ -23,8 +23,8 @@ export interface LinkEvents {
   /** From a copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
-  /** Another process asks for work with the content of volumes (src/drivers/pieces.ts). */
-  contentAsked(isAgent: boolean, socket: TLSSocket): void;
+  /** Another process asks for work with the content of volumes (src/drivers/pieces.ts). `agent`: its node, if that is one. */
+  contentAsked(agent: string | undefined, socket: TLSSocket): void;
   /** The link that was opened to this node. */
   lost(node: string): void;
   /** The link that this node has opened. */
@@ -173,7 +173,7 @@ export class Links {
     socket.on('close', () => this.#incoming.delete(socket));
     const isAgent = String(subject.O) === AGENTS;
     if (socket.alpnProtocol === PIECES) {
-      this.#events.contentAsked(isAgent, socket);
+      this.#events.contentAsked(isAgent ? from : undefined, socket);
       return;
     }
     if (socket.alpnProtocol !== MESSAGES) {

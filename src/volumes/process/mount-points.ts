@@ -2,10 +2,11 @@
  * The mount points through which Pods see a volume. A container must never find a writable folder of the machine there: while the volume is
  * not mounted, an empty file stands in the folder's place.
  */
-import { mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { command, mountPoints, unmount } from './device.ts';
+import { unlessMissing } from './folders.ts';
 
 /**
  * Removing a path that is a mount point only in other mount namespaces detaches those mounts (Linux 3.18, mount_namespaces(7)). So mount and
@@ -13,7 +14,7 @@ import { command, mountPoints, unmount } from './device.ts';
  */
 const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
 
-const isMounted = (path: string): boolean => mountPoints().some((point) => point.path === path);
+export const isMounted = (path: string): boolean => mountPoints().some((point) => point.path === path);
 
 /** Shows a mounted file system, or the device itself as a file, at a second place. Faults: VOLUME_UNSTAGED. */
 export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
@@ -30,15 +31,22 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
   if (how.isReadOnly) await command('mount', ['-o', 'remount,bind,ro', path]);
 }
 
-/** Unmounts a volume that Pods still want, and blocks the path until `bind`. Whoever has the volume open keeps the old file system. */
-export async function seal(path: string): Promise<void> {
+/**
+ * Unmounts a volume that Pods still want, and blocks the path until `bind`. Whoever has the volume open keeps the old file system. Files
+ * below the mount are treated as by `unbind`. Throws if the path is not blocked afterwards.
+ */
+export async function seal(path: string, leftOver: string): Promise<string | undefined> {
   if (isMounted(path))
     await command('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', UNMOUNT_AND_REMOVE, path]).catch(() =>
       unmount(path, '-l'),
     );
-  // The path may be gone, or be the file already. A folder with content stays until `unbind`.
-  await rmdir(path).catch(() => undefined);
-  await writeFile(path, '', { mode: 0o000, flag: 'wx' }).catch(() => undefined);
+  if (isMounted(path)) throw new Fault('VOLUME_COMMAND', `${path} is still mounted`, 'later');
+  // It is blocked already.
+  if ((await unlessMissing(lstat(path)))?.isFile() === true) return undefined;
+  const kept = await removeBelow(path, leftOver);
+  // The folder of the Pod may be gone.
+  await unlessMissing(writeFile(path, '', { mode: 0o000, flag: 'wx' }));
+  return kept;
 }
 
 /**
@@ -47,6 +55,10 @@ export async function seal(path: string): Promise<void> {
  */
 export async function unbind(path: string, leftOver: string): Promise<string | undefined> {
   await unmount(path);
+  return await removeBelow(path, leftOver);
+}
+
+async function removeBelow(path: string, leftOver: string): Promise<string | undefined> {
   try {
     await rmdir(path);
   } catch (error) {

@@ -3,6 +3,7 @@
  * same places when it starts anew.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
+import { unlessMissing } from './folders.ts';
 
 export interface StagedVolume {
   id: string;
@@ -24,7 +25,7 @@ export class Mounts {
   }
 
   static async open(file: string): Promise<Mounts> {
-    const text = await readFile(file, 'utf8').catch(() => '[]');
+    const text = (await unlessMissing(readFile(file, 'utf8'))) ?? '[]';
     return new Mounts(file, JSON.parse(text) as StagedVolume[]);
   }
 

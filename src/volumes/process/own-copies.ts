@@ -10,6 +10,7 @@ import { isFault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
+import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopyState } from '#src/volumes/records/records.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
@@ -37,6 +38,7 @@ export interface OwnCopiesEvents {
   /** Something that `states` tells may have changed. */
   changed(): void;
   log(message: string): void;
+  problems: ProcessProblems;
 }
 
 interface Held {
@@ -84,22 +86,28 @@ export class OwnCopies {
 
   #compareLater(): void {
     this.#comparing = setTimeout(() => {
-      void this.#compareAll()
-        .catch((error: unknown) => this.#on.log(messageOf(error)))
-        .then(() => this.#isClosed || this.#compareLater());
+      void this.#compareAll().then(() => this.#isClosed || this.#compareLater());
     }, COMPARE_MS).unref();
   }
 
   async #compareAll(): Promise<void> {
-    await this.#removed.clean(Date.now());
+    const failures = new Map<string, string>();
+    const attempt = (key: string, work: Promise<unknown>): Promise<unknown> =>
+      work.catch((error: unknown) => failures.set(key, messageOf(error)));
+    await attempt('volumes/removed', this.#removed.clean(Date.now()));
+    await attempt('volumes/copies', this.#compareEach(attempt));
+    this.#on.problems.replace('copies', failures);
+    this.#on.changed();
+  }
+
+  async #compareEach(attempt: (id: string, work: Promise<unknown>) => Promise<unknown>): Promise<void> {
     const stored = [...(await readdir(this.#folder).catch(() => [])), ...(await this.#setAside.list()).keys()];
     for (const id of new Set([...stored, ...this.#compared.keys()])) {
       if (this.#isNamed(this.#on.recordOf(id))) await this.#settle(id);
       if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
       else if (!this.#unnamedMs.has(id)) this.#unnamedMs.set(id, performance.now());
-      else if (performance.now() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS) await this.#forget(id);
+      else if (performance.now() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS) await attempt(id, this.#forget(id));
     }
-    this.#on.changed();
   }
 
   /** Copies take their steps one after the other: at the same time, each would need memory of its own for what it reads. */

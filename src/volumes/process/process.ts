@@ -9,16 +9,18 @@
  * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
  */
 import { closeSync } from 'node:fs';
-import { chmod, mkdir, rm, rmdir } from 'node:fs/promises';
+import { chmod, mkdir, rm, rmdir, statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { answer as answerPieces, type Answerer } from '#src/drivers/pieces.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { shortPath } from '#src/drivers/plugins/socket-path.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight } from '#src/volumes/records/records.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
+import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { TICK_MS } from '#src/volumes/replication/core.ts';
 import { AgentAccess } from './agent-access.ts';
 import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
@@ -27,10 +29,11 @@ import { isHalfFormatted } from './formats.ts';
 import { openFuse } from './fuse.ts';
 import { IdleRepair } from './idle-repair.ts';
 import { Links } from './links.ts';
-import { bind, seal, takesWrites, unbind } from './mount-points.ts';
+import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 import { Mounts, type StagedVolume } from './mounts.ts';
 import type { LocalCopy } from './local-copy.ts';
 import { OwnCopies } from './own-copies.ts';
+import { SnapshotRepair } from './snapshot-repair.ts';
 import { ServedVolume } from './served-volume.ts';
 import { Shares } from '#src/volumes/shared/shares.ts';
 import { handOver, type Inherited } from './succession.ts';
@@ -64,11 +67,12 @@ export interface ProcessOptions {
   directory: string;
   /** Which program this is (src/host/machine.ts). */
   program: string;
+  clock: Clock;
   log: (message: string) => void;
   /** Called when the process knows its node, which registers it as a driver. Returns how to end it. */
   serveCsi: () => Promise<() => Promise<void>>;
   /** Answers questions about the content of volumes (cuts.ts). */
-  answerFor: (isAgent: boolean) => Answerer;
+  answerFor: (agent: string | undefined) => Answerer;
   /** Another program has all volumes now, or there are none. */
   gone: () => void;
 }
@@ -109,6 +113,8 @@ export class VolumesProcess {
   /** How many there are for each volume, with the one that is carried out. */
   readonly #calls = new Map<string, number>();
   readonly #idleRepair: IdleRepair;
+  readonly #snapshotRepair: SnapshotRepair;
+  readonly #problems = new ProcessProblems();
   #isGivingWay = false;
   /** Who waits for the next records. */
   #learning = Promise.withResolvers<void>();
@@ -129,9 +135,9 @@ export class VolumesProcess {
   #inherited: readonly Inherited[] = [];
   readonly #answerFor: ProcessOptions['answerFor'];
   /** For questions about the content of volumes. */
-  readonly #pieces = createServer((socket) => void answerPieces(socket, this.#answerFor(false)));
+  readonly #pieces = createServer((socket) => void answerPieces(socket, this.#answerFor(undefined)));
 
-  constructor({ directory, program, log, serveCsi, answerFor, gone }: ProcessOptions) {
+  constructor({ directory, program, clock, log, serveCsi, answerFor, gone }: ProcessOptions) {
     this.#program = program;
     this.#serveCsi = serveCsi;
     this.#answerFor = answerFor;
@@ -147,11 +153,13 @@ export class VolumesProcess {
       stage: (volume) => this.#stageDisk(volume),
       unstage: (id, path) => this.#unstageDisk(id, path),
       unbind: (id, path) => this.#unbind(id, path),
+      seal: (id, path) => this.#seal(id, path),
       inTurn: (id, work) => this.#inTurn(`${id}/files`, work),
       isWriter: (id) => this.#served.get(id)?.volume.hasEnded === false,
       wantLinks: () => this.#wantLinks(),
       isLinked: (name) => this.#links.isOpen(name),
       send: (name, id, data) => this.#links.ask(name, id, data),
+      warn: (message) => this.#tell(message),
       log,
     });
     this.#control = new Control((message) => void this.#heard(message).catch((error) => log(messageOf(error))));
@@ -160,7 +168,11 @@ export class VolumesProcess {
       newest: (id) => this.ask({ record: id }),
       cluster: () => this.#cluster,
       isKnowing: () => this.#control.isConnected && this.#hasStarted,
-      opened: (id) => this.#served.get(id)?.volume.linked(this.#node),
+      opened: (id) => {
+        this.#served.get(id)?.volume.linked(this.#node);
+        this.#snapshotRepair.wake();
+      },
+      problems: this.#problems,
       changed: () => this.#tellState(),
       log: (message) => this.#tell(message),
     });
@@ -171,7 +183,16 @@ export class VolumesProcess {
       lend: (id, work) => this.lend(id, work),
       log,
     });
+    this.#snapshotRepair = new SnapshotRepair({
+      records: this.#records,
+      snapshotsOf: (id) => this.#copies.open.get(id)?.cuts,
+      read: (read) => answerFor(undefined)({ read }, (async function* () {})()),
+      problems: this.#problems,
+      changed: () => this.#tellState(BUSY_STATE_MS),
+    });
     const agents = new AgentAccess({
+      clock,
+      problems: this.#problems,
       recordOf: (id) => this.#records.get(id),
       ask: (agent, id) => this.agentsMay({ node: agent, id }),
     });
@@ -188,7 +209,7 @@ export class VolumesProcess {
         for (const { volume } of this.#served.values()) volume.linked(node);
         this.#shares.linked(node);
       },
-      contentAsked: (isAgent, socket) => void answerPieces(socket, answerFor(isAgent)),
+      contentAsked: (agent, socket) => void answerPieces(socket, answerFor(agent)),
       lost: (node) => this.#shares.unlinked(node),
       left: (node) => {
         agents.left(node);
@@ -213,7 +234,7 @@ export class VolumesProcess {
     this.#mounts = await Mounts.open(join(this.#folder, 'mounts.json'));
     await this.#shares.open();
     if (inherited === undefined) {
-      for (const { published } of this.#mounts.all) for (const { path } of published) await seal(path);
+      for (const { id, published } of this.#mounts.all) for (const { path } of published) await this.#seal(id, path);
       await this.#shares.sealAll();
       await device.cleanUp(join(this.#folder, 'files'));
     }
@@ -231,6 +252,7 @@ export class VolumesProcess {
 
   /** Unmounts all and forgets nothing: the next process mounts them again. */
   async stop(): Promise<void> {
+    this.#snapshotRepair.stop();
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
     await within(ended, STOP_MS);
@@ -254,7 +276,9 @@ export class VolumesProcess {
     await this.#shares.stop();
     const end = async (id: string): Promise<void> => {
       await this.syncFiles(id).catch((error: unknown) => this.#log(`${id} was not synced: ${messageOf(error)}`));
-      await this.#inTurn(id, () => this.#withdraw(id, true)).catch(() => undefined);
+      await this.#inTurn(id, () => this.#withdraw(id, true)).catch((error: unknown) =>
+        this.#tell(`failed to unmount ${id}: ${messageOf(error)}`),
+      );
     };
     await Promise.all([...this.#served.keys()].map(end));
   }
@@ -290,6 +314,7 @@ export class VolumesProcess {
         throw error;
       }
       clearInterval(this.#ticking);
+      this.#snapshotRepair.stop();
       this.#links.close();
       this.#control.close();
       this.#pieces.close();
@@ -358,8 +383,8 @@ export class VolumesProcess {
       const { id, path } = wanted;
       const before = this.#mounts.of(id);
       const served = this.#served.get(id);
-      const isMounted = before !== undefined && device.mountPoints().some((point) => point.path === before.path);
-      if (served?.device !== undefined && !served.volume.hasEnded && (isMounted || wanted.type === '')) return;
+      const isStaged = before !== undefined && isMounted(before.path);
+      if (served?.device !== undefined && !served.volume.hasEnded && (isStaged || wanted.type === '')) return;
       if (served !== undefined) await this.#withdraw(id, true);
       await this.#serve(wanted, before !== undefined);
       await this.#mounts.set({ ...wanted, published: before?.path === path ? before.published : [] });
@@ -369,6 +394,7 @@ export class VolumesProcess {
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
     if (this.#shares.has(id)) {
       await this.#inTurn(`${id}/files`, () => this.#shares.publish(id, path, isReadOnly));
+      this.#problems.ended('mountPoints', path);
       return;
     }
     await this.#inTurn(id, async () => {
@@ -397,6 +423,23 @@ export class VolumesProcess {
 
   async #unbind(id: string, path: string): Promise<void> {
     const kept = await unbind(path, join(this.#folder, 'left-over', id));
+    this.#problems.ended('mountPoints', path);
+    this.#tellLeftOver(id, kept);
+  }
+
+  /** A path that cannot be blocked is a problem of the node. The volume is withdrawn all the same, unless it is still mounted there. */
+  async #seal(id: string, path: string): Promise<void> {
+    try {
+      this.#tellLeftOver(id, await seal(path, join(this.#folder, 'left-over', id)));
+      this.#problems.ended('mountPoints', path);
+    } catch (error) {
+      this.#log(`failed to block ${path}: ${messageOf(error)}`);
+      this.#problems.failed('mountPoints', path, messageOf(error));
+      if (isMounted(path)) throw error;
+    }
+  }
+
+  #tellLeftOver(id: string, kept: string | undefined): void {
     if (kept === undefined) return;
     this.#tell(`files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`);
   }
@@ -638,7 +681,7 @@ export class VolumesProcess {
     if (isDead) served?.volume.file.close();
     // An unmount writes nothing while others still have the file system (device.ts).
     else if (!isForced) await this.syncFiles(id);
-    if (isForced || isDead) for (const { path } of staged?.published ?? []) await seal(path);
+    if (isForced || isDead) for (const { path } of staged?.published ?? []) await this.#seal(id, path);
     if (staged !== undefined) await device.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
     if (isForced || isDead) await device.cleanUp(folder);
     else await device.detach(folder);
@@ -659,6 +702,7 @@ export class VolumesProcess {
 
   async #bind({ path, type }: StagedVolume, loop: string, target: string, isReadOnly: boolean): Promise<void> {
     await bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
+    this.#problems.ended('mountPoints', target);
   }
 
   /** What was asked meanwhile waits in the kernel. */
@@ -691,7 +735,7 @@ export class VolumesProcess {
         await this.#serve(staged, true);
         const loop = this.#served.get(staged.id)!.device!;
         for (const { path, isReadOnly } of staged.published) {
-          await seal(path);
+          await this.#seal(id, path);
           await this.#bind(staged, loop, path, isReadOnly);
         }
       }).catch((error: unknown) => this.#log(`${id} is not mounted again: ${messageOf(error)}`));
@@ -715,7 +759,12 @@ export class VolumesProcess {
 
   // ── the node ────────────────────────────────────────────────────────────────────────────────
 
-  async #heard({ hello, records, cluster, peers, succeed, end }: FromNode): Promise<void> {
+  async #heard({ hello, records, cluster, peers, succeed, end, ping }: FromNode): Promise<void> {
+    if (ping === true) {
+      // The threads that read and write the copies may hang while this one still runs.
+      await statfs(this.#folder);
+      this.#control.tell({ problems: this.#problems.report });
+    }
     if (succeed !== undefined) await this.#succeed(succeed.program);
     // A volume may have come since the node decided that.
     if (end === true && this.#copies.open.size + this.#served.size === 0) {
@@ -758,6 +807,8 @@ export class VolumesProcess {
     this.#records.set(id, record);
     this.#copies.learn(record, this.#node);
     this.#idleRepair.learn(record);
+    if (known?.revision !== record.revision && record.snapshots.length + (known?.snapshots.length ?? 0) > 0)
+      this.#snapshotRepair.wake();
     if (isOfEarlierCluster(record, this.#cluster)) this.#served.get(id)?.volume.abandon();
     else this.#served.get(id)?.volume.learn(record);
     // The kubelet of this node may have no Pod that uses it.
@@ -792,6 +843,8 @@ export class VolumesProcess {
     const state = await this.#copies.states();
     for (const [id, { volume }] of this.#served)
       state[id] = { ...state[id], missing: volume.missing, state: volume.state };
+    for (const [id, received] of this.#snapshotRepair.receivedMiB)
+      if (state[id] !== undefined) state[id] = { ...state[id], receivedMiB: Math.ceil(received) };
     // Others would take its place (../records/keeper.ts).
     for (const id of this.#shares.renewed) state[id] = { ...state[id], state: 'greeting' };
     return state;

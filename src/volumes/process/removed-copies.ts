@@ -1,11 +1,13 @@
 /** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is room. */
 import { existsSync } from 'node:fs';
-import { readdir, mkdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, rename, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isFault } from '#src/base/fault.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
 import { CopyFiles } from './copy-files.ts';
+import { deleteCopy, namesIn, unlessMissing } from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** Below this part of the disk, the oldest ones go earlier. */
@@ -28,11 +30,11 @@ export class RemovedCopies {
     const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
     // One that was never complete is of no use, and must not take the place of another.
     if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
-      await rm(from, { recursive: true, force: true });
+      await deleteCopy(from);
       return;
     }
     await mkdir(this.#removed, { recursive: true, mode: 0o700 });
-    await rm(to, { recursive: true, force: true });
+    await deleteCopy(to);
     await rename(from, to);
     await utimes(to, nowMs / 1000, nowMs / 1000);
   }
@@ -52,7 +54,7 @@ export class RemovedCopies {
       await utimes(from, mtime, mtime);
       return false;
     }
-    await rm(to, { recursive: true, force: true });
+    await deleteCopy(to);
     await mkdir(this.#copies, { recursive: true, mode: 0o700 });
     await rename(from, to);
     return true;
@@ -60,7 +62,7 @@ export class RemovedCopies {
 
   /** The room that each takes on the disk, which new volumes may have. */
   async usedBytes(): Promise<[id: string, bytes: number][]> {
-    const ids = await readdir(this.#removed).catch(() => []);
+    const ids = await namesIn(this.#removed);
     return await Promise.all(
       ids.map(async (id): Promise<[string, number]> => {
         const data = await stat(join(this.#removed, id, 'data')).catch(() => undefined);
@@ -71,14 +73,14 @@ export class RemovedCopies {
 
   /** Deletes what was put aside a day ago, and the oldest ones while the disk is nearly full. True if there was something. */
   async clean(nowMs: number, freePart = (): Promise<number> => freePartOf(this.#removed)): Promise<boolean> {
-    const ids = await readdir(this.#removed).catch(() => []);
+    const ids = await namesIn(this.#removed);
     const aside = await Promise.all(
-      ids.map(async (id) => ({ id, atMs: (await stat(join(this.#removed, id))).mtimeMs })),
+      ids.map(async (id) => ({ id, atMs: (await unlessMissing(stat(join(this.#removed, id))))?.mtimeMs ?? nowMs })),
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
       if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_LEAST) continue;
-      await rm(join(this.#removed, id), { recursive: true, force: true });
+      await deleteCopy(join(this.#removed, id));
       hasDeleted = true;
     }
     return hasDeleted;
@@ -91,7 +93,11 @@ async function freePartOf(folder: string): Promise<number> {
 }
 
 const headOf = async (folder: string): Promise<CopyHead | undefined> =>
-  await CopyFiles.headIn<CopyHead>(folder).catch(() => undefined);
+  await CopyFiles.headIn<CopyHead>(folder).catch((error: unknown) => {
+    // Another error may pass, and an empty copy must not take the place of this one meanwhile.
+    if (isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError) return undefined;
+    throw error;
+  });
 
 /** Nothing is there, or files that were never filled. Damaged ones may still have the data. */
 const isIncomplete = async (folder: string): Promise<boolean> =>

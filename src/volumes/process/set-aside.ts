@@ -3,10 +3,11 @@
  * until an administrator discards it or the volume is deleted.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises';
+import { mkdir, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SetAside } from '#src/volumes/records/records.ts';
-import { factsIn } from './copy-label.ts';
+import { factsIn, readLabel } from './copy-label.ts';
+import { deleteCopy, namesIn, syncFolder } from './folders.ts';
 
 /** Between the time and the cluster in a name. */
 const BY = '_';
@@ -41,21 +42,24 @@ export class SetAsideCopies {
 
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
-    await rm(join(this.#folder, id, name), { recursive: true, force: true });
+    await deleteCopy(join(this.#folder, id, name));
     await rmdir(join(this.#folder, id)).catch(() => undefined); // It has others.
   }
 
   /** The volume was deleted. A cluster that has not set the copy aside may just not know the volume. */
   async discardAll(id: string, cluster: string): Promise<void> {
-    for (const name of await readdir(join(this.#folder, id)).catch(() => []))
-      if (name.endsWith(BY + cluster)) await this.discard(id, name);
+    for (const name of await namesIn(join(this.#folder, id))) {
+      // Files that were put into the wrong folder belong to a volume that may still exist.
+      const label = await readLabel(join(this.#folder, id, name)).catch(() => undefined);
+      if (name.endsWith(BY + cluster) && (label?.volume ?? id) === id) await this.discard(id, name);
+    }
   }
 
   /** By volume. */
   async list(): Promise<Map<string, SetAside[]>> {
     const [all, known] = [new Map<string, SetAside[]>(), new Map<string, SetAside>()];
-    for (const id of await readdir(this.#folder).catch(() => []))
-      for (const name of await readdir(join(this.#folder, id)).catch(() => [])) {
+    for (const id of await namesIn(this.#folder))
+      for (const name of await namesIn(join(this.#folder, id))) {
         const folder = join(this.#folder, id, name);
         const found = this.#known.get(folder) ?? (await describe(folder, name));
         known.set(folder, found);
@@ -76,8 +80,5 @@ async function describe(folder: string, name: string): Promise<SetAside> {
 async function move(from: string, to: string): Promise<void> {
   await mkdir(dirname(to), { recursive: true, mode: 0o700 });
   await rename(from, to);
-  for (const path of [dirname(to), dirname(dirname(to)), dirname(from)]) {
-    await using directory = await open(path);
-    await directory.sync();
-  }
+  for (const path of [dirname(to), dirname(dirname(to)), dirname(from)]) await syncFolder(path);
 }

@@ -17,6 +17,7 @@ import {
   type VolumesCluster,
   type VolumeRecords,
 } from './records.ts';
+import { applyReport, type ProblemReport } from './process-problems.ts';
 import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const PROCESS_DIES: ExpiringProblemKind = {
@@ -31,6 +32,17 @@ const NO_PROCESS: ProblemKind = {
   remedy: "'kontiki doctor' names what this machine lacks.",
 };
 
+const PROCESS_HANGS: ProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'Reads and writes of replicated volumes on this node wait, and its copies fall behind.',
+  remedy:
+    "Check the disk of the data directory. If it works, kill the process 'kontiki volumes': the node starts a new one.",
+  afterMs: 0,
+};
+
+const PING_MS = 5000;
+/** Counted, not timed: a node that stood still itself has not seen the answers. */
+const UNANSWERED_MAX = 3;
 /** The time between two looks at the mark, which costs next to nothing. */
 const LOOK_MS = 500;
 /** The same while the cluster has no volumes. Most nodes wake each second anyway, and twice as often would show in what an idle one costs. */
@@ -55,6 +67,7 @@ interface Told {
   program?: string;
   state?: Record<string, CopyState>;
   log?: string;
+  problems?: ProblemReport;
 }
 
 export function createCarrier(options: {
@@ -88,6 +101,34 @@ export function createCarrier(options: {
   let states: Record<string, CopyState> | undefined;
   let unusedSinceMs: number | undefined;
   let isResting = false;
+  let pingTimer: Timer | undefined;
+  let unanswered = 0;
+  let report: ProblemReport = {};
+
+  const isHanging = (): boolean => unanswered > UNANSWERED_MAX;
+
+  function takeReport(now: ProblemReport): void {
+    applyReport(log.problems, { before: report, now });
+    report = now;
+    unanswered = 0;
+    log.problems.ended(PROCESS_HANGS);
+  }
+
+  /** Goes on while there is a link. The process of an earlier release does not know the question. */
+  function ping(): void {
+    pingTimer = undefined;
+    if (link === undefined || !isOwnRelease) takeReport({});
+    if (link === undefined) return;
+    pingTimer = clock.after(PING_MS, ping);
+    unanswered += 1;
+    if (isHanging())
+      log.problems.failed(
+        PROCESS_HANGS,
+        `the volume process has not answered for ${((unanswered - 1) * PING_MS) / 1000} s`,
+      );
+    // One that hangs has enough of them to answer.
+    else link.send({ ping: true });
+  }
 
   async function setPlace(next: VolumePlace): Promise<void> {
     const text = JSON.stringify(next);
@@ -115,6 +156,7 @@ export function createCarrier(options: {
   function heard(message: Told): void {
     if (message.ask !== undefined) void answer(message as Question & { ask: number });
     if (message.state !== undefined) states = message.state;
+    if (message.problems !== undefined) takeReport(message.problems);
     if (message.log !== undefined) log.warn(message.log);
     if (message.port === undefined) return;
     portTimer?.cancel();
@@ -155,6 +197,8 @@ export function createCarrier(options: {
       told = {};
       place = '';
       restMs = RETRY_MS;
+      takeReport({});
+      pingTimer ??= clock.after(PING_MS, ping);
       hello(options.port);
       if (options.port !== 0) portTimer = clock.after(PORT_MS, () => hello(0));
     } catch (error) {
@@ -221,6 +265,8 @@ export function createCarrier(options: {
     start: () => loop.start(0),
     stop() {
       loop.stop();
+      pingTimer?.cancel();
+      pingTimer = undefined;
       portTimer?.cancel();
       link?.close();
       link = undefined;
@@ -232,10 +278,13 @@ export function createCarrier(options: {
         if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
       for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
       // The process looks at its files every few seconds, and another copy may be removed on the strength of this answer.
-      const confirmed = Object.entries(states ?? {}).map(([id, { copy, ...rest }]): [string, CopyState] => [
-        id,
-        copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
-      ]);
+      // One that hangs confirms nothing, and another node may take over its shared volumes.
+      const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
+        ([id, { copy, ...rest }]): [string, CopyState] => [
+          id,
+          copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
+        ],
+      );
       return { freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
     },
   };

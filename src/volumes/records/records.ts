@@ -67,7 +67,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     if (known?.mark === mark) return known;
     known = {
       mark,
-      records: volumes.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []),
+      records: recordsIn(view),
       places: new Map(places.map(({ key }) => [key.slice(PLACES.length), getRecord<VolumePlace>(view, key)!])),
     };
     return known;
@@ -120,6 +120,11 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
   };
 }
 
+export const recordsIn = (view: StoreView): VolumeRecord[] =>
+  view
+    .range({ from: VOLUMES, to: `${VOLUMES}~`, limit: 0 })
+    .items.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []);
+
 function recordIn(view: StoreView, id: string): VolumeRecord | undefined {
   const record = getRecord<VolumeRecord>(view, VOLUMES + id);
   return record && { ...record, revision: view.get(VOLUMES + id)!.modRevision };
@@ -169,6 +174,8 @@ export interface CopyState {
   used?: number;
   /** Bytes that each cut takes beside it. */
   cuts?: Record<string, number>;
+  /** What has come of the snapshots that it lacks. */
+  receivedMiB?: number;
   /** What the files of that copy say. */
   copy?: CopyFacts;
   /** Of the record with which the copy was last compared; absent: no record names it. */
@@ -317,7 +324,7 @@ export function mendedCopies(
   // A writer waits for whole copies, until it has said itself that one is behind.
   const mayGo = (copy: VolumeCopy): boolean => isLost(copy) && (copy.state === 'behind' || writer === undefined);
   const firm = copies.filter((copy) => !mayGo(copy));
-  // It stays beside its replacement, since snapshots do not move.
+  // It stays beside its replacement, which fetches these snapshots when it is back.
   const staying = new Set(firm.map(({ node }) => node));
   const isNeeded = ({ node }: VolumeCopy): boolean =>
     awayMs(node) !== Infinity &&
@@ -341,9 +348,14 @@ export function mendedCopies(
 /** What an administrator wants of a volume: a further copy on a node (empty: the best one), or one less; with `force` also if snapshots go with it. */
 export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
 
-/** Snapshots of users that no other copy has. Backups need theirs only to send less. */
-export function lastSnapshotsOn({ copies, snapshots }: VolumeRecord, node: string): string[] {
-  const isOther = (name: string): boolean => name !== node && copies.some((copy) => copy.node === name);
+/** Snapshots of users that no other copy has on a node that `isThere`. Backups need theirs only to send less. */
+export function lastSnapshotsOn(
+  { copies, snapshots }: VolumeRecord,
+  node: string,
+  isThere: (node: string) => boolean,
+): string[] {
+  const isOther = (name: string): boolean =>
+    name !== node && isThere(name) && copies.some((copy) => copy.node === name);
   return snapshots.flatMap(({ id, nodes = [] }) =>
     !isForBackup(id) && nodes.includes(node) && !nodes.some(isOther) ? [id] : [],
   );
@@ -362,9 +374,11 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const left = copies.filter(({ node }) => node !== remove);
     if (!left.some(({ node, state }) => state === 'whole' && places.some((place) => place.node === node)))
       refuse(`no other node that answers has a whole copy, so the one on ${remove} stays: add another first`);
-    const only = lastSnapshotsOn(record, remove);
+    const only = lastSnapshotsOn(record, remove, (node) => places.some((place) => place.node === node));
     if (only.length > 0 && order.force !== true)
-      refuse(`only ${remove} has its snapshot ${only.join(' and ')}: delete that first, or add --force to lose it`);
+      refuse(
+        `only ${remove} has its snapshot ${only.join(' and ')}: wait until another copy has fetched it, or add --force to lose it`,
+      );
     const without = snapshots.map((one) => ({
       ...one,
       ...(one.nodes && { nodes: one.nodes.filter((node) => node !== remove) }),

@@ -1,5 +1,11 @@
 /** What the nodes have reported about their copies of one volume, and what `kontiki volume` says from that. Pure. */
-import { isForBackup, type SetAsideView, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
+import {
+  isForBackup,
+  snapshotsToKeep,
+  type SetAsideView,
+  type VolumeRecord,
+  type VolumeView,
+} from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 import { audited, isKnown, isOfEarlierCluster, type CopyFacts, type Facts } from './lineage.ts';
 import { costOfLoss, lastSnapshotsOn, type Room } from './records.ts';
@@ -74,8 +80,9 @@ export function viewOf(
       const isThere = rooms.has(node);
       const lacks = state === 'behind' && isThere ? written?.missing?.[node] : undefined;
       const isUnconfirmed = state === 'whole' && isThere && isEmpty !== true && !confirmed.includes(node);
-      const trouble = rooms.get(node)?.states[id]?.trouble;
-      const lastSnapshots = lastSnapshotsOn(record, node);
+      const { trouble, receivedMiB } = rooms.get(node)?.states[id] ?? {};
+      const lastSnapshots = lastSnapshotsOn(record, node, (other) => rooms.has(other));
+      const missingSnapshots = snapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
       return {
         ...{ node, state: isEmpty === true ? 'behind' : state, isThere },
         ...(lacks !== undefined && { missingMiB: lacks }),
@@ -83,6 +90,7 @@ export function viewOf(
         ...(isUnconfirmed && { isUnconfirmed }),
         ...(trouble !== undefined && { trouble }),
         ...(lastSnapshots.length > 0 && { lastSnapshots }),
+        ...(missingSnapshots > 0 && { missingSnapshots, ...(receivedMiB !== undefined && { receivedMiB }) }),
       };
     }),
     loss: isUncompared

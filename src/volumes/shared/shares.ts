@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import * as device from '#src/volumes/process/device.ts';
 import { openFuse } from '#src/volumes/process/fuse.ts';
-import { bind, seal } from '#src/volumes/process/mount-points.ts';
+import { bind } from '#src/volumes/process/mount-points.ts';
 import { Mounts, type StagedVolume } from '#src/volumes/process/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { Files } from './files.ts';
@@ -57,6 +57,8 @@ export interface SharesHost {
   unstage(id: string, path: string): Promise<void>;
   /** Takes back the mount of a Pod. */
   unbind(id: string, path: string): Promise<void>;
+  /** Unmounts it, and blocks its path. */
+  seal(id: string, path: string): Promise<void>;
   /** After the calls of CSI for this volume that have begun. */
   inTurn(id: string, work: () => Promise<void>): Promise<void>;
   /** No other node has taken its place. */
@@ -66,6 +68,8 @@ export interface SharesHost {
   isLinked(node: string): boolean;
   send(node: string, id: string, data: Uint8Array): void;
   log(message: string): void;
+  /** Also in the log of the node. */
+  warn(message: string): void;
 }
 
 interface Used {
@@ -205,7 +209,7 @@ export class Shares {
   // ── this process begins and ends ────────────────────────────────────────────────────────────
 
   async #seal(id: string): Promise<void> {
-    for (const { path } of this.#mounts.of(id)?.published ?? []) await seal(path);
+    for (const { path } of this.#mounts.of(id)?.published ?? []) await this.#host.seal(id, path);
   }
 
   /** No Pod may start on the mounts of a process that has ended. */
@@ -273,9 +277,11 @@ export class Shares {
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearInterval(this.#ticking);
-    for (const { path, published } of this.#mounts.all) {
-      for (const { path: target } of published) await seal(target).catch(() => undefined);
-      await device.unmount(path, '-l').catch(() => undefined);
+    for (const { id, path, published } of this.#mounts.all) {
+      // One mount that stays must not keep the others, or what is still to be written.
+      const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`);
+      for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
+      await device.unmount(path, '-l').catch(failed);
     }
     // What programs have written here may be on its way to a home here.
     await settled([...this.#used.values()], STOP_MS);

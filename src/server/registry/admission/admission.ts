@@ -16,6 +16,7 @@ import {
 import { compiles } from './expressions.ts';
 import { defaultStorageClass, defaultTolerations, runtimeClass, priority } from './default-storage-class.ts';
 import { endpointAddresses, serviceAccount, signingRequests } from './service-account.ts';
+import { cordon } from './cordon.ts';
 import { federation } from './federation.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { mutateByPolicies } from './mutating-policies.ts';
@@ -141,6 +142,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   compiles,
   definitionNames,
   ownSettings,
+  cordon,
   federation,
   validatingPolicies,
 ];

@@ -1,0 +1,44 @@
+/** What somebody who cordons or drains a node should know before switching it off: the data that no node in service has. Pure. */
+import { findCondition } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
+
+/** Clients limit the size of headers. */
+const WARNINGS_MAX = 10;
+
+export function cordonWarnings(
+  node: string,
+  cluster: { records: readonly VolumeRecord[]; volumes: readonly PersistentVolume[]; nodes: readonly Node[] },
+): string[] {
+  const others = new Set(cluster.nodes.filter(isInService).map(({ metadata }) => metadata.name));
+  others.delete(node);
+  const isLast = (nodes: readonly string[]): boolean => nodes.includes(node) && !nodes.some((one) => others.has(one));
+  const claimOf = ({ spec }: PersistentVolume): string | undefined =>
+    spec?.claimRef && `${spec.claimRef.namespace}/${spec.claimRef.name}`;
+  const replicated = cluster.volumes.filter(({ spec }) => spec?.csi?.driver === REPLICATED);
+  const claims = new Map(replicated.map((volume) => [volume.spec!.csi!.volumeHandle, claimOf(volume)]));
+
+  const warnings = cluster.records.flatMap((record) => {
+    const whole = record.copies.flatMap((copy) => (copy.state === 'whole' && copy.isEmpty !== true ? [copy.node] : []));
+    const isLastCopy = record.isDeleted !== true && isLast(whole);
+    if (!isLastCopy && !snapshotsToKeep(record).some(({ nodes = [] }) => isLast(nodes))) return [];
+    const name = claims.get(record.id) ?? record.id;
+    const what = isLastCopy ? `the last copy of ${name}` : `the last copy of a snapshot of ${name}`;
+    return [`${node} has ${what}, and a drain moves no copies: run 'kontiki volume move ${name} ${node} NODE' first`];
+  });
+  for (const volume of cluster.volumes) {
+    const { driver, volumeAttributes } = volume.spec?.csi ?? {};
+    if (driver === LOCAL_PATH && volumeAttributes?.[NODE_ATTRIBUTE] === node && volume.status?.phase === 'Bound')
+      warnings.push(`${node} has the local-path volume of ${claimOf(volume)}: its Pods cannot run on another node`);
+  }
+  if (warnings.length <= WARNINGS_MAX) return warnings;
+  return [
+    ...warnings.slice(0, WARNINGS_MAX),
+    `${node} has the only data of ${warnings.length - WARNINGS_MAX} more volumes`,
+  ];
+}
+
+const isInService = ({ spec, status }: Node): boolean =>
+  spec?.unschedulable !== true && findCondition(status?.conditions, 'Ready')?.status === 'True';

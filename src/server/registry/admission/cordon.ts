@@ -1,0 +1,20 @@
+/** CordonWarnings: whoever cordons a node, as `kubectl drain` does first, is warned of data that only this node has. It refuses nothing. */
+import type { Node } from '#src/api/objects/node.ts';
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+
+const NODES = fixedKind('', 'v1', 'nodes');
+const VOLUMES = fixedKind('', 'v1', 'persistentvolumes');
+
+export const cordon: AdmissionPlugin = {
+  name: 'CordonWarnings',
+  validate({ core, view, kind, name, object, old, warnings }) {
+    if (kind.group !== '' || kind.resource !== 'nodes' || old === undefined) return undefined;
+    const isCordoned = (node: unknown): boolean => (node as Node | undefined)?.spec?.unschedulable === true;
+    if (core.cordonWarnings === undefined || !isCordoned(object) || isCordoned(old)) return undefined;
+    const nodes = core.lookups.all(view, NODES, undefined) as readonly Node[];
+    const volumes = core.lookups.all(view, VOLUMES, undefined) as readonly PersistentVolume[];
+    warnings.push(...core.cordonWarnings(view, name, { nodes, volumes }));
+    return undefined;
+  },
+};

@@ -1,0 +1,26 @@
+/**
+ * How people name a replicated volume: by its claim, or by its id. Several volumes can name one claim: those that restores have saved, and
+ * one that was retained while its claim was created again. Pure.
+ */
+import { Fault } from '#src/base/fault.ts';
+
+interface Named {
+  id: string;
+  /** `namespace/name`. */
+  claim?: string | undefined;
+}
+
+/** Faults: VOLUME_UNKNOWN, also if the name is that of several volumes. */
+export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T {
+  const found = all.filter(({ id, claim }) => id === name || claim === name);
+  if (found.length === 1) return found[0]!;
+  const message =
+    found.length === 0
+      ? `the claim ${name} has no replicated volume: 'kontiki volume' lists them`
+      : `${found.length} volumes have the name ${name}; use the id of one: ${found.map(({ id }) => id).join(', ')}`;
+  throw new Fault('VOLUME_UNKNOWN', message, 'never');
+}
+
+/** A name that `volumeNamed` takes for this volume alone. */
+export const uniqueName = ({ id, claim }: Named, all: readonly Named[]): string =>
+  claim === undefined || all.some((other) => other.claim === claim && other.id !== id) ? id : claim;

@@ -1,0 +1,30 @@
+/** Reading, syncing and deleting the folders of copies, so that neither an error nor a crash is mistaken for missing data. */
+import { open, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+
+/** Undefined if the path does not exist. Any other error is thrown: callers delete or overwrite what they take for missing. */
+export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+    throw error;
+  }
+}
+
+export const namesIn = async (folder: string): Promise<string[]> => (await unlessMissing(readdir(folder))) ?? [];
+
+export async function syncFolder(path: string): Promise<void> {
+  await using folder = await open(path);
+  await folder.sync();
+}
+
+/** `proof`: the file that says that the folder is complete. It goes first, so an interrupted deletion leaves nothing that looks whole. */
+export async function deleteFolder(folder: string, proof: string): Promise<void> {
+  await unlessMissing(rm(join(folder, proof), { force: true }).then(() => syncFolder(folder)));
+  await rm(folder, { recursive: true, force: true });
+}
+
+/** The folder of a copy is complete when it has `marks` (copy-files.ts). */
+export const deleteCopy = (folder: string): Promise<void> => deleteFolder(folder, 'marks');

@@ -1,0 +1,242 @@
+/**
+ * Snapshots that were taken before this copy was whole, and that it has fetched from another node. They share nothing with the copy's own
+ * data, whose regions have other marks than they had there (cut-files.ts keeps the snapshots that were taken here).
+ *
+ *   snapshots/MARK/head     JSON, written last
+ *   snapshots/MARK/REGION   1 MiB, sparse, then its CRC-32 (u32, little endian). No file: all zeros.
+ *
+ * A region that is equal in the snapshot before is a hard link to it, so each snapshot can be deleted by itself.
+ */
+import { link, mkdir, open, readFile, rename, statfs, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { REGION_BYTES } from '#src/volumes/replication/core.ts';
+import { deleteFolder, namesIn, syncFolder, unlessMissing } from './folders.ts';
+import { differences, writeParts } from './regions.ts';
+
+/** A snapshot leaves this much of the disk, or a tenth of it if that is less, to the volumes in use. */
+const RESERVE_BYTES = 1024 ** 3;
+const ZEROS = Buffer.alloc(REGION_BYTES);
+
+export interface SnapshotToReceive {
+  name: string;
+  mark: number;
+  bytes: number;
+  /** Of a record that names it. An older record does not say that it was deleted. */
+  revision: number;
+}
+
+interface Head extends SnapshotToReceive {
+  /** Without what it shared with the snapshot before when it came. */
+  usedBytes: number;
+}
+
+export class ReceivedSnapshots {
+  readonly #folder: string;
+  readonly #heads: Map<string, Head>;
+  readonly #log: (message: string) => void;
+  /** Changes of the files, one after the other. */
+  #changing: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  private constructor(folder: string, heads: Head[], log: (message: string) => void) {
+    this.#folder = folder;
+    this.#heads = new Map(heads.map((head) => [head.name, head]));
+    this.#log = log;
+  }
+
+  /** `copy`: the folder of the copy. Deletes what an interrupted transfer or deletion has left. */
+  static async open(copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
+    const folder = join(copy, 'snapshots');
+    const heads: Head[] = [];
+    for (const mark of await namesIn(folder)) {
+      const head = await headIn(join(folder, mark));
+      if (head === undefined) await deleteFolder(join(folder, mark), 'head');
+      else heads.push(head);
+    }
+    return new ReceivedSnapshots(folder, heads, log);
+  }
+
+  /** Of a copy that is not open. */
+  static async namesIn(copy: string): Promise<string[]> {
+    const names: string[] = [];
+    for (const mark of await namesIn(join(copy, 'snapshots'))) {
+      const head = await headIn(join(copy, 'snapshots', mark));
+      if (head !== undefined) names.push(head.name);
+    }
+    return names;
+  }
+
+  get names(): string[] {
+    return [...this.#heads.keys()];
+  }
+
+  has(name: string): boolean {
+    return this.#heads.has(name);
+  }
+
+  get usedBytes(): Record<string, number> {
+    return Object.fromEntries([...this.#heads].map(([name, { usedBytes }]) => [name, usedBytes]));
+  }
+
+  /**
+   * Stores a snapshot. `contentSince` gives its pieces in order: all of them, or those that differ from the named older snapshot. One call
+   * at a time. Faults: VOLUME_ROOM, VOLUME_CUT, and those of the content.
+   */
+  async receive(
+    snapshot: SnapshotToReceive,
+    contentSince: (older: string | undefined) => AsyncIterable<Piece>,
+  ): Promise<void> {
+    const folder = this.#folderOf(snapshot);
+    const older = [...this.#heads.values()].filter(({ mark }) => mark < snapshot.mark);
+    const base = older.toSorted((a, b) => a.mark - b.mark).at(-1);
+    let usedBytes = 0;
+    await this.#change(async () => {
+      await deleteFolder(folder, 'head');
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+    });
+    try {
+      const unchanged = new Set(base === undefined ? [] : await this.#regionsOf(base));
+      for await (const { region, pieces } of byRegion(contentSince(base?.name))) {
+        const before = base === undefined ? ZEROS : await this.#read(base, region);
+        const content = Buffer.from(before);
+        for (const { offset, bytes } of pieces) content.set(bytes, offset % REGION_BYTES);
+        if (content.equals(before)) continue;
+        unchanged.delete(region);
+        usedBytes += await this.#change(() => writeRegion(folder, region, content));
+      }
+      for (const region of unchanged)
+        await this.#change(() => link(join(this.#folderOf(base!), String(region)), join(folder, String(region))));
+      await this.#change(async () => {
+        // A region that was deleted with it would have been taken for zeros.
+        if (base !== undefined) this.#mustHave(base);
+        const head: Head = { ...snapshot, usedBytes };
+        await syncFolder(folder);
+        await writeFile(join(folder, 'head.new'), JSON.stringify(head), { mode: 0o600, flush: true });
+        await rename(join(folder, 'head.new'), join(folder, 'head'));
+        for (const path of [folder, this.#folder, dirname(this.#folder)]) await syncFolder(path);
+        this.#heads.set(head.name, head);
+      });
+    } catch (error) {
+      this.#delete(snapshot);
+      throw error;
+    }
+  }
+
+  /** As `CutFiles.read`. If the older snapshot is not among these, the answer is the whole device, zeros too. */
+  async *read(name: string, since?: string): AsyncGenerator<Piece, void, void> {
+    const head = this.#heads.get(name);
+    if (head === undefined) throw gone(name);
+    const older = since === undefined ? undefined : this.#heads.get(since);
+    if (since !== undefined && older === undefined) {
+      for (let at = 0; at < head.bytes; at += REGION_BYTES)
+        yield { offset: at, bytes: await this.#read(head, at / REGION_BYTES) };
+      return;
+    }
+    const regions = new Set([...(await this.#regionsOf(head)), ...(older ? await this.#regionsOf(older) : [])]);
+    for (const region of [...regions].toSorted((a, b) => a - b)) {
+      const before = older && (await this.#read(older, region));
+      yield* differences(await this.#read(head, region), before, region * REGION_BYTES);
+    }
+  }
+
+  /** Deletes the snapshots that the record names no more. */
+  learn({ snapshots, revision = 0 }: VolumeRecord): void {
+    for (const head of this.#heads.values()) {
+      if (revision < head.revision || snapshots.some(({ id }) => id === head.name)) continue;
+      this.#heads.delete(head.name);
+      this.#delete(head);
+    }
+  }
+
+  /** Ends a transfer that is under way. Afterwards the folder may be moved. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#changing;
+  }
+
+  #folderOf({ mark }: SnapshotToReceive): string {
+    return join(this.#folder, String(mark));
+  }
+
+  async #change<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#isClosed) throw new Fault('VOLUME_CUT', 'the copy was closed', 'later');
+    const done = this.#changing.then(work);
+    this.#changing = done.catch(() => undefined); // The caller gets the error.
+    return await done;
+  }
+
+  /** What stays is deleted when the copy is opened again. */
+  #delete(snapshot: SnapshotToReceive): void {
+    if (this.#isClosed) return;
+    const folder = this.#folderOf(snapshot);
+    this.#change(() => deleteFolder(folder, 'head')).catch((error: unknown) =>
+      this.#log(`failed to delete ${folder}: ${messageOf(error)}`),
+    );
+  }
+
+  /** After each read: the files of a snapshot that was deleted or moved meanwhile would look like zeros. */
+  #mustHave(head: Head): void {
+    if (this.#isClosed || this.#heads.get(head.name) !== head) throw gone(head.name);
+  }
+
+  async #regionsOf(head: Head): Promise<number[]> {
+    const names = await namesIn(this.#folderOf(head));
+    this.#mustHave(head);
+    if (!names.includes('head')) throw gone(head.name);
+    return names.filter((name) => name !== 'head').map(Number);
+  }
+
+  async #read(head: Head, region: number): Promise<Buffer> {
+    const path = join(this.#folderOf(head), String(region));
+    const file = await unlessMissing(readFile(path));
+    // Somebody may have deleted the whole folder.
+    if (file === undefined && (await headIn(dirname(path))) === undefined) throw gone(head.name);
+    this.#mustHave(head);
+    if (file === undefined) return ZEROS;
+    const content = file.subarray(0, REGION_BYTES);
+    if (file.length === REGION_BYTES + 4 && file.readUInt32LE(REGION_BYTES) === crc32(content)) return content;
+    throw new Fault('VOLUME_DAMAGED', `${path}, a part of the snapshot ${head.name}, is damaged`, 'elsewhere');
+  }
+}
+
+const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
+
+async function headIn(folder: string): Promise<Head | undefined> {
+  const text = await unlessMissing(readFile(join(folder, 'head'), 'utf8'));
+  return text === undefined ? undefined : (JSON.parse(text) as Head);
+}
+
+/** No piece of a snapshot crosses the border of a region. */
+async function* byRegion(content: AsyncIterable<Piece>): AsyncGenerator<{ region: number; pieces: Piece[] }> {
+  let next: { region: number; pieces: Piece[] } | undefined;
+  for await (const piece of content) {
+    const region = Math.floor(piece.offset / REGION_BYTES);
+    if (next !== undefined && region !== next.region) yield next;
+    if (next?.region !== region) next = { region, pieces: [] };
+    next.pieces.push(piece);
+  }
+  if (next !== undefined) yield next;
+}
+
+/** Returns the bytes that it takes. */
+async function writeRegion(folder: string, region: number, content: Buffer): Promise<number> {
+  const parts = [...differences(content, undefined, 0)];
+  if (parts.length === 0) return 0;
+  const { bavail, blocks, bsize } = await statfs(folder);
+  if (bavail * bsize < Math.min(RESERVE_BYTES, (blocks * bsize) / 10))
+    throw new Fault(
+      'VOLUME_ROOM',
+      `only ${Math.floor((bavail * bsize) / 1024 ** 2)} MiB of the disk are free`,
+      'later',
+    );
+  const sum = Buffer.alloc(4);
+  sum.writeUInt32LE(crc32(content));
+  await using file = await open(join(folder, String(region)), 'wx', 0o600);
+  await writeParts(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
+  await file.datasync();
+  return parts.reduce((bytes, part) => bytes + part.bytes.length, 0);
+}

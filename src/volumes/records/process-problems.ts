@@ -1,0 +1,64 @@
+/** Lasting failures inside the volume process. It keeps them here, and its node asks for them and puts them on its list of problems. */
+import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
+
+const part = 'replicated-volumes';
+const KINDS = {
+  agents: {
+    part,
+    effect: 'Pods on that agent wait for this volume.',
+    needsLeader: true,
+  },
+  mountPoints: {
+    part,
+    effect: 'A container that starts now could write to the disk of the machine instead of its volume.',
+    remedy: 'Delete the Pod.',
+  },
+  snapshots: {
+    part,
+    effect: 'The copy on this node lacks a snapshot, which is lost with the other copies.',
+    afterMs: 60_000,
+  },
+  copies: {
+    part,
+    effect: 'Copies on this node are not checked, and deleted volumes keep their space.',
+    afterMs: 30_000,
+  },
+} satisfies Record<string, ProblemKind>;
+/** Of one kind. */
+const KEYS_MAX = 1000;
+
+type KindName = keyof typeof KINDS;
+/** Causes by kind and key. */
+export type ProblemReport = Partial<Record<KindName, Record<string, string>>>;
+
+export class ProcessProblems {
+  readonly #failing = new Map<KindName, Map<string, string>>();
+
+  failed(kind: KindName, key: string, cause: string): void {
+    const causes = this.#failing.get(kind) ?? new Map<string, string>();
+    if (causes.size < KEYS_MAX || causes.has(key)) this.#failing.set(kind, causes.set(key, cause));
+  }
+
+  ended(kind: KindName, key: string): void {
+    this.#failing.get(kind)?.delete(key);
+  }
+
+  /** These are all failures of the kind. */
+  replace(kind: KindName, causes: ReadonlyMap<string, string>): void {
+    this.#failing.delete(kind);
+    for (const [key, cause] of causes) this.failed(kind, key, cause);
+  }
+
+  get report(): ProblemReport {
+    return Object.fromEntries([...this.#failing].map(([kind, causes]) => [kind, Object.fromEntries(causes)]));
+  }
+}
+
+/** Brings the node's list in line with a report. */
+export function applyReport(problems: Problems, { before, now }: { before: ProblemReport; now: ProblemReport }): void {
+  for (const name of Object.keys(KINDS) as KindName[]) {
+    for (const key of Object.keys(before[name] ?? {}))
+      if (now[name]?.[key] === undefined) problems.ended(KINDS[name], key);
+    for (const [key, cause] of Object.entries(now[name] ?? {})) problems.failed(KINDS[name], cause, key);
+  }
+}

@@ -1,0 +1,63 @@
+/** Snapshots that a copy has fetched: their content, whatever is deleted, interrupted or damaged around them. */
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import type { Piece } from '#src/base/ports/volume-process.ts';
+import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+
+const MB = 1024 ** 2;
+/** A letter for each region; `.`: zeros. */
+const regionOf = (letter: string): Buffer => Buffer.alloc(MB, letter === '.' ? 0 : letter);
+const recordWith = (revision: number, ...ids: string[]): VolumeRecord =>
+  ({ revision, snapshots: ids.map((id) => ({ id })) }) as VolumeRecord;
+
+async function open(t: ExecutionContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'kt-received-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const snapshots = await ReceivedSnapshots.open(folder, (message) => t.fail(message));
+  /** The name of a snapshot is its content. */
+  const receive = (name: string, mark: number, after?: () => void): Promise<void> =>
+    snapshots.receive({ name, mark, bytes: 4 * MB, revision: 5 }, async function* (older = '....') {
+      for (const [region, letter] of name.split('').entries())
+        if (letter !== older[region]) yield await Promise.resolve({ offset: region * MB, bytes: regionOf(letter) });
+      after?.();
+    });
+  return { folder, snapshots, receive };
+}
+
+async function applied(to: string, content: AsyncIterable<Piece>): Promise<string> {
+  const image = Buffer.concat(to.split('').map(regionOf));
+  for await (const { offset, bytes } of content) image.set(bytes, offset);
+  return [0, 1, 2, 3].map((region) => String.fromCharCode(image[region * MB + 5]! || 46)).join('');
+}
+
+test('each has its content, and its differences from an older one, also after that is deleted', async (t) => {
+  const { snapshots, receive } = await open(t);
+  await receive('ab.c', 1);
+  await receive('a.dx', 2);
+  t.deepEqual(snapshots.usedBytes, { 'ab.c': 3 * MB, 'a.dx': 2 * MB });
+  t.is(await applied('ab.c', snapshots.read('a.dx', 'ab.c')), 'a.dx');
+  snapshots.learn(recordWith(4));
+  t.is(await applied('....', snapshots.read('ab.c')), 'ab.c', 'an older record deletes nothing');
+  snapshots.learn(recordWith(6, 'a.dx'));
+  await t.throwsAsync(applied('....', snapshots.read('ab.c')), { code: 'VOLUME_CUT' });
+  t.is(await applied('....', snapshots.read('a.dx')), 'a.dx');
+  t.is(await applied('ab.c', snapshots.read('a.dx', 'ab.c')), 'a.dx');
+});
+
+test('a transfer that breaks off, or loses its base, leaves nothing; damage is an error', async (t) => {
+  const { folder, snapshots, receive } = await open(t);
+  await receive('abcd', 1);
+  await t.throwsAsync(
+    receive('abxy', 2, () => {
+      throw new Error('the connection ended');
+    }),
+  );
+  await t.throwsAsync(receive('abxy', 2, () => snapshots.learn(recordWith(6, 'abxy'))));
+  await receive('wxyz', 3);
+  t.deepEqual([readdirSync(join(folder, 'snapshots')), await ReceivedSnapshots.namesIn(folder)], [['3'], ['wxyz']]);
+  writeFileSync(join(folder, 'snapshots/3/1'), 'other', { flag: 'r+' });
+  await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
+});
