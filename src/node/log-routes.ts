@@ -1,6 +1,6 @@
 /**
  * `GET /telemetry/v1/logs`: lines of containers on all nodes, also of Pods that are gone, for users who may read the logs of these
- * Pods' namespaces (`get pods/log`). docs/metrics.md lists the parameters.
+ * Pods' namespaces (`get pods/log`). docs/reference/metrics.md lists the parameters.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';

@@ -1,7 +1,7 @@
 /**
  * Stock clients against a cluster: kubectl by its transcripts, those of other languages by a list of checks that each runs inside the
  * lab. One node is enough for them, and costs a fifth of three; the loss of a leader is in dashboard/pages.test.ts.
- * `clients/prepare` brings those that come from other registries; docs/LIMITS.md names all.
+ * `clients/prepare` brings those that come from other registries; docs/reference/clients.md names all.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';

@@ -1,4 +1,4 @@
-/** What a chart asks the cluster's metrics (docs/metrics.md lists their series). */
+/** What a chart asks the cluster's metrics (docs/reference/metrics.md lists their series). */
 import { metricRoots } from '../cluster/metric-roots.ts';
 
 interface Named {

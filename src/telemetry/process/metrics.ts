@@ -155,7 +155,7 @@ const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
 
 /**
  * The rules that come with Kontiki. Their alerts tell an operator of problems before users notice them. They work without kube-prometheus'
- * rules, and do not replace them. docs/metrics.md lists them.
+ * rules, and do not replace them. docs/reference/metrics.md lists them.
  */
 export const OWN_RULES: GivenGroup[] = [
   {
