@@ -60,6 +60,13 @@ export interface NodeClock extends Clock {
    */
   load(draw: (() => number) | undefined): void;
   readonly loaded: boolean;
+  /**
+   * Makes the node's own work take time: each read of the clock costs what `costMs` says. Code reads the clock about once for each
+   * object, write or message that it handles, so the cost follows the work, and is the same on every machine. Events that become
+   * due meanwhile wait, in order. Undefined ends this.
+   */
+  charge(costMs: (() => number) | undefined): void;
+  busyMs(): number;
   /** Time goes on from where it stood; timers that became due meanwhile fire now. */
   thaw(): void;
   /** Runs work of a disk or of another part of the machine after `delayMs` of true time. */
@@ -196,6 +203,12 @@ class VirtualClock implements NodeClock {
   #load: (() => number) | undefined;
   /** Set during such work: events that became due meanwhile. */
   #behind: Event[] | undefined;
+  #costMs: (() => number) | undefined;
+  /** The world's time at which the work that was charged so far ends. */
+  #workEndsMs = 0;
+  /** Events that wait for that work. */
+  readonly #backlog: Event[] = [];
+  #busyMs = 0;
   /** Set while the clock is frozen: timers that became due meanwhile. */
   #frozen: Event[] | undefined;
 
@@ -224,8 +237,26 @@ class VirtualClock implements NodeClock {
       this.#stall.looks -= 1;
       if (this.#stall.looks <= 0) this.#standStill(this.#stall.ms);
     }
+    if (this.#costMs !== undefined) {
+      const costMs = this.#costMs();
+      this.#workEndsMs = this.#nowMs + costMs;
+      this.#busyMs += costMs;
+    }
     if (this.#frozen !== undefined) return this.#baseMs;
-    return this.#baseMs + (this.#world.nowMs() - this.#sinceMs) * this.#rate;
+    return this.#baseMs + (this.#nowMs - this.#sinceMs) * this.#rate;
+  }
+
+  busyMs(): number {
+    return this.#busyMs;
+  }
+
+  /** The world's time as this node has it: within a turn, the node is ahead by the work of that turn. */
+  get #nowMs(): number {
+    return Math.max(this.#world.nowMs(), this.#workEndsMs);
+  }
+
+  get #aheadMs(): number {
+    return this.#nowMs - this.#world.nowMs();
   }
 
   /** Whole milliseconds, as the real wall clock gives. */
@@ -235,17 +266,18 @@ class VirtualClock implements NodeClock {
 
   after(delayMs: number, fire: () => void): Timer {
     // The rest of a wait may round to zero, and a timer that is set again for it would never reach its time.
-    const event = this.#world.at(delayMs > 0 ? Math.max(timerMsMin, delayMs / this.#rate) : 0, fire, this);
+    const waitMs = delayMs > 0 ? Math.max(timerMsMin, delayMs / this.#rate) : 0;
+    const event = this.#world.at(this.#aheadMs + waitMs, fire, this);
     event.isTimer = true;
     return event;
   }
 
   outside(delayMs: number, fire: () => void): void {
-    this.#world.at(delayMs, () => this.run(fire), undefined);
+    this.#world.at(this.#aheadMs + delayMs, () => this.run(fire), undefined);
   }
 
   soon(fire: () => void): void {
-    this.#world.at(0, fire, this);
+    this.#world.at(this.#aheadMs, fire, this);
   }
 
   endOfTurn(fire: () => void): void {
@@ -275,6 +307,10 @@ class VirtualClock implements NodeClock {
 
   load(draw: (() => number) | undefined): void {
     this.#load = draw;
+  }
+
+  charge(costMs: (() => number) | undefined): void {
+    this.#costMs = costMs;
   }
 
   stallAfter(looks: number, ms: number): void {
@@ -320,12 +356,31 @@ class VirtualClock implements NodeClock {
   run(fire: () => void): void {
     if (this.#revoked) return;
     if (this.#held !== undefined) this.#held.push(fire);
-    else if (this.#load === undefined && this.#behind === undefined) fire();
-    else this.soon(fire);
+    else if (this.#load === undefined && this.#behind === undefined && !this.#isWorking) fire();
+    else this.#world.at(0, fire, this);
   }
 
   /** Takes an event of this node that is due. While it is held back, it can still be cancelled. */
   take(event: Event): void {
+    if (this.#aheadMs === 0 && (event.isNext || this.#backlog.length === 0)) this.#takeNow(event);
+    else if (this.#backlog.push(event) === 1) this.#drainLater();
+  }
+
+  get #isWorking(): boolean {
+    return this.#aheadMs > 0 || this.#backlog.length > 0;
+  }
+
+  /** One event at a time, since the work of each delays the next. */
+  #drainLater(): void {
+    const drain = (): void => {
+      const event = this.#aheadMs > 0 ? undefined : this.#backlog.shift();
+      if (this.#backlog.length > 0) this.#drainLater();
+      if (event !== undefined) this.#takeNow(event);
+    };
+    this.#world.at(this.#aheadMs > 0 ? Math.max(timerMsMin, this.#aheadMs) : 0, drain, undefined);
+  }
+
+  #takeNow(event: Event): void {
     if (this.#revoked) return;
     if (this.#held !== undefined) this.#held.push(() => event.run());
     else if (this.#frozen !== undefined && event.isTimer) this.#frozen.push(event);
@@ -342,7 +397,9 @@ class VirtualClock implements NodeClock {
       return;
     }
     this.#behind = [event];
+    const workMs = this.#load?.() ?? 0;
     const endOfWork = (): void => {
+      this.#busyMs += workMs;
       const behind = this.#behind ?? [];
       this.#behind = undefined;
       for (const one of behind) {
@@ -351,12 +408,12 @@ class VirtualClock implements NodeClock {
         turn.isNext = true;
       }
     };
-    this.#world.at(this.#load?.() ?? 0, endOfWork, undefined);
+    this.#world.at(workMs, endOfWork, undefined);
   }
 
   #rebase(): void {
     this.#baseMs = this.monotonicMs();
-    this.#sinceMs = this.#world.nowMs();
+    this.#sinceMs = this.#nowMs;
   }
 }
 

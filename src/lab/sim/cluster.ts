@@ -105,6 +105,8 @@ export interface SimCluster extends Stage<Promise<boolean>> {
   /** Adds a machine with this disk and with the settings of the disk's node. */
   clone(name: string, medium: DiskMedium | undefined): SimNode;
   crash(name: string, kind: 'power' | 'process'): void;
+  /** From now on the work of the servers takes time: so many ms for each step (see `NodeClock.charge`). With 0 it is free again. */
+  chargeWork(stepMs: number): void;
   /** A client outside of the cluster, with the administrator's certificate. */
   client(name: string): AdminClient;
 }
@@ -145,6 +147,9 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
   readonly #stateChecks = new StateChecks(this);
   #admin: AdminFile | undefined;
   #events = 0;
+  #stepMs = 0;
+  /** False between events: what checkers and tests ask of a node costs it nothing. */
+  #isInEvent = false;
 
   constructor(options: SimClusterOptions) {
     super();
@@ -241,6 +246,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       wallOffsetMs: between(clocks?.wallOffsetMs ?? 0),
       driftPpm: between(clocks?.driftPpm ?? 0),
     });
+    if (config.role !== 'agent') clock.charge(() => (this.#isInEvent ? this.#stepMs : 0));
     const disk = createSimDisk({ clock, prng: prng.fork('disk'), ...(medium ? { medium } : {}) });
     const log = createSimLog(clock, (line) => this.#checkLine(name, line));
     const dataplane = createSimDataplane(node.dataplaneHost);
@@ -327,6 +333,10 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     if (kind === 'power') for (const id of node.engine.sandboxes.keys()) loseSandbox(node.engine, id);
   }
 
+  chargeWork(stepMs: number): void {
+    this.#stepMs = stepMs;
+  }
+
   client(name: string): AdminClient {
     const admin = this.#admin;
     if (!admin) throw new Fault('SIM_NOT_UP', 'the cluster has no administrator before up()', 'never');
@@ -337,6 +347,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
 
   async step(): Promise<boolean> {
     let more: boolean;
+    this.#isInEvent = true;
     try {
       more = this.world.runNext();
       await this.#options.settle();
@@ -344,6 +355,8 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       // An assertion of some node failed: the process would have ended with it.
       this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || messageOf(error) });
       return true;
+    } finally {
+      this.#isInEvent = false;
     }
     if (!more) return false;
     this.trace.number(this.world.nowMs());
