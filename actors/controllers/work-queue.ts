@@ -3,10 +3,11 @@
  * handled again; changes in between are one. Bounded by the number of objects, since a key waits at most once.
  */
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
-import { SLICE_MS, Slices } from '#src/base/slices.ts';
+import { Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { turnBudgetOf } from './turn-budget.ts';
 
 /** Keys of one queue that are handled side by side, unless it says otherwise. */
 export const WORKERS = 16;
@@ -70,25 +71,6 @@ class Line {
   }
 }
 
-/**
- * Returns a function that tells whether work may still begin in this turn of the event loop; `onNext` is called in the next
- * one. A new leader looks at everything, and most of that is settled and waits for nothing: it would be one turn.
- */
-function createTurns(clock: Clock, onNext: () => void): () => boolean {
-  /** The time at which work began in this turn; undefined: not yet. */
-  let beganMs: number | undefined;
-  return () => {
-    if (beganMs === undefined) {
-      beganMs = clock.monotonicMs();
-      clock.soon(() => {
-        beganMs = undefined;
-        onNext();
-      });
-    }
-    return clock.monotonicMs() - beganMs < SLICE_MS;
-  };
-}
-
 interface QueueSetup {
   name: string;
   clock: Clock;
@@ -118,7 +100,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
   let running = 0;
   let started = false;
   let run = 0;
-  const hasTime = createTurns(clock, () => pump());
+  const hasTime = turnBudgetOf(clock);
 
   const putInLine = (name: string, key: Key) => {
     key.state = 'waiting';
@@ -136,8 +118,8 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     key.timer = clock.after(waitMs, () => putInLine(name, key));
   };
 
-  const pump = () => {
-    while (started && running < workers && line.length > 0 && hasTime()) {
+  const pump = (): void => {
+    while (started && running < workers && line.length > 0 && hasTime(pump)) {
       const name = line.take();
       const key = keys.get(name);
       if (key?.state !== 'waiting') continue;

@@ -12,6 +12,7 @@ import type { Policies } from '#src/base/ports/policies.ts';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
+import { createWritePacer } from '#src/client/paced-writes.ts';
 import {
   giveManifests,
   isThere,
@@ -104,8 +105,9 @@ export interface LeaderDuties {
 export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
   const { clientOf, cache, clock, random, own, times } = options;
   const log = options.log.scope('duties');
+  const paced = createWritePacer(clock);
   const controllers = createControllers({
-    client: clientOf('system:kube-controller-manager'),
+    client: paced(clientOf('system:kube-controller-manager')),
     cache,
     clock,
     random,
@@ -126,7 +128,7 @@ export function createLeaderDuties(options: DutiesOptions): LeaderDuties {
     },
   });
   const scheduler = createScheduler({
-    client: clientOf('system:kube-scheduler'),
+    client: paced(clientOf('system:kube-scheduler')),
     cache,
     clock,
     random,
