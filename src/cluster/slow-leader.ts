@@ -1,11 +1,15 @@
 /**
  * Moves leadership away from a node with a full or slow disk, or slow links: each write waits for the leader's disk and for the way to
- * a majority, while a slow follower holds up nobody. The rule is pure; the loop runs on the leader.
+ * a majority, while a slow follower holds up nobody. A leader that is only busy stays and reports it, since its work would move
+ * with the leadership. The rule is pure; the loop runs on the leader.
  */
 import { askEach, createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { observe } from '#src/base/problems.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import type { PaceMeter } from './pace-meter.ts';
 import { nodeOf } from './record-data.ts';
 import { LIVE_MS } from './voters.ts';
 
@@ -18,6 +22,15 @@ const LOOK_MS = 2000;
 const SLOW_LOOKS = 3;
 /** After a look that found no better leader, or a transfer that failed. */
 const PAUSE_MS = 30_000;
+/** A thread that works for this share of the time is busy. */
+const BUSY_SHARE = 0.9;
+
+const BUSY: ProblemKind = {
+  part: 'busy-leader',
+  effect: 'Requests and rollouts are slow. Leadership stays, since the work would move with it.',
+  remedy: 'If this lasts, give the servers more processor time, or make fewer changes at once.',
+  afterMs: 20_000,
+};
 
 type Pace = Pick<ReplicaStatus, 'self' | 'usualSyncMs' | 'roundTripMs' | 'isDiskFull'> & {
   stalled?: string | undefined;
@@ -56,6 +69,11 @@ export function slowDisksOf(members: readonly Pace[]): string[] {
   });
 }
 
+/** The status with the time of the disk alone in `usualSyncMs`. */
+export function withDiskTime(status: ReplicaStatus, meter: Pick<PaceMeter, 'diskMs'>): ReplicaStatus {
+  return status.usualSyncMs === undefined ? status : { ...status, usualSyncMs: meter.diskMs(status.usualSyncMs) };
+}
+
 export interface LeaderWatch {
   start(): void;
   stop(): void;
@@ -67,24 +85,41 @@ export function createLeaderWatch(options: {
   ask: (member: string) => Promise<ReplicaStatus>;
   /** Whether the disk of this node is full. */
   isDiskFull?: () => boolean;
+  meter: Pick<PaceMeter, 'diskMs' | 'linkMs'>;
   clock: Clock;
   log: Log;
   /** Records a decision that was carried out, for operators. */
   note: (reason: string) => Promise<void>;
 }): LeaderWatch {
-  const { membership, clock } = options;
+  const { membership, meter, clock } = options;
   const log = options.log.scope('leader');
   let unsubscribe: (() => void) | undefined;
   let slowLooks = 0;
+  /** No move is tried before this time. */
+  let restsUntilMs = -Infinity;
+  let last: { atMs: number; busyMs: number } | undefined;
 
-  /** Returns the pause until the next. */
-  async function look(): Promise<number> {
+  async function look(): Promise<void> {
+    observe(log.problems, BUSY, busyCause());
+    if (clock.monotonicMs() < restsUntilMs) return;
     const isFull = options.isDiskFull?.() === true;
-    const status: ReplicaStatus = { ...membership.status(), ...(isFull ? { isDiskFull: true } : {}) };
+    const measured = withDiskTime(membership.status(), meter);
+    const roundTripMs = meter.linkMs(measured.roundTripMs ?? 0);
+    const status: ReplicaStatus = { ...measured, roundTripMs, ...(isFull ? { isDiskFull: true } : {}) };
     slowLooks = isSlow(status) ? slowLooks + 1 : 0;
-    const isDue = isFull || slowLooks >= SLOW_LOOKS;
-    if (isDue) await moveAway(status);
-    return isDue ? PAUSE_MS : LOOK_MS;
+    if (!isFull && slowLooks < SLOW_LOOKS) return;
+    restsUntilMs = clock.monotonicMs() + PAUSE_MS;
+    await moveAway(status);
+  }
+
+  /** Describes the load since the last look, if the thread was busy. */
+  function busyCause(): string | undefined {
+    const before = last;
+    last = { atMs: clock.monotonicMs(), busyMs: clock.busyMs?.() ?? 0 };
+    if (before === undefined) return undefined;
+    const share = (last.busyMs - before.busyMs) / (last.atMs - before.atMs);
+    // The text has no measured figure: each new text is a write to the Node object.
+    return share >= BUSY_SHARE ? `the main thread works more than ${BUSY_SHARE * 100} % of the time` : undefined;
   }
 
   async function moveAway(leader: ReplicaStatus): Promise<void> {
@@ -116,6 +151,9 @@ export function createLeaderWatch(options: {
   function end(): void {
     loop.stop();
     slowLooks = 0;
+    restsUntilMs = -Infinity;
+    last = undefined;
+    log.problems.ended(BUSY);
   }
 
   return {

@@ -17,6 +17,7 @@ const settleRoundsMax = 8;
 export function createClock(): Clock {
   return {
     monotonicMs: () => performance.now(),
+    busyMs: () => performance.now() - performance.nodeTiming.idleTime,
     wallMs: () => Date.now(),
     after: (delayMs, fire) => afterReal(Math.max(0, delayMs), fire),
     shared: (pauseMs) => sharedPause(pauseMs, performance.now()),

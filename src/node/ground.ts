@@ -18,6 +18,7 @@ import { createRegistry, type Registry, type RegistryPorts } from '#src/server/r
 import { createSealing, type Sealing } from '#src/server/registry/sealing/sealing.ts';
 import { unhex } from '#src/cluster/join.ts';
 import { isSpent, sessionIn, type Person } from '#src/server/registry/tokens/person.ts';
+import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { messageOf, type Fault } from '#src/base/fault.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
@@ -57,6 +58,7 @@ export interface Beginning extends PreparedNetwork {
   own: NodeIdentity;
   wire: Wire;
   replica: Replica;
+  meter: PaceMeter;
   /** This start of the node, as its record tells it. */
   begun: Start & { run: string };
   /** The kind of network that the runtime gives to Pods. */

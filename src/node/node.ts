@@ -24,6 +24,7 @@ import type { NodeAddresses } from './network-address.ts';
 import { createParts, type Parts } from './parts.ts';
 import { statusOf, type NodeStatus } from './status.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
+import { createPaceMeter, type PaceMeter } from '#src/cluster/pace-meter.ts';
 import { requireReachable } from '#src/cluster/findings.ts';
 import { FederationPart, type Allied } from './federation.ts';
 import type { Beginning } from './ground.ts';
@@ -275,13 +276,14 @@ async function begin({
     guests: federation.guests,
     prepare: (own) => requireValidPeer({ ports, config, own }),
   });
-  const replica = await joinReplication({ options, own, wire, onFatal });
+  const meter = createPaceMeter(ports);
+  const replica = await joinReplication({ options, own, wire, meter, onFatal });
   // Checked before other nodes learn of the address.
   const member = memberNameOf(own.identity);
   requireReachable({ name: member, address: config.peer.advertise, addresses: replica.members.status().addresses });
   const network = await prepareNetwork(options, own.identity, podNetwork);
   guard.watch(wire);
-  return { ...given, own, wire, replica, begun, podNetwork, federation, ...network };
+  return { ...given, own, wire, replica, meter, begun, podNetwork, federation, ...network };
 }
 
 /** Where the API of this node listens. Its certificate names these addresses (certificates.ts). */
@@ -325,13 +327,14 @@ async function joinReplication(from: {
   options: NodeOptions;
   own: NodeIdentity;
   wire: Wire;
+  meter: PaceMeter;
   onFatal: (fault: Fault) => void;
 }): Promise<Replica> {
-  const { options, own, wire, onFatal } = from;
+  const { options, own, wire, meter, onFatal } = from;
   const { ports, config } = options;
   const { identity } = own;
   const replica = await createReplica({
-    ports,
+    ports: { ...ports, clock: meter.clock, disk: meter.disk },
     directory: CONSENSUS_DIRECTORY,
     clusterId: identity.clusterId,
     self: memberNameOf(identity),

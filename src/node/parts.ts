@@ -15,6 +15,7 @@ import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
 import { createRotator, type Rotator } from '#src/cluster/rotator.ts';
 import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/operations.ts';
 import { createLeaderWatch, type LeaderWatch } from '#src/cluster/slow-leader.ts';
+import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
 import type { Dns } from '#src/network/dns/dns.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
@@ -85,6 +86,7 @@ export interface Parts {
   clockWatch: ClockWatch;
   diskRoom: DiskRoom;
   leaderWatch: LeaderWatch;
+  meter: PaceMeter;
   unstarted: UnstartedSweep;
   federation: FederationPart;
   sealing: SealingWork;
@@ -205,7 +207,9 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     sealing: createSealingWork({ ...ports, sealing: ground.sealing, replica }),
     clockWatch: createClockWatch({ wire, clock, log: ports.log }),
     diskRoom,
+    meter: beginning.meter,
     leaderWatch: createLeaderWatch({
+      meter: beginning.meter,
       membership: replica.members,
       isDiskFull: () => diskRoom.alarm() !== undefined,
       ask: async (member) => (await askStatus(wire, member)).replica,

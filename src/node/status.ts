@@ -1,5 +1,7 @@
 /** The status of a node and of its cluster as the node sees it, for `kontiki status`. */
 import type { Peers, PeerState } from '#src/base/ports/peers.ts';
+import type { PaceMeter } from '#src/cluster/pace-meter.ts';
+import { withDiskTime } from '#src/cluster/slow-leader.ts';
 import { clockAlarm } from '#src/cluster/findings.ts';
 import { type Decision, presentMember } from '#src/cluster/record-data.ts';
 import type { Records } from '#src/cluster/records.ts';
@@ -68,6 +70,7 @@ interface StatusSources {
   voters: VoterManager;
   agents: AgentDoor;
   diskRoom: DiskRoom;
+  meter: PaceMeter;
   health: Pick<Health, 'report'>;
   clients: string | undefined;
   /** Members that belong to another cluster now (registration.ts). */
@@ -76,7 +79,7 @@ interface StatusSources {
 
 export function statusOf(of: StatusSources): NodeStatus {
   const { name, pid, version, clusterId, replica, kubelet, wire, records, voters, agents, clients } = of;
-  const members = withRoom(replica.status(), of.diskRoom);
+  const members = withRoom(withDiskTime(replica.status(), of.meter), of.diskRoom);
   const outage = leaderlessAt(replica, wire);
   const leaderless = outage === undefined ? undefined : `${outage}${estrangedFrom(of.estranged)}`;
   const waiting = voters.waiting();

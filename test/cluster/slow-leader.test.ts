@@ -50,6 +50,7 @@ async function leaderAfter(
   const note = (reason: string): Promise<void> => Promise.resolve(void notes.push(reason));
   const watch = createLeaderWatch({
     ...{ membership, ask, clock, log: memoryLog(), note },
+    meter: { diskMs: (ms) => ms, linkMs: (ms) => ms },
     isDiskFull: () => full.includes('a'),
   });
   watch.start();

@@ -15,6 +15,8 @@ export interface Clock {
    * for simulated time only.
    */
   readonly neverStops?: true;
+  /** The part of `monotonicMs` in which this thread worked and did not wait for events. Absent where work takes no time. */
+  busyMs?(): number;
   /** Milliseconds since the Unix epoch; may jump; for timestamps people read. */
   wallMs(): number;
   /** Timers fire in the order of (due time, creation). A delay of 0 fires in a later turn. */

@@ -1,0 +1,111 @@
+/**
+ * Tells a slow disk or link from a busy thread. The replica times a write until it sees the answer, and on a busy server most of
+ * that is the wait for its own thread. The meter sits between the replica and its clock and disk, and sets no timer of its own.
+ * Read next: slow-leader.ts (who acts on the figures).
+ */
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
+
+/** The usual sync is the median of this many. */
+const SYNCS_KEPT = 15;
+/** A delay counts less and less until this time. By then a link has forgotten 99 % of a slow round trip. */
+const DELAY_FORGOTTEN_MS = 20_000;
+/** A round trip waits for this thread when it is sent and when it is answered, and a timer sees only a part of a delay. */
+const DELAYS_PER_ROUND_TRIP = 3;
+
+export interface PaceMeter {
+  /** The ports for the replica. */
+  readonly clock: Clock;
+  readonly disk: Disk;
+  /** The replica's figure for a usual write, without the wait for this thread. */
+  diskMs(measuredMs: number): number;
+  /** A round trip that this node measured, without what may have been the wait for this thread. */
+  linkMs(measuredMs: number): number;
+}
+
+export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): PaceMeter {
+  const syncsMs: number[] = [];
+  let syncs = 0;
+  /** The longest recent delay of a timer. */
+  const delay = { ms: 0, atMs: 0 };
+  /**
+   * When timers fired in the last two turns of the event loop. The loop polls between two turns, so a call that is still
+   * unanswered in the last turn was not finished in the one before.
+   */
+  const turns = { lastMs: -Infinity, beforeMs: -Infinity };
+
+  const delayAt = (nowMs: number): number => delay.ms * Math.max(0, 1 - (nowMs - delay.atMs) / DELAY_FORGOTTEN_MS);
+
+  function fired({ setMs, dueMs }: { setMs: number; dueMs: number }): void {
+    const nowMs = clock.monotonicMs();
+    if (nowMs - dueMs > delayAt(nowMs)) Object.assign(delay, { ms: nowMs - dueMs, atMs: nowMs });
+    // A timer that was set earlier may fire in the same turn as the last one.
+    if (setMs >= turns.lastMs) Object.assign(turns, { beforeMs: turns.lastMs, lastMs: nowMs });
+  }
+
+  /** Reports the time for which the disk is known to have worked on the call. It is exact while the thread has nothing else to do. */
+  function timed(call: () => Promise<void>, took: (ms: number) => void): Promise<void> {
+    const calledMs = clock.monotonicMs();
+    const answer = call();
+    // Small writes and quick syncs are done within the call.
+    const beganMs = clock.monotonicMs();
+    const busyMs = clock.busyMs?.() ?? 0;
+    const answered = (): void => {
+      const idleMs = clock.monotonicMs() - beganMs - ((clock.busyMs?.() ?? 0) - busyMs);
+      took(beganMs - calledMs + Math.max(0, idleMs, turns.beforeMs - beganMs));
+    };
+    answer.then(answered, () => undefined); // The caller handles the failure.
+    return answer;
+  }
+
+  function metered(file: DiskFile): DiskFile {
+    let writesMs = 0;
+    const wrote = (ms: number): void => void (writesMs += ms);
+    const synced = (ms: number): void => {
+      syncsMs[syncs++ % SYNCS_KEPT] = writesMs + ms;
+      writesMs = 0;
+    };
+    return {
+      path: file.path,
+      write: (offset, chunks) => timed(() => file.write(offset, chunks), wrote),
+      sync: () => timed(() => file.sync(), synced),
+      size: () => file.size(),
+      read: (offset, length) => file.read(offset, length),
+      truncate: (size) => file.truncate(size),
+      close: () => file.close(),
+    };
+  }
+
+  return {
+    clock: {
+      ...(clock.neverStops && { neverStops: true }),
+      ...(clock.shared && { shared: clock.shared.bind(clock) }),
+      monotonicMs: () => clock.monotonicMs(),
+      wallMs: () => clock.wallMs(),
+      soon: (fire) => clock.soon(fire),
+      endOfTurn: (fire) => clock.endOfTurn(fire),
+      after(delayMs, fire) {
+        const setMs = clock.monotonicMs();
+        return clock.after(delayMs, () => {
+          fired({ setMs, dueMs: setMs + Math.max(0, delayMs) });
+          fire();
+        });
+      },
+    },
+    disk: {
+      ...(disk.sha256 && { sha256: disk.sha256.bind(disk) }),
+      open: async (path, options) => metered(await disk.open(path, options)),
+      exists: (path) => disk.exists(path),
+      list: (directory) => disk.list(directory),
+      makeDirectory: (directory) => disk.makeDirectory(directory),
+      rename: (from, to) => disk.rename(from, to),
+      remove: (path) => disk.remove(path),
+      syncDirectory: (directory) => disk.syncDirectory(directory),
+      freeBytes: () => disk.freeBytes(),
+      lock: (lost) => disk.lock(lost),
+    },
+    // The large syncs of snapshots are among these, and the replica's figure is an upper bound for its log.
+    diskMs: (measuredMs) => Math.min(measuredMs, syncsMs.toSorted((a, b) => a - b)[syncsMs.length >> 1] ?? Infinity),
+    linkMs: (measuredMs) => Math.max(0, measuredMs - DELAYS_PER_ROUND_TRIP * delayAt(clock.monotonicMs())),
+  };
+}

@@ -1,0 +1,107 @@
+/** Whole nodes in virtual time, whose work takes time: load never costs the leader, and a disk that is really slow does. */
+import test from 'ava';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isConditionTrue } from '#src/api/object.ts';
+import type { Incarnation } from '#src/lab/sim/node.ts';
+import { Stage } from './stage.ts';
+
+async function started(seed: number): Promise<{ stage: Stage; name: string; leader: Incarnation; terms: number }> {
+  const stage = new Stage({ seed, nodes: 3 });
+  await stage.cluster.up();
+  await stage.pass(3000);
+  const { name } = stage.leader!;
+  return { stage, name, leader: stage.cluster.node(name).process!, terms: stage.cluster.leaders.size };
+}
+
+const deployment = (name: string): object => ({
+  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name } },
+  spec: {
+    replicas: 50,
+    selector: { matchLabels: { app: name } },
+    template: {
+      metadata: { labels: { app: name } },
+      spec: { nodeSelector: { fits: 'nowhere' }, containers: [{ name: 'c', image: 'web' }] },
+    },
+  },
+});
+
+test('a large rollout on slow processors costs no leader and no node', async (t) => {
+  const { stage, name, terms } = await started(1);
+  const count = 20;
+  for (let at = 0; at < count; at += 1)
+    await stage.call(name, 'POST', '/apis/apps/v1/namespaces/default/deployments', deployment(`web-${at}`));
+  stage.cluster.chargeWork(1.5);
+  await stage.pass(30_000);
+  stage.cluster.chargeWork(0);
+  await stage.pass(500);
+
+  t.is(stage.cluster.leaders.size, terms);
+  const list = async <T>(path: string): Promise<T[]> =>
+    ((await stage.call(name, 'GET', path)).body as { items: T[] }).items;
+  const nodes = await list<Node>('/api/v1/nodes');
+  t.deepEqual(
+    nodes.map(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
+    [true, true, true],
+  );
+  t.deepEqual(await list('/api/v1/events?fieldSelector=reason=NodeNotReady'), []);
+  const pods = await list<Pod>(`/api/v1/pods?labelSelector=app=web-${count - 1}`);
+  t.is(pods.filter(({ status }) => status?.conditions?.[0]?.reason === 'Unschedulable').length, 50);
+  t.deepEqual(stage.cluster.violations, []);
+});
+
+/** Every turn of the node's event loop takes this long, and one follows the other. Returns a function that ends it. */
+function keepBusy({ clock }: Incarnation, turnMs: number): () => void {
+  const turn = (): void => {
+    if (clock.loaded) clock.after(1, turn);
+  };
+  clock.load(() => turnMs);
+  turn();
+  return () => clock.load(undefined);
+}
+
+/** Writes until the time is over, so that the disks are measured. */
+async function write(stage: Stage, name: string, forMs: number): Promise<void> {
+  const { world } = stage.cluster;
+  for (const endMs = world.nowMs() + forMs; world.nowMs() < endMs; await stage.pass(300)) {
+    const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'c-' } };
+    await stage.call(name, 'POST', '/api/v1/namespaces/default/configmaps', object);
+  }
+}
+
+test('a busy leader stays, and reports that it is busy and not that its disk is slow', async (t) => {
+  const { stage, name, leader, terms } = await started(2);
+  const parts = (): string[] => leader.log.problems.list().map(({ part }) => part);
+  const rest = keepBusy(leader, 60);
+  await write(stage, name, 30_000);
+  t.is(stage.cluster.leaders.size, terms);
+  t.deepEqual(parts(), ['busy-leader']);
+  t.true(leader.node.inspect()!.members.status().usualSyncMs! > 100, 'the replica waits for the thread');
+  t.true(stage.status(name)!.replica.usualSyncMs! < 5);
+
+  rest();
+  await stage.pass(25_000);
+  t.deepEqual(parts(), []);
+  t.is(stage.cluster.leaders.size, terms, 'the round trips of the busy time do not count later');
+});
+
+for (const [what, workMs, syncMs] of [
+  ['an idle', undefined, 50],
+  ['a busy', 30, 300],
+] as const)
+  test(`${what} leader whose disk is slow hands over`, async (t) => {
+    const { stage, name, leader } = await started(3);
+    if (workMs !== undefined) keepBusy(leader, workMs);
+    leader.disk.faults.syncDelayMs = syncMs;
+    await write(stage, name, 15_000);
+    t.not(stage.leader?.name, name);
+    t.regex(stage.reasons.join('\n'), new RegExp(`instead of ${name}, whose disk is slow`));
+  });
+
+test('a busy leader whose disk hangs gives up', async (t) => {
+  const { stage, name, leader } = await started(4);
+  keepBusy(leader, 60);
+  leader.disk.faults.syncDelayMs = Infinity;
+  await stage.until('led by another', () => (stage.leader?.name ?? name) !== name, 30_000);
+  t.regex(stage.status(name)?.replica.stalled ?? '', /^DISK_HANGS/);
+});
