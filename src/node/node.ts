@@ -72,6 +72,7 @@ export function createNode(options: NodeOptions): Node {
   const version = versionOf(options.host.commit);
   const step = endingOf({ clock: ports.clock, log });
   let parts: Parts | undefined;
+  let sequence: Step[] = [];
   let stopping = false;
   let isRouted = false;
   const guard = createMemberGuard({
@@ -89,29 +90,14 @@ export function createNode(options: NodeOptions): Node {
     const beginning = await begin({ options, version, guard, status, onFatal: fatal });
     parts = createParts(beginning);
     isRouted = beginning.isRouted;
-    const { own, wire, replica, addresses } = beginning;
+    sequence = sequenceOf(parts, { options, addresses: beginning.addresses, step, isStopping: () => stopping });
+    const { own, wire, replica } = beginning;
     const { identity } = own;
     wire.judgeAgain();
     openClientDoor(wire, replica);
     openAgentApi({ wire, clock: ports.clock }, parts.apiServer.handle);
     await firstStartSucceeded(ports.disk);
-    replica.start();
-    startDuties(parts);
-    const { apiServer, apiWorkers, certificates } = parts;
-    await startServing({ config, addresses, own, apiServer, certificates, helpers: apiWorkers.helpers });
-    apiWorkers.start();
-    if (options.host.kubeletPort !== undefined)
-      startKubeletServer({
-        ports,
-        own,
-        port: options.host.kubeletPort,
-        server: parts.kubeletServer,
-        kubelet: parts.kubelet,
-        host: kubeletSettings(options, identity, addresses).hostIp,
-        certificates,
-        isStopping: () => stopping,
-      });
-    startWork(parts);
+    await startInOrder(sequence);
     log.info('started', { node: config.name, cluster: identity.clusterId, version });
   }
 
@@ -151,7 +137,7 @@ export function createNode(options: NodeOptions): Node {
     if (isGoingDown && working) await step('end the Pods', () => working.endPods(), END_PODS_MS);
     stopping = true;
     if (!parts) return;
-    await stopParts(parts, step);
+    await stopInReverse(sequence);
     log.info('stopped', { node: config.name });
   }
 
@@ -189,71 +175,96 @@ export function createNode(options: NodeOptions): Node {
   };
 }
 
-/** Starts the parts that need no server of this node. */
-function startDuties(parts: Parts): void {
-  parts.voters.start();
-  parts.silence?.start();
-  parts.registration.start();
-  parts.clockWatch.start();
-  parts.diskRoom.start();
-  parts.leaderWatch.start();
-  parts.unstarted.start();
-  parts.sealing.start();
-  parts.certificates.start();
-  parts.rotator.start();
-  parts.agents.start();
-  parts.backups.start();
-  parts.duties.start();
-  parts.federation.start();
+/** A part of a node, or a stage of one that starts or ends in several. */
+interface Step {
+  start?(): Promise<void> | void;
+  stop?(): Promise<void> | void;
 }
 
-/** Starts the parts that run Pods and connect them. */
-function startWork(parts: Parts): void {
-  parts.network.start();
-  parts.kubelet.start();
-  parts.proxy.start();
-  parts.dns.start();
-  parts.ingress?.start();
-  parts.telemetry?.start();
-  parts.volumes.start();
-  parts.health.start();
+/** All parts of a node. They start from the top and stop from the bottom. */
+function sequenceOf(
+  parts: Parts,
+  {
+    options,
+    addresses,
+    step,
+    isStopping,
+  }: { options: NodeOptions; addresses: NodeAddresses; step: EndStep; isStopping: () => boolean },
+): Step[] {
+  const { ports, config } = options;
+  const { own, replica, federation, apiServer, apiWorkers, certificates, kubelet, kubeletServer, proxy, dns } = parts;
+  const { kubeletPort: port } = options.host;
+  return [
+    { stop: () => step('close the links', () => parts.wire.close()) },
+    { stop: () => step('close the audit log', async () => await parts.auditLog?.close()) },
+    // What listens opens late (below), and closes only after the log: clients get answers for as long as there are any.
+    {
+      async stop() {
+        apiWorkers.stop();
+        await Promise.all([
+          step('close the DNS', () => dns.stop()),
+          step('close the data plane', () => proxy.stop()),
+          step('close the kubelet’s server', () => kubeletServer.stop()),
+          step('close the API', () => apiServer.stop(), CLOSE_API_MS),
+        ]);
+      },
+    },
+    {
+      start: () => replica.start(),
+      async stop() {
+        // Without the log nobody can tell what has become of their writes.
+        await step('answer the requests under way', () => apiServer.settle(), SETTLE_API_MS);
+        // This node may have been elected again.
+        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_MS);
+      },
+    },
+    { start: () => federation.start(), stop: () => step('end the part in the federation', () => federation.stop()) },
+    parts.voters,
+    parts.silence,
+    parts.registration,
+    parts.clockWatch,
+    parts.diskRoom,
+    parts.leaderWatch,
+    parts.unstarted,
+    parts.sealing,
+    certificates,
+    parts.rotator,
+    parts.agents,
+    parts.backups,
+    parts.duties,
+    { start: () => startServing({ config, addresses, own, apiServer, certificates, helpers: apiWorkers.helpers }) },
+    { start: () => apiWorkers.start() },
+    {
+      start() {
+        if (port === undefined) return;
+        const host = kubeletSettings(options, own.identity, addresses).hostIp;
+        startKubeletServer({ ports, own, port, server: kubeletServer, kubelet, host, certificates, isStopping });
+      },
+    },
+    parts.network,
+    kubelet,
+    { start: () => proxy.start() },
+    { start: () => dns.start() },
+    parts.ingress,
+    parts.telemetry,
+    parts.volumes,
+    parts.health,
+  ].filter((one) => one !== undefined);
 }
 
-async function stopParts(parts: Parts, step: EndStep): Promise<void> {
-  parts.health.stop();
-  parts.voters.stop();
-  parts.silence?.stop();
-  parts.registration.stop();
-  parts.clockWatch.stop();
-  parts.diskRoom.stop();
-  parts.leaderWatch.stop();
-  parts.unstarted.stop();
-  parts.sealing.stop();
-  parts.certificates.stop();
-  parts.rotator.stop();
-  parts.agents.stop();
-  parts.backups.stop();
-  parts.duties.stop();
-  parts.kubelet.stop();
-  parts.network.stop();
-  parts.ingress?.stop();
-  parts.telemetry?.stop();
-  parts.volumes.stop();
-  await step('end the part in the federation', () => parts.federation.stop());
-  // Without the log nobody can tell what has become of their writes.
-  await step('answer the requests under way', () => parts.apiServer.settle(), SETTLE_API_MS);
-  // This node may have been elected again.
-  await step('close the log', () => parts.replica.stop({ transfer: true }), CLOSE_LOG_MS);
-  // What they still answer needs the state, or is refused by this node.
-  parts.apiWorkers.stop();
-  await Promise.all([
-    step('close the DNS', () => parts.dns.stop()),
-    step('close the data plane', () => parts.proxy.stop()),
-    step('close the kubelet’s server', () => parts.kubeletServer.stop()),
-    step('close the API', () => parts.apiServer.stop(), CLOSE_API_MS),
-  ]);
-  await step('close the audit log', async () => await parts.auditLog?.close());
-  await step('close the links', () => parts.wire.close());
+/** Steps that return no promise follow each other in one turn, so that no event finds only some of them done. */
+async function startInOrder(sequence: readonly Step[]): Promise<void> {
+  for (const one of sequence) {
+    const started = one.start?.();
+    if (started instanceof Promise) await started;
+  }
+}
+
+async function stopInReverse(sequence: readonly Step[]): Promise<void> {
+  for (const one of sequence.toReversed()) {
+    const stopped = one.stop?.();
+    if (stopped instanceof Promise) await stopped;
+  }
 }
 
 /** The first steps of a server: its links, its network and its log. */
@@ -286,9 +297,7 @@ async function begin({
   return { ...given, own, wire, replica, meter, begun, podNetwork, federation, ...network };
 }
 
-/** Where the API of this node listens. Its certificate names these addresses (certificates.ts). */
-
-/** The API listens, also where Pods reach it. */
+/** The API listens, also where Pods reach it. Its certificate names these addresses (certificates.ts). */
 async function startServing(options: {
   config: NodeConfig;
   addresses: NodeAddresses;
