@@ -41,25 +41,24 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/lifecycle.ts')).startCommand(args),
   },
   stop: {
-    summary: 'stop one node; its containers go on',
+    summary: 'stop one node; its containers keep running',
     forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).stopCommand(args),
   },
   status: {
-    summary: 'leader, term and nodes; exit 0 only with a leader',
+    summary: 'show the leader, nodes and problems; exit 0 only if there is a leader',
     forms: async () => [{ names: '', flags: (await import('./commands/status.ts')).FLAGS }],
     run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
     looks: true,
   },
   doctor: {
-    summary: 'what is wrong on the machines of the cluster: disks, clocks, ports, limits; exit 1 on errors',
+    summary: "check the machines' disks, clocks, ports and limits; exit 1 on errors",
     forms: async () => [{ names: '', flags: (await import('./commands/doctor.ts')).FLAGS }],
     run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
     looks: true,
   },
   check: {
-    summary:
-      'prove the cluster with real Pods on every node: network, Services, DNS, Ingress, volumes; exit 1 on a failure',
+    summary: 'test network, Services, DNS, Ingress and volumes with real Pods on every node; exit 1 on a failure',
     forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).FLAGS }],
     run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
   },
@@ -69,7 +68,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/report.ts')).reportCommand(args),
   },
   member: {
-    summary: 'who votes: list, promote, demote or remove members',
+    summary: 'list, promote, demote or remove members',
     forms: async () => [
       { names: 'list', flags: (await import('./commands/member.ts')).FLAGS },
       { names: 'promote|demote NAME', flags: (await import('./commands/member.ts')).FLAGS },
@@ -78,7 +77,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/member.ts')).memberCommand(args),
   },
   role: {
-    summary: 'make the node of this machine a server, or an agent; its Pods run on',
+    summary: "make this machine's node a server or an agent; its Pods keep running",
     forms: async () => {
       const { FLAGS } = await import('./commands/role.ts');
       return [
@@ -94,17 +93,17 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/member.ts')).transferLeaderCommand(args),
   },
   'cluster-version': {
-    summary: "the version of the log's commands: show it, or set it before going back to an older program",
+    summary: 'show the version of the log format, or lower it before a downgrade',
     forms: async () => [{ names: '[NUMBER]', flags: (await import('./commands/member.ts')).FLAGS }],
     run: async (args) => (await import('./commands/member.ts')).clusterVersionCommand(args),
   },
   join: {
-    summary: 'make this machine a node of a cluster: kontiki join TOKEN@HOST:PORT',
+    summary: 'add this machine to a cluster: kontiki join TOKEN@HOST:PORT',
     forms: async () => [{ names: 'TOKEN@HOST:PORT', flags: (await import('./commands/join.ts')).FLAGS }],
     run: async (args) => (await import('./commands/join.ts')).joinCommand(args),
   },
   token: {
-    summary: 'tokens with which other machines join: create, list or withdraw them',
+    summary: 'create, list or withdraw join tokens',
     forms: async () => [
       { names: 'create', flags: (await import('./commands/token.ts')).CREATE_FLAGS },
       { names: 'list', flags: (await import('./commands/token.ts')).FLAGS },
@@ -113,23 +112,23 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
   },
   federation: {
-    summary: 'clusters that share what is to run in several of them: begin one, invite, join, leave, look',
+    summary: 'create, join, inspect or leave a federation of clusters',
     forms: async () => (await import('./commands/federation.ts')).FORMS,
     run: async (args) => (await import('./commands/federation.ts')).federationCommand(args),
   },
   'join-token': {
-    summary: "print the cluster's own token, which is good for ever; 'token create' makes others",
+    summary: "print the cluster's permanent join token; 'token create' makes ones that expire",
     forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).joinTokenCommand(args),
   },
   kubeconfig: {
-    summary: 'print the kubeconfig with a node that answers as the one for kubectl to ask',
+    summary: 'print a kubeconfig whose default context is a live node',
     forms: async () => [{ names: '', flags: (await import('./commands/kubeconfig.ts')).FLAGS }],
     run: async (args) => (await import('./commands/kubeconfig.ts')).kubeconfigCommand(args),
     looks: true,
   },
   secrets: {
-    summary: 'how stored Secrets are encrypted: status, a new key, further resources, the key of backups',
+    summary: 'manage the encryption of Secrets, or export the backup key',
     forms: async () => {
       const { FLAGS, KEY_FLAGS } = await import('./commands/secrets.ts');
       return [
@@ -142,7 +141,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/secrets.ts')).secretsCommand(args),
   },
   access: {
-    summary: 'kubeconfigs of administrators: create, list or withdraw them',
+    summary: 'create, list or withdraw kubeconfigs for users',
     forms: async () => [
       { names: 'create NAME', flags: (await import('./commands/access.ts')).CREATE_FLAGS },
       { names: 'list', flags: (await import('./commands/access.ts')).FLAGS },
@@ -151,7 +150,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
   },
   certs: {
-    summary: 'certificates and trust roots: when they end, and how to replace the roots',
+    summary: 'show when certificates expire, or rotate the trust roots',
     forms: async () => [
       { names: 'status', flags: (await import('./commands/certs.ts')).FLAGS },
       { names: 'rotate [ROOT ...]', flags: (await import('./commands/certs.ts')).ROTATE_FLAGS },
@@ -169,17 +168,17 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
   },
   backup: {
-    summary: 'the scheduled backups: list them, or have one written now',
+    summary: 'list the scheduled backups, or write one now',
     forms: async () => [{ names: 'list|now', flags: (await import('./commands/backup.ts')).FLAGS }],
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
   restore: {
-    summary: 'bring one namespace back from a backup, with its volumes: beside the one that is there, or in its place',
+    summary: 'restore one namespace and its volumes from a backup, in place or under another name',
     forms: async () => [{ names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).FLAGS }],
     run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
   },
   recover: {
-    summary: 'begin anew from what is left when a quorum is lost for good',
+    summary: 'rebuild the cluster from the surviving data after a permanent loss of quorum',
     forms: async () => [{ names: 'DIR [DIR ...]', flags: (await import('./commands/recover.ts')).FLAGS }],
     run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
   },
@@ -193,25 +192,25 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   actors: {
-    summary: 'live actors, what they wait for, their last transitions',
+    summary: 'show the running state machines, what they wait for, and their last transitions',
     forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).FLAGS }],
     run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
     looks: true,
   },
   why: {
-    summary: 'what an object waits for, and what helps: kontiki why pod/web',
+    summary: 'explain what an object waits for, and how to fix it: kontiki why pod/web',
     forms: async () => [{ names: 'TYPE/NAME', flags: (await import('./commands/why.ts')).FLAGS }],
     run: async (args) => (await import('./commands/why.ts')).whyCommand(args),
     looks: true,
   },
   changes: {
-    summary: 'what has changed in the cluster since a time of the last day, or between two',
+    summary: 'list changes to objects within the last day',
     forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).FLAGS }],
     run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
     looks: true,
   },
   'can-i': {
-    summary: 'whether a user may do something, the rule that decides, and the binding that is missing',
+    summary: 'check a permission, and show the deciding rule or the missing binding',
     forms: async () => [{ names: 'VERB RESOURCE [NAME]', flags: (await import('./commands/can-i.ts')).FLAGS }],
     run: async (args) => (await import('./commands/can-i.ts')).canICommand(args),
     looks: true,
@@ -222,7 +221,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/ui.ts')).uiCommand(args),
   },
   net: {
-    summary: 'the rule, route or policy that decides about a connection, or about a request from outside',
+    summary: 'trace a connection or an Ingress request, and show what routes or blocks it',
     forms: async () => [
       { names: 'why POD SERVICE:PORT|POD:PORT|URL', flags: (await import('./commands/net.ts')).FLAGS },
     ],
@@ -230,7 +229,7 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   image: {
-    summary: 'images without a registry: list them, load a file of them on all nodes, push one to all nodes',
+    summary: 'list images, or load or push them to all nodes without a registry',
     forms: async () => {
       const { GIVE_FLAGS, LIST_FLAGS } = await import('./commands/image.ts');
       return [
@@ -242,8 +241,7 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/image.ts')).imageCommand(args),
   },
   volume: {
-    summary:
-      'replicated volumes: where their copies are, and what the loss of a node would cost; adds and moves copies',
+    summary: 'list replicated volumes and their copies; add, move or remove copies',
     forms: async () => {
       const { FLAGS, TASKS } = await import('./commands/volume.ts');
       const tasks = Object.entries(TASKS).map(([task, { names, flags }]) => ({ names: `${task} ${names}`, flags }));
@@ -262,43 +260,43 @@ const COMMANDS: Record<string, Command> = {
     run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
   },
   agent: {
-    summary: 'run one agent in the foreground: a node that runs Pods and leaves the state of the cluster to servers',
+    summary: 'run one agent, a node that only runs Pods, in the foreground',
     forms: async () => (await import('./commands/node-settings.ts')).FORMS,
     run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
   },
   'api-worker': {
-    summary: 'serves the API of a server on another core; servers start it by themselves',
+    summary: 'internal, started by servers: an API worker',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/api-worker.ts')).apiWorkerCommand(),
   },
   ingress: {
-    summary: 'the proxy for traffic from outside; nodes start it by themselves',
+    summary: 'internal, started by nodes: the Ingress proxy',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/ingress.ts')).ingressCommand(),
   },
   'federation-relay': {
-    summary: 'carries connections to Services of other clusters; nodes start it by themselves',
+    summary: 'internal, started by nodes: the relay to Services of other clusters',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/federation.ts')).federationRelayCommand(),
   },
   logs: {
-    summary: 'search the output of containers on all nodes, also of Pods that are gone (docs/metrics.md)',
+    summary: 'search container logs on all nodes, including deleted Pods (docs/metrics.md)',
     forms: async () => [{ names: '[POD]', flags: (await import('./commands/logs.ts')).FLAGS }],
     run: async (args) => (await import('./commands/logs.ts')).logsCommand(args),
     looks: true,
   },
   telemetry: {
-    summary: 'keeps metrics and logs of a node; nodes start it by themselves',
+    summary: 'internal, started by nodes: the store for metrics and logs',
     forms: [{ names: '', flags: {} }],
     run: async () => (await import('./commands/telemetry.ts')).telemetryCommand(),
   },
   volumes: {
-    summary: 'carries the bytes of replicated volumes; nodes start it by themselves',
+    summary: 'internal, started by nodes: the server for replicated volumes',
     forms: [{ names: 'DIR', flags: {} }],
     run: async (args) => (await import('./commands/volumes.ts')).volumesCommand(args),
   },
   config: {
-    summary: "check a node's file of settings (docs/settings.md)",
+    summary: "check a node's settings file (docs/settings.md)",
     forms: async () => [{ names: 'check FILE', flags: (await import('./commands/check-settings.ts')).FLAGS }],
     run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
   },
@@ -309,13 +307,13 @@ const COMMANDS: Record<string, Command> = {
     looks: true,
   },
   lab: {
-    summary: 'experiments: what a setting or a rule changes, measured over many seeds',
+    summary: 'run experiments that measure the effect of a setting or rule over many seeds',
     forms: async () => (await import('./lab/lab.ts')).FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
     looks: true,
   },
   upgrade: {
-    summary: 'give the node of this machine another release, and the old one back if that does not become ready',
+    summary: "upgrade this machine's node, and roll back if it does not become ready",
     forms: async () => [
       { names: 'FILE', flags: (await import('./commands/upgrade.ts')).FLAGS },
       { names: '--plan [FILE]', flags: (await import('./commands/upgrade.ts')).PLAN_FLAGS },
@@ -323,13 +321,13 @@ const COMMANDS: Record<string, Command> = {
     run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
   },
   completion: {
-    summary: 'what a shell needs to complete these commands and their flags',
+    summary: 'print a shell completion script',
     forms: [{ names: 'bash|zsh|fish', flags: {} }],
     run: async (args) => (await import('./commands/completion.ts')).completionCommand(args, await toldCommands()),
     looks: true,
   },
   version: {
-    summary: 'this program with its commit, the API that it serves, and Node',
+    summary: 'print the versions of Kontiki, its Kubernetes API and Node',
     forms: async () => [{ names: '', flags: (await import('./commands/version.ts')).FLAGS }],
     run: async (args) => (await import('./commands/version.ts')).versionCommand(args),
   },

@@ -22,7 +22,7 @@ $ kontiki up --detach
   },
   down: {
     about:
-      'Run it before you delete a data directory. A node that has not ended after 20 s is killed; with `logLevel: debug` in its [settings](../settings.md) its log says how long each step took.',
+      'Run it before you delete a data directory. A node that has not stopped after 20 s is killed; with `logLevel: debug` in its [settings](../settings.md) its log says how long each step took.',
     text: `
 $ kontiki down
   stopped n1 n2 n3`,
@@ -87,7 +87,7 @@ Keys and tokens are removed. It names your machines, addresses and objects: read
   },
   member: {
     about:
-      'The cluster [chooses its voters](../operations.md#members) by itself, so this is mostly for a machine that does not come back. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',
+      'The cluster [chooses its voters](../operations.md#members) by itself, so you mostly need this for a machine that will not return. `promote` waits up to 10 s until the member has caught up. A refusal says why, and changes nothing.',
     text: `
 $ kontiki member list
 NAME   ROLE     STATE   ZONE   ADDRESS          LAG   LAST CONTACT
@@ -112,13 +112,13 @@ $ kontiki role server kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
   c is a server now; its containers went on`,
   },
   'transfer-leader': {
-    about: 'To NAME, or to the most up-to-date voter. A leader that is stopped in an orderly way does this by itself.',
+    about: 'Without NAME, the most up-to-date voter takes over. A leader does this automatically on a clean shutdown.',
     text: `
 $ kontiki transfer-leader
 n1 leads now`,
   },
   'cluster-version': {
-    about: 'It rises by itself. Lower it before you [go back](../repair.md#go-back) to an older program.',
+    about: 'It rises automatically. See [downgrades](../repair.md#go-back).',
     text: `
 $ kontiki cluster-version
 NAME   COMMAND VERSION   PROGRAM KNOWS
@@ -127,7 +127,7 @@ n2     3                 1 to 3`,
   },
   join: {
     about:
-      'Other users of the machine can see the words of a running command: `kontiki join - < FILE` reads them from a file. With `--anew` what the node had of its membership is put aside, into `before-join-TIME`, and back if the join fails.',
+      'To hide the token from other users of the machine, use `kontiki join - < FILE`. `--anew` moves the old membership data to `before-join-TIME`, and moves it back if the join fails.',
     text: `
 $ kontiki join kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
   ✔ preflight   node 26.14.0 · docker 28.5.1 · disk sync p99 2.4 ms   0.2 s
@@ -138,7 +138,7 @@ $ kontiki join kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
 kontiki join kontiki1.f43b2bc5d4c4….cf540a01ee9b…@192.0.2.2:6443`,
   },
   token: {
-    about: "A token contains a hash of the cluster's authority, so that a joiner gives its secret to no other cluster.",
+    about: "A token contains a hash of the cluster's CA, so a joining node reveals the secret to no other cluster.",
     text: `
 $ kontiki token create --once --role agent > token
 on the other machine: kontiki join TOKEN@192.0.2.1:6443 --agent
@@ -185,7 +185,7 @@ $ kontiki join-token
 kontiki1.f43b2bc5d4c4….ef333ce0f2fc…`,
   },
   kubeconfig: {
-    about: 'For when [the machine that kubectl asks is off](../operations.md#kubectl-while-a-machine-is-off).',
+    about: 'Use it when [the server in your kubeconfig is down](../operations.md#kubectl-while-a-machine-is-off).',
     text: `
 $ kontiki kubeconfig
 apiVersion: v1
@@ -194,7 +194,7 @@ kind: Config
   },
   secrets: {
     about:
-      'See [encrypted Secrets](../operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with older forms from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
+      'See [encrypted Secrets](../operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with old versions from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
     text: `
 $ kontiki secrets status
 all objects are as wanted
@@ -251,8 +251,7 @@ $ kontiki certs rotate clusterKey
 clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'kontiki secrets key FILE' writes it`,
   },
   snapshot: {
-    about:
-      'See [back up](../operations.md#back-up). `save` writes the key that opens the secrets in the file to `FILE.key`.',
+    about: 'See [back up](../operations.md#back-up). `save` writes the key for the encrypted Secrets to `FILE.key`.',
     text: `
 $ kontiki snapshot save backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
@@ -272,7 +271,7 @@ start it with: kontiki up --data NEWDIR
   },
   backup: {
     about:
-      'Of the [schedule](../operations.md#scheduled-backups). `now` waits until the backup is whole, with its volumes.',
+      'See [scheduled backups](../operations.md#scheduled-backups). `now` waits until the backup is complete, including its volumes.',
     text: `
 $ kontiki backup list
 /mnt/backups
@@ -284,7 +283,7 @@ backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T1015
   },
   restore: {
     about:
-      'See [restore a namespace](../operations.md#restore-a-namespace). Without a terminal it changes nothing unless there is `--yes`. The exit code is 0 when all is there and all Pods are ready.',
+      'See [restore a namespace](../operations.md#restore-a-namespace). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
     text: `
 $ kontiki restore shop
 shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); in place of what is there
@@ -331,8 +330,7 @@ $ kontiki wal dump .kontiki/n3 --limit 2
 416 more; go on with --from 3`,
   },
   actors: {
-    about:
-      'For those who want to see the [state machines](lifecycles.md) at work; to find a cause, `why` is the better start.',
+    about: 'See the [state charts](lifecycles.md). To find the cause of a problem, start with `why`.',
     text: `
 $ kontiki actors
 n1  pod default/hello-7b9c8f69df-kml6x  running
@@ -354,7 +352,7 @@ What helps: a node with 500000m of cpu free, or a smaller request`,
   },
   changes: {
     about:
-      'What people have changed comes first; `--all` also shows what followed from it, such as Pods and states. A cluster that knows a shorter time answers for that, and says since when. The page [Time](../dashboard.md#time) of the dashboard shows the same, and puts objects back.',
+      'By default it shows what users changed. If the history is shorter than requested, it says where it starts. The dashboard page [Time](../dashboard.md#time) shows the same and can revert objects.',
     text: `
 $ kontiki changes --since 3h
 14:02:11  Deployment shop/web
@@ -387,7 +385,7 @@ works once, within two minutes`,
   },
   net: {
     about:
-      'With a URL it names the [Ingress or route](../ingress.md) that takes the request, those that were passed over, redirects, logins, limits and the certificate. With a name of `clusterset.local` it goes on [into other clusters](../federation.md#services-over-clusters). The exit code is 0 if somebody answers.',
+      'With a URL it names the [Ingress or route](../ingress.md) that matches, the ones that did not, redirects, logins, limits and the certificate. With a name of `clusterset.local` it follows the connection [into other clusters](../federation.md#services-over-clusters). The exit code is 0 if a backend answers.',
     text: `
 $ kontiki net why web-1 db:5432
   Service default/db: 10.65.4.7:5432, 1 of 1 endpoints ready
@@ -452,7 +450,7 @@ $ kontiki federation-relay
 kontiki federation-relay: a node starts this by itself, when its cluster belongs to a federation`,
   },
   logs: {
-    about: 'Restarts and Events stand between the lines ([more](../metrics.md#logs-and-traces)).',
+    about: 'Restarts and Events are shown between the lines ([more](../metrics.md#logs-and-traces)).',
     text: `
 $ kontiki logs --search timeout -l app=web --since 2h
 2026-12-21T08:19:33.170Z  web-848bb978c6-xkkwg/main  order 39: upstream timeout
@@ -513,7 +511,7 @@ no experiment runs in .kontiki-lab`,
   },
   upgrade: {
     about:
-      'FILE is the one file or the Debian package, whichever is installed. The exit code is 0 only when the cluster survives the loss of one more voter again; that of `--plan` is 1 if something is to be mended first ([upgrade](../repair.md#upgrade)).',
+      'FILE is the executable or the Debian package, whichever is installed. The exit code is 0 only when the cluster can again survive the loss of a voter. With `--plan` it is 1 if something must be fixed first ([upgrade](../repair.md#upgrade)).',
     text: `
 $ kontiki upgrade --plan kontiki-linux-x64
 to 0.3.0+1f0c2aa, in this order:

@@ -30,7 +30,7 @@ export const DATA_FLAG = {
   type: 'string',
   value: 'DIR',
   default: '.kontiki',
-  meaning: 'where the cluster lies, or the data directory of one node',
+  meaning: 'the data directory of the local cluster or of one node',
 } as const satisfies Flag;
 export const RUNTIMES = ['auto', 'docker', 'containerd', 'process'] as const;
 export const RUNTIME_FLAG = {
@@ -40,7 +40,7 @@ export const RUNTIME_FLAG = {
   choices: RUNTIMES,
   meaning: 'auto, docker, containerd or process',
 } as const satisfies Flag;
-export const JSON_FLAG = { type: 'boolean', meaning: 'JSON instead of text' } as const satisfies Flag;
+export const JSON_FLAG = { type: 'boolean', meaning: 'print JSON' } as const satisfies Flag;
 
 export interface Flags {
   values: Record<string, string | boolean | undefined>;
@@ -137,8 +137,12 @@ export const ADDRESS_FLAGS = {
     default: '127.0.0.1',
     meaning: 'name or IPv4 address at which the other nodes reach this one',
   },
-  port: { type: 'string', value: 'PORT', default: '6443', meaning: "the node's API" },
-  'peer-port': { type: 'string', value: 'PORT', meaning: 'links from other nodes (default: --port + 1000)' },
+  port: { type: 'string', value: 'PORT', default: '6443', meaning: 'the API port' },
+  'peer-port': {
+    type: 'string',
+    value: 'PORT',
+    meaning: 'the port for links from other nodes (default: --port + 1000)',
+  },
 } as const satisfies FlagTable;
 
 /** --port and --peer-port of one node. */

@@ -43,7 +43,7 @@ test.serial('up and server tell a line for each flag, and their ports', async (t
   for (const flag of ['nodes COUNT', 'data DIR', 'port PORT', 'runtime RUNTIME', 'fresh', 'detach', 'keep'])
     t.regex(up.text, new RegExp(`^  --${flag} +[a-z]`, 'm'));
   t.regex(up.text, /^ {2}7446 {2}peer link of n3$/m);
-  t.regex((await kontiki('help', 'server')).text, /^ {2}--join-token-file FILE +the cluster's token/m);
+  t.regex((await kontiki('help', 'server')).text, /^ {2}--join-token-file FILE +a file with the token/m);
   t.regex((await kontiki('help', 'stop')).text, /^example: .*kontiki .*stop n3$/m);
 });
 
@@ -70,7 +70,7 @@ test.serial('help about help is the list of all commands', async (t) => {
   ]) {
     const { code, text } = await kontiki(...words);
     t.is(code, 0);
-    t.regex(text, /^ {2}status +leader, term and nodes/m, words.join(' '));
+    t.regex(text, /^ {2}status +show the leader, nodes and problems/m, words.join(' '));
   }
 });
 

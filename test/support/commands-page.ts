@@ -18,10 +18,10 @@ Pods, Services and all other objects of Kubernetes use \`kubectl\`. Most command
 ${flagLines(COMMON).join('\n')}
 \`\`\`
 
-- \`why\`, \`logs\`, \`net\` and \`can-i\` ask as kubectl does: as the user of \`--kubeconfig\` or \`KUBECONFIG\`, in the namespace of its
-  context. With \`--data\`, or without both, they ask the cluster on this machine as its administrator.
-- Exit codes: 0 done; 1 the command could not do it; 2 the command line or a setting is wrong.
-- A command whose output nobody reads any more (\`| head\`) ends without a word; one that changes something does its work first.
+- \`why\`, \`logs\`, \`net\` and \`can-i\` connect like kubectl: as the user of \`--kubeconfig\` or \`KUBECONFIG\`, in the namespace of its
+  context. With \`--data\`, or without both, they connect to the local cluster as its administrator.
+- Exit codes: 0 success; 1 failure; 2 the command line or a setting is wrong.
+- If the output is closed early (\`| head\`), a command that only reads exits silently. One that changes something finishes first.
 `;
 
 function ownFlags({ flags }: Form): string {

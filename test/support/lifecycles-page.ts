@@ -18,17 +18,17 @@ The kubelet leads each Pod, and each of its containers, through a sequence.
 
 const LEADER = `## On the leader
 
-A controller looks at an object when something about it changed, and names the state in which it finds it. What it then writes has to
-be seen before it looks again (\`catchingUp\`); what was refused is tried again after a while (\`backingOff\`). So a new leader goes on
+A controller looks at an object when something about it changed, and records its state. It waits to see its own writes
+before it looks again (\`catchingUp\`), and retries refused writes after a delay (\`backingOff\`). So a new leader goes on
 from whatever is stored.
 
-Between two looks an object may pass through several states. One to which no arrows lead is impossible: it is reported in the log as
+Between two looks an object may pass through several states. A state that no arrows lead to is impossible: it is reported in the log as
 an \`impossible transition\`, with the object, both states and the event, and the controller goes on from what it sees.
 `;
 
 const DUTIES = `## Duties
 
-These objects have no life of their own: any state may follow any other.
+These objects have no lifecycle: any state may follow any other.
 `;
 
 export async function lifecyclesPage(): Promise<string> {

@@ -18,13 +18,13 @@ const PATH = '/cluster/v1/access';
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const CREATE_FLAGS = {
   data: DATA_FLAG,
-  for: { type: 'string', value: 'TIME', default: '365d', meaning: 'how long it is good, as in 8h, 90d' },
+  for: { type: 'string', value: 'TIME', default: '365d', meaning: 'validity, such as 8h or 90d' },
   role: {
     type: 'string',
     value: 'ROLE',
-    meaning: 'what it may do: view, edit, admin, or another role (default: everything in the cluster)',
+    meaning: 'view, edit, admin or another role (default: full access to the cluster)',
   },
-  namespace: { type: 'string', value: 'NAME', meaning: 'with --role: only there' },
+  namespace: { type: 'string', value: 'NAME', meaning: 'with --role: limit it to this namespace' },
 } as const;
 
 export async function accessCommand(args: string[]): Promise<number> {

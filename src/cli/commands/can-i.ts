@@ -27,13 +27,13 @@ export const FLAGS = {
   as: {
     type: 'string',
     value: 'USER',
-    meaning: 'ask for this user; system:serviceaccount:NAMESPACE:NAME for an account',
+    meaning: 'check for this user; a ServiceAccount is system:serviceaccount:NAMESPACE:NAME',
   },
-  'as-group': { type: 'string', value: 'GROUP,…', meaning: 'the groups of that user, with commas between' },
-  namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'where (default: default)' },
+  'as-group': { type: 'string', value: 'GROUP,…', meaning: "that user's groups, separated by commas" },
+  namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'the namespace to check (default: default)' },
   why: { type: 'boolean', meaning: 'name the rule that allows it, or the binding that is missing' },
   json: JSON_FLAG,
-  kubeconfig: { type: 'string', value: 'FILE', meaning: 'ask as the user of this kubeconfig, with his rights' },
+  kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
   data: DATA_FLAG,
 } as const satisfies FlagTable;
 

@@ -18,7 +18,7 @@ export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const ROTATE_FLAGS = {
   ...FLAGS,
   all: { type: 'boolean', meaning: `all trust roots: ${TRUST_NAMES.join(', ')}` },
-  finish: { type: 'boolean', meaning: 'end the trust in the former ones now, whoever still needs them' },
+  finish: { type: 'boolean', meaning: 'stop trusting the old roots now, even if they are still in use' },
 } as const;
 
 const USES: Record<TrustName, string> = {

@@ -8,12 +8,12 @@ import { choiceFlag, DATA_FLAG, readFlags, textFlag, type FlagTable } from '../u
 const TIMEOUT_MS = 30_000;
 
 export const FLAGS = {
-  since: { type: 'string', value: 'TIME', default: '1h', meaning: 'from then on: 30m, 3h or 2026-01-31T09:00:00Z' },
-  until: { type: 'string', value: 'TIME', meaning: 'up to then; without it, up to now' },
+  since: { type: 'string', value: 'TIME', default: '1h', meaning: 'start time: 30m, 3h or 2026-01-31T09:00:00Z' },
+  until: { type: 'string', value: 'TIME', meaning: 'end time (default: now)' },
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'in this namespace only' },
-  all: { type: 'boolean', meaning: 'also what followed by itself: Pods, states' },
-  output: { type: 'string', short: 'o', value: 'json', meaning: 'JSON instead of text' },
-  kubeconfig: { type: 'string', value: 'FILE', meaning: 'ask as the user of this kubeconfig, with his rights' },
+  all: { type: 'boolean', meaning: 'include what controllers changed: Pods, statuses' },
+  output: { type: 'string', short: 'o', value: 'json', meaning: 'print JSON' },
+  kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
   data: DATA_FLAG,
 } as const satisfies FlagTable;
 

@@ -20,7 +20,7 @@ export const FLAGS = {
     type: 'string',
     value: 'SECONDS',
     default: '25',
-    meaning: 'a test that has not passed by then has failed',
+    meaning: 'time limit for each test',
   },
 } as const satisfies FlagTable;
 

@@ -23,7 +23,7 @@ const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG'];
 export const FLAGS = {
   data: DATA_FLAG,
   json: JSON_FLAG,
-  quiet: { type: 'boolean', meaning: 'only what is wrong' },
+  quiet: { type: 'boolean', meaning: 'show only warnings and errors' },
 } as const;
 
 export async function doctorCommand(args: string[]): Promise<number> {

@@ -20,7 +20,7 @@ const POLL_MS = 30;
 
 export const FLAGS = {
   data: DATA_FLAG,
-  keep: { type: 'boolean', meaning: 'end the nodes only; their containers go on' },
+  keep: { type: 'boolean', meaning: 'stop only the nodes; their containers keep running' },
 } as const;
 
 export async function downCommand(args: string[]): Promise<number> {

@@ -30,27 +30,27 @@ const PLACE = {
   address: {
     type: 'string',
     value: 'HOST:PORT,…',
-    meaning: 'where other clusters reach the peer port of its nodes (default: where its nodes reach each other)',
+    meaning: "the address at which other clusters reach the peer port (default: the nodes' own addresses)",
   },
 } as const;
 const AS = { type: 'string', value: 'NAME', meaning: 'name of this cluster in the federation' } as const;
 const BEGIN_FLAGS = { ...COMMON, as: AS, ...PLACE };
 const INVITE_FLAGS = {
   ...COMMON,
-  for: { type: 'string', value: 'TIME', default: '1h', meaning: 'how long it is good, as in 30m, 24h or 7d' },
+  for: { type: 'string', value: 'TIME', default: '1h', meaning: 'validity, such as 30m, 24h or 7d' },
 } as const;
 const LEAVE_FLAGS = {
   ...COMMON,
-  force: { type: 'boolean', meaning: 'also when the others do not agree, or cannot be reached' },
+  force: { type: 'boolean', meaning: 'even if the other clusters refuse or are unreachable' },
 } as const;
 const ACCEPT_FLAGS = {
   ...COMMON,
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'only in this namespace' },
-  from: { type: 'string', value: 'CLUSTER', meaning: 'only of this cluster (default: of all)' },
+  from: { type: 'string', value: 'CLUSTER', meaning: 'only from this cluster (default: all)' },
   name: { type: 'string', value: 'NAME', meaning: 'only the object, ServiceAccount or user of this name' },
 } as const;
 export const WITNESS_FLAGS = {
-  data: { type: 'string', value: 'DIR', default: '.kontiki-witness', meaning: 'where the witness keeps its state' },
+  data: { type: 'string', value: 'DIR', default: '.kontiki-witness', meaning: "the witness's data directory" },
   as: { ...AS, default: 'witness', meaning: 'name of the witness in the federation' },
   region: PLACE.region,
   zone: PLACE.zone,

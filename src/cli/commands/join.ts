@@ -24,21 +24,21 @@ import { addressTowards, ownName } from './own-address.ts';
 const API_PORT = 6443;
 
 export const FLAGS = {
-  data: { ...DATA_FLAG, meaning: 'where this node keeps its state' },
-  name: { type: 'string', value: 'NAME', meaning: 'name of the node (default: that of this machine)' },
+  data: { ...DATA_FLAG, meaning: "this node's data directory" },
+  name: { type: 'string', value: 'NAME', meaning: "the node's name (default: the host name)" },
   host: {
     type: 'string',
     value: 'HOST',
-    meaning: 'name or IPv4 address at which the others reach this machine (default: the one that leads there)',
+    meaning:
+      'name or IPv4 address at which the others reach this machine (default: the address on the route to the cluster)',
   },
   port: ADDRESS_FLAGS.port,
   'peer-port': ADDRESS_FLAGS['peer-port'],
   runtime: RUNTIME_FLAG,
-  agent: { type: 'boolean', meaning: 'run Pods here, and leave the state of the cluster to the servers' },
+  agent: { type: 'boolean', meaning: 'join as an agent, which only runs Pods' },
   anew: {
     type: 'boolean',
-    meaning:
-      'the node that is in DIR joins anew, after its membership has ended or its cluster was restored; its volumes stay',
+    meaning: 'rejoin with the node in DIR after its removal or a restore; its volumes are kept',
   },
 } as const;
 

@@ -17,7 +17,7 @@ const ANSWER_BYTES_MAX = 1024 * 1024;
 
 export const FLAGS = {
   data: DATA_FLAG,
-  kubeconfig: { type: 'string', value: 'FILE', meaning: 'a copy elsewhere, instead of the one in --data' },
+  kubeconfig: { type: 'string', value: 'FILE', meaning: 'read this kubeconfig instead of the one in --data' },
 } as const;
 
 export async function kubeconfigCommand(args: string[]): Promise<number> {

@@ -16,7 +16,7 @@ const START_DEADLINE_MS = 60_000;
 export const FLAGS = { data: DATA_FLAG };
 export const START_FLAGS = {
   data: DATA_FLAG,
-  anew: { type: 'boolean', meaning: 'a node that was removed joins again; the volumes of its Pods stay' },
+  anew: { type: 'boolean', meaning: 'rejoin a removed node; its volumes are kept' },
 } as const;
 
 export async function stopCommand(args: string[]): Promise<number> {

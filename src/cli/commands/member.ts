@@ -14,8 +14,8 @@ import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag } from '.
 
 const CHANGE_TIMEOUT_MS = 20_000;
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-const force = { type: 'boolean', meaning: 'remove a member that runs and answers' } as const;
-const leave = { type: 'boolean', meaning: 'remove it although it has the last copy of a replicated volume' } as const;
+const force = { type: 'boolean', meaning: 'remove the member even if it is running' } as const;
+const leave = { type: 'boolean', meaning: 'remove it even if it has the last copy of a replicated volume' } as const;
 export const REMOVE_FLAGS = { ...FLAGS, force, 'leave-volumes': leave };
 
 const GOING_BACK =

@@ -21,11 +21,11 @@ import {
 import { withAccessFiles } from './access-files.ts';
 import { addressFlags } from './kept-address.ts';
 
-const DATA = { type: 'string', value: 'DIR', meaning: 'needed: where this node keeps its state' } as const;
+const DATA = { type: 'string', value: 'DIR', meaning: "required: this node's data directory" } as const;
 const LOG_FILE = {
   type: 'string',
   value: 'FILE',
-  meaning: 'write the log there, and what is older than its last 8 MB to FILE.1 (default: to the error output)',
+  meaning: 'log to this file, rotated to FILE.1 at 8 MB (default: standard error)',
 } as const;
 
 /** These flags are allowed beside `--config`, because the policy may differ between starts. */
@@ -33,17 +33,17 @@ const AUDIT_FLAGS = {
   'audit-policy-file': {
     type: 'string',
     value: 'FILE',
-    meaning: 'what to record of requests (audit.k8s.io/v1 Policy)',
+    meaning: 'the audit policy (audit.k8s.io/v1 Policy)',
   },
-  'audit-log-maxsize': { type: 'string', value: 'MB', meaning: 'of one file of the audit log' },
-  'audit-log-maxbackup': { type: 'string', value: 'COUNT', meaning: 'older files of the audit log to keep' },
-  'audit-log-maxage': { type: 'string', value: 'DAYS', meaning: 'for how long to keep them' },
+  'audit-log-maxsize': { type: 'string', value: 'MB', meaning: 'maximum size of an audit log file' },
+  'audit-log-maxbackup': { type: 'string', value: 'COUNT', meaning: 'number of old audit log files to keep' },
+  'audit-log-maxage': { type: 'string', value: 'DAYS', meaning: 'maximum age of old audit log files' },
 } as const;
 
 /** Flags that go together with a file of settings. */
 export const FILE_FLAGS = {
   data: DATA,
-  config: { type: 'string', value: 'FILE', meaning: 'needed: the settings, as docs/settings.md has them' },
+  config: { type: 'string', value: 'FILE', meaning: 'required: the settings file (docs/settings.md)' },
   'log-file': LOG_FILE,
   ...AUDIT_FLAGS,
 } as const satisfies FlagTable;
@@ -51,26 +51,26 @@ export const FILE_FLAGS = {
 /** Flags that replace a file of settings. */
 export const PLAIN_FLAGS = {
   data: DATA,
-  name: { type: 'string', value: 'NAME', meaning: 'needed: the name of the node, unique in the cluster' },
+  name: { type: 'string', value: 'NAME', meaning: 'required: the name of the node, unique in the cluster' },
   ...ADDRESS_FLAGS,
   'shared-port': {
     type: 'string',
     value: 'PORT',
     default: '0',
-    meaning: 'another port of the API, which all nodes of this host share; 0: none',
+    meaning: 'an extra API port that all nodes on this host share; 0 for none',
   },
   runtime: RUNTIME_FLAG,
-  'join-server': { type: 'string', value: 'URL', meaning: 'join the cluster of the node that answers there' },
+  'join-server': { type: 'string', value: 'URL', meaning: 'join the cluster of the node at this URL' },
   'join-token-file': {
     type: 'string',
     value: 'FILE',
-    meaning: "the cluster's token, which 'kontiki join-token' prints",
+    meaning: "a file with the token that 'kontiki join-token' prints",
   },
   'join-token': { type: 'string', value: 'TOKEN', meaning: 'the token itself; other users of this host may see it' },
   peers: {
     type: 'string',
     value: 'NAME=HOST:PORT,…',
-    meaning: 'links of the other nodes, after all machines have got new addresses',
+    meaning: "the other nodes' peer addresses, after all addresses have changed",
   },
   'log-file': LOG_FILE,
   ...AUDIT_FLAGS,
@@ -78,9 +78,9 @@ export const PLAIN_FLAGS = {
 
 const NOTES = [
   'It listens at --port (API) and --peer-port (links from other nodes); the other machines must reach both.',
-  'Started again without --host, --port or --peer-port, a node stays where it was.',
-  'Services of type NodePort are at 30000 to 32767. SIGTERM stops the node, and its containers go on;',
-  "'kontiki down --data DIR' ends both.",
+  'Restarted without --host, --port or --peer-port, a node keeps its previous address.',
+  'Services of type NodePort are at 30000 to 32767. SIGTERM stops the node, and its containers keep running;',
+  "'kontiki down --data DIR' stops both.",
 ];
 
 export const FORMS: readonly Form[] = [

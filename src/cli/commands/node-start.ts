@@ -14,7 +14,7 @@ export async function startOf(args: string[], role?: 'agent'): Promise<HostOptio
   const flags = readFlags(args, { ...PLAIN_FLAGS, ...FILE_FLAGS });
   hideToken(flags);
   const data = textFlag(flags, 'data', '');
-  if (data === '') throw new UsageError('--data DIR is needed: where this node keeps its state');
+  if (data === '') throw new UsageError("--data DIR is required: this node's data directory");
   const config = parseNodeConfig(settingsFrom(flags, data));
   const ip = await hostIpOf(config);
   if (config.join !== undefined && !isThere(join(data, 'identity.json')))

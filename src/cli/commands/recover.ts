@@ -17,9 +17,9 @@ import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.
 import { leaderOf, QUORUM_LEFT, type Report, reportOf, tableIn } from './recover-report.ts';
 
 export const FLAGS = {
-  use: { type: 'string', value: 'DIR', meaning: 'the directory that begins anew, instead of the most complete one' },
-  yes: { type: 'boolean', meaning: 'do it without asking' },
-  force: { type: 'boolean', meaning: 'also when a quorum is left that could simply be started, or goes on elsewhere' },
+  use: { type: 'string', value: 'DIR', meaning: 'recover from this directory instead of the most complete one' },
+  yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
+  force: { type: 'boolean', meaning: 'even if a quorum could be restarted or is running elsewhere' },
   json: JSON_FLAG,
 } as const;
 

@@ -10,8 +10,12 @@ const FOLDER = 'kontiki-report';
 
 export const FLAGS = {
   data: DATA_FLAG,
-  config: { type: 'string', value: 'FILE', meaning: 'the settings of a stopped node that a supervisor starts' },
-  'log-file': { type: 'string', value: 'FILE', meaning: 'the log of such a node, if it is not in the journal' },
+  config: {
+    type: 'string',
+    value: 'FILE',
+    meaning: 'the settings file of a stopped node that runs under a supervisor',
+  },
+  'log-file': { type: 'string', value: 'FILE', meaning: "that node's log file, if it is not in the journal" },
 } as const satisfies FlagTable;
 
 export async function reportCommand(args: string[]): Promise<number> {

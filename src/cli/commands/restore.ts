@@ -29,29 +29,28 @@ const NAMED_MAX = 8;
 
 export const FLAGS = {
   data: DATA_FLAG,
-  as: { type: 'string', value: 'NAME', meaning: 'restore it under this name, beside the one that is there' },
+  as: { type: 'string', value: 'NAME', meaning: 'restore into a namespace of this name' },
   from: {
     type: 'string',
     value: 'PLACE',
-    meaning:
-      'a backup or a folder of them on this machine, or https://HOST/BUCKET/PREFIX/; by default where the schedule writes',
+    meaning: "a local backup file or folder, or https://HOST/BUCKET/PREFIX/ (default: the schedule's destination)",
   },
   backup: {
     type: 'string',
     value: 'FILE',
-    meaning: "a backup in that place, as 'kontiki backup list' names it; by default the newest",
+    meaning: "a name from 'kontiki backup list' (default: the newest)",
   },
-  key: { type: 'string', value: 'FILE', meaning: 'the key of the backup, if another cluster has made it' },
-  'keep-new': { type: 'boolean', meaning: 'leave objects that are younger than the backup' },
-  'keep-volumes': { type: 'boolean', meaning: 'leave the content of claims that are there' },
-  undo: { type: 'boolean', meaning: 'return to the state that the last restore in place has saved' },
+  key: { type: 'string', value: 'FILE', meaning: "the backup's key, if another cluster wrote it" },
+  'keep-new': { type: 'boolean', meaning: 'keep objects that were created after the backup' },
+  'keep-volumes': { type: 'boolean', meaning: 'keep the data of existing claims' },
+  undo: { type: 'boolean', meaning: 'return to the state before the last restore in place' },
   saved: { type: 'string', value: 'NUMBER', meaning: 'with --undo: return to this saved state' },
   forget: {
     type: 'boolean',
     meaning: 'delete the saved states of the namespace, with the volumes that were kept for them',
   },
   'dry-run': { type: 'boolean', meaning: 'only show what would change' },
-  yes: { type: 'boolean', meaning: 'do it without a question' },
+  yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
   json: JSON_FLAG,
 } as const;
 

@@ -21,7 +21,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
 
-export const FLAGS = { data: { ...DATA_FLAG, meaning: 'data directory of the node of this machine' } } as const;
+export const FLAGS = { data: { ...DATA_FLAG, meaning: "this node's data directory" } } as const;
 
 type Role = 'server' | 'agent';
 

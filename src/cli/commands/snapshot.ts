@@ -60,8 +60,8 @@ export const REHEARSE_FLAGS = { key: KEY_FLAG, json: JSON_FLAG };
 
 export const RESTORE_FLAGS = {
   key: KEY_FLAG,
-  to: { type: 'string', value: 'DIR', meaning: 'needed: the new data directory, which must be empty' },
-  name: { type: 'string', value: 'NODE', meaning: 'needed: the name of the node' },
+  to: { type: 'string', value: 'DIR', meaning: 'required: the new data directory, which must be empty' },
+  name: { type: 'string', value: 'NODE', meaning: 'required: the name of the node' },
   ...ADDRESS_FLAGS,
 } as const;
 

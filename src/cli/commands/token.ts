@@ -19,14 +19,14 @@ export const CREATE_FLAGS = {
     type: 'string',
     value: 'TIME',
     default: '24h',
-    meaning: 'how long it is good, as in 30m, 24h, 7d; 0: for ever',
+    meaning: 'validity, such as 30m, 24h or 7d; 0 never expires',
   },
   role: {
     type: 'string',
     value: 'ROLE',
     default: 'server',
     choices: ROLES,
-    meaning: 'agent: it admits agents only; server: also servers, which get all keys of the cluster',
+    meaning: 'agent: admits only agents; server: also admits servers, which get all cluster keys',
   },
   once: { type: 'boolean', meaning: 'only one machine may join with it' },
 } as const;

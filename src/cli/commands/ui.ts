@@ -22,8 +22,8 @@ const OPENERS = ['xdg-open', 'open'];
 const DOOR = 'ui-login.html';
 
 export const FLAGS = {
-  print: { type: 'boolean', meaning: 'print the address, and open no browser' },
-  'sign-out': { type: 'boolean', meaning: 'end all your sessions at the dashboard, on all nodes' },
+  print: { type: 'boolean', meaning: 'print the URL instead of opening a browser' },
+  'sign-out': { type: 'boolean', meaning: 'end all your dashboard sessions, on all nodes' },
   kubeconfig: { type: 'string', value: 'FILE', meaning: 'sign in as the user of this kubeconfig, by its certificate' },
   data: DATA_FLAG,
 } as const satisfies FlagTable;

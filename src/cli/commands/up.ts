@@ -99,8 +99,13 @@ function defaultsIn(path: string): LocalDefaults {
 
 const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
-  data: { ...DATA_FLAG, meaning: 'where the cluster lies; what is there is started again' },
-  port: { type: 'string', value: 'PORT', default: String(port), meaning: 'of the API; the next ones are used, too' },
+  data: { ...DATA_FLAG, meaning: 'the data directory; an existing cluster is resumed' },
+  port: {
+    type: 'string',
+    value: 'PORT',
+    default: String(port),
+    meaning: 'the API port; the following ports are used too',
+  },
   runtime: {
     type: 'string',
     value: 'RUNTIME',
@@ -113,24 +118,24 @@ const flagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
     value: 'FILE',
     meaning: 'for the first start: nodes, port, runtime, times and telemetry, in place of cluster-config/local.yaml',
   },
-  fresh: { type: 'boolean', meaning: 'remove the cluster that is there, and make a new one' },
-  detach: { type: 'boolean', meaning: "return when all is ready; 'kontiki down' stops the cluster" },
-  keep: { type: 'boolean', meaning: 'at the end stop the nodes only; their containers go on' },
+  fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
+  detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
+  keep: { type: 'boolean', meaning: 'on exit, stop only the nodes; their containers keep running' },
   host: {
     type: 'string',
     value: 'HOST',
-    meaning: 'one node in the background that other machines join; HOST is the address at which they reach this one',
+    meaning: 'start one background node that other machines can join at this address',
   },
   peers: {
     ...PLAIN_FLAGS.peers,
-    meaning: 'with --host: links of the other nodes, when all machines have new addresses',
+    meaning: "with --host: the other nodes' peer addresses, after all addresses have changed",
   },
   'address-for-clients': {
     type: 'string',
     value: 'ADDRESS',
-    meaning: 'with --host: a free IPv4 address of its network, where kubectl finds whichever server lives',
+    meaning: 'with --host: a free IPv4 address in this network, shared by the servers for kubectl',
   },
-  name: { type: 'string', value: 'NAME', meaning: 'with --host: name of the node (default: that of this machine)' },
+  name: { type: 'string', value: 'NAME', meaning: "with --host: the node's name (default: the host name)" },
 });
 
 /** The ports of a cluster with `count` nodes, from `port` on. */

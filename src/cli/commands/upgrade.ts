@@ -30,18 +30,18 @@ const COMMAND_MS = 300_000;
 const TRANSFER_MS = 20_000;
 
 export const FLAGS = {
-  data: { ...DATA_FLAG, meaning: `data directory of the node (without a node there: ${DATA_OF_UNIT})` },
+  data: { ...DATA_FLAG, meaning: `the node's data directory (if it has no node: ${DATA_OF_UNIT})` },
   wait: {
     type: 'string',
     value: 'SECONDS',
     default: '120',
-    meaning: 'until the cluster must be healthy, and the new release ready',
+    meaning: 'how long to wait for a healthy cluster, and for the new release',
   },
-  force: { type: 'boolean', meaning: 'also when the cluster survives no further loss' },
+  force: { type: 'boolean', meaning: 'even if the cluster cannot survive another failure' },
 } as const;
 
 export const PLAN_FLAGS = {
-  plan: { type: 'boolean', meaning: 'only tell what an upgrade of all machines would do' },
+  plan: { type: 'boolean', meaning: 'only show what an upgrade of all machines would do' },
   data: FLAGS.data,
   json: JSON_FLAG,
 } as const;

@@ -16,7 +16,7 @@ const PATH = '/cluster/v1/volumes';
 const MEBIBYTE = 1024 ** 2;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-const force = { type: 'boolean', meaning: 'also if snapshots are lost that only this copy has' } as const;
+const force = { type: 'boolean', meaning: 'even if snapshots that only this copy has are lost' } as const;
 const FORCE_FLAGS = { ...FLAGS, force };
 
 /** `nodes`: how many may be named, at least and at most. */

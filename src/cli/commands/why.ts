@@ -9,8 +9,8 @@ const TIMEOUT_MS = 10_000;
 
 export const FLAGS = {
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: "the object's namespace (default: default)" },
-  output: { type: 'string', short: 'o', value: 'json', meaning: 'JSON instead of text' },
-  kubeconfig: { type: 'string', value: 'FILE', meaning: 'ask as the user of this kubeconfig, with his rights' },
+  output: { type: 'string', short: 'o', value: 'json', meaning: 'print JSON' },
+  kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
   data: DATA_FLAG,
 } as const satisfies FlagTable;
 

@@ -74,7 +74,7 @@ export const PACK_FLAGS = {
   },
 } as const;
 export const VERIFY_FLAGS = {
-  workers: { type: 'string', value: 'COUNT', meaning: 'processes that play runs (default: one for each core)' },
+  workers: { type: 'string', value: 'COUNT', meaning: 'number of worker processes (default: one per core)' },
 } as const;
 
 /** `kontiki lab pack RESULTS`: RESULTS is what `lab run --json` wrote. */

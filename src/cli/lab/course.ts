@@ -15,14 +15,14 @@ export const COURSE_FLAGS = {
     type: 'string',
     value: 'N',
     default: '1',
-    meaning: 'draws the hidden faults, and the mistakes of the programs',
+    meaning: 'the seed for the hidden faults and planted bugs',
   },
   grade: {
     type: 'string',
     value: 'DIR',
-    meaning: 'judges every hand-in of this folder: NAME.ts, or a folder for each name',
+    meaning: 'grade every submission in this folder: NAME.ts, or one folder per student',
   },
-  csv: { type: 'string', value: 'FILE', meaning: 'of --grade: one row a hand-in (-: to the output)' },
+  csv: { type: 'string', value: 'FILE', meaning: 'with --grade: one row per submission (- for stdout)' },
 } as const;
 
 /** Exit code 1 when the hand-in has not passed everything. */

@@ -60,23 +60,23 @@ const LAB_DATA = {
   type: 'string',
   value: 'DIR',
   default: '.kontiki-lab',
-  meaning: 'where the cluster of the experiment lies',
+  meaning: "the data directory of the experiment's cluster",
 } as const;
 
 const RUN_FLAGS = {
   seed: { type: 'string', value: 'N', meaning: 'the first seed, instead of the file’s' },
-  seeds: { type: 'string', value: 'COUNT', meaning: 'how many, instead of the file’s' },
-  workers: { type: 'string', value: 'COUNT', meaning: 'processes that play runs (default: one for each core)' },
+  seeds: { type: 'string', value: 'COUNT', meaning: 'the number of seeds, instead of the file’s' },
+  workers: { type: 'string', value: 'COUNT', meaning: 'number of worker processes (default: one per core)' },
   precision: {
     type: 'string',
     value: 'PERCENT',
-    meaning: 'stop as soon as the first measure’s differences are known to within so much of its mean',
+    meaning: 'stop when the first measure’s differences are known to this percentage of its mean',
   },
-  csv: { type: 'string', value: 'FILE', meaning: 'one row a run (-: to the output)' },
-  samples: { type: 'string', value: 'FILE', meaning: 'one row a value, for statistics of your own (-: to the output)' },
-  json: { type: 'string', value: 'FILE', meaning: 'everything, for lab compare and lab pack (-: to the output)' },
+  csv: { type: 'string', value: 'FILE', meaning: 'one row per run (- for stdout)' },
+  samples: { type: 'string', value: 'FILE', meaning: 'one row per value (- for stdout)' },
+  json: { type: 'string', value: 'FILE', meaning: 'everything, for lab compare and lab pack (- for stdout)' },
   figures: { type: 'string', value: 'DIR', meaning: 'each figure as SVG and PDF, for a paper' },
-  html: { type: 'string', value: 'FILE', meaning: 'the report: one page with plots, which needs no network' },
+  html: { type: 'string', value: 'FILE', meaning: 'write a self-contained report with plots' },
   target: {
     type: 'string',
     value: 'TARGET',
@@ -84,14 +84,14 @@ const RUN_FLAGS = {
     choices: ['simulator', 'local'],
     meaning: 'simulator, or local: real processes of this machine',
   },
-  data: { ...LAB_DATA, meaning: 'of --target local: where its cluster lies while it runs' },
+  data: { ...LAB_DATA, meaning: "with --target local: the cluster's data directory" },
   port: {
     type: 'string',
     value: 'PORT',
     default: '18443',
-    meaning: 'of --target local: the first port of its cluster',
+    meaning: "with --target local: the cluster's first port",
   },
-  quiet: { type: 'boolean', meaning: 'no progress' },
+  quiet: { type: 'boolean', meaning: 'do not show progress' },
 } as const;
 
 export const FORMS: readonly Form[] = [
@@ -99,16 +99,16 @@ export const FORMS: readonly Form[] = [
   {
     names: 'compare FILE [FILE ...]',
     flags: RUN_FLAGS,
-    notes: ['FILE: an experiment; or what run --json wrote before a change, and after it'],
+    notes: ['FILE: an experiment, or two results of run --json, from before and after a change'],
   },
-  { names: 'stop', flags: { data: LAB_DATA }, notes: ['ends an experiment on real processes with all its faults'] },
+  { names: 'stop', flags: { data: LAB_DATA }, notes: ['stops an experiment on real processes, and all its faults'] },
   { names: 'trace FILE', flags: TRACE_FLAGS },
   { names: 'pack RESULTS', flags: PACK_FLAGS, notes: ['RESULTS: what run --json wrote'] },
-  { names: 'verify ARCHIVE', flags: VERIFY_FLAGS, notes: ['plays what lab pack has packed, and compares'] },
+  { names: 'verify ARCHIVE', flags: VERIFY_FLAGS, notes: ['reruns an archive from lab pack and compares the results'] },
   {
     names: 'course [EXERCISE [HAND-IN]]',
     flags: COURSE_FLAGS,
-    notes: ['exercises with Raft: without EXERCISE a list, with HAND-IN a verdict'],
+    notes: ['Raft exercises: lists them without EXERCISE, and grades the file HAND-IN if it is given'],
   },
   { names: 'init [FILE]', flags: {} },
 ];

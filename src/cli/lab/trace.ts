@@ -21,15 +21,18 @@ const DAY_MS = 24 * 3_600_000;
 
 export const TRACE_FLAGS = {
   seed: { type: 'string', value: 'N', meaning: 'which run (default: the file’s first seed)' },
-  variant: { type: 'string', value: 'NAME', meaning: 'of which variant (default: the first)' },
+  variant: { type: 'string', value: 'NAME', meaning: 'which variant (default: the first)' },
   from: {
     type: 'string',
     value: 'MS',
-    meaning:
-      'show what happens from here on, in ms since the load began (default: 0, or right before what the run was ended for)',
+    meaning: 'start time, in ms since the load began (default: 0, or just before the violation)',
   },
-  to: { type: 'string', value: 'MS', meaning: '… and up to here (default: 500 ms later)' },
-  html: { type: 'string', value: 'FILE', meaning: 'a page with a diagram; arrow keys go both ways, here too' },
+  to: { type: 'string', value: 'MS', meaning: 'end time (default: 500 ms later)' },
+  html: {
+    type: 'string',
+    value: 'FILE',
+    meaning: 'write a sequence diagram that you step through with the arrow keys',
+  },
   json: { type: 'string', value: 'FILE', meaning: 'the steps, to be opened again with lab trace FILE' },
 } as const;
 

@@ -85,7 +85,7 @@ export const FLAGS = {
   json: {
     type: 'string',
     value: 'FILE',
-    meaning: 'write totals, or the case that was shrunk or found, to FILE (-: to the output)',
+    meaning: 'write totals, or the case that was shrunk or found, to FILE (- for stdout)',
   },
   shrink: {
     type: 'boolean',
