@@ -127,7 +127,7 @@ n2     3                 1 to 3`,
   },
   join: {
     about:
-      'To hide the token from other users of the machine, use `kontiki join - < FILE`. `--anew` moves the old membership data to `before-join-TIME`, and moves it back if the join fails.',
+      'Use `kontiki join - < FILE` to hide the token from other users of the machine. `--anew` moves the old membership data to `before-join-TIME`, and moves it back if the join fails.',
     text: `
 $ kontiki join kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
   ✔ preflight   node 26.14.0 · docker 28.5.1 · disk sync p99 2.4 ms   0.2 s
