@@ -2,6 +2,7 @@
  * The architecture as lint rules: who may import whom, where a package lives, and what
  * only a port may do. Each message gives the reason and the replacement.
  */
+import { FILE_RULES } from './files.js';
 
 /**
  * Room → the rooms that it may import, from the lowest to the highest; 'pkg:' entries are npm packages, and 'base/*' is what lies
@@ -23,7 +24,7 @@ const MAY_IMPORT = {
   kubelet: ['base', 'api', 'client', 'actors/pod', 'actors/container', 'pkg:xstate'],
   network: ['base', 'api', 'client', 'pkg:dns-packet'],
   // Programs of their own: sockets are their work, and no simulator plays them.
-  'network/ingress/process': ['base', 'network/ingress', 'drivers/trust.ts', 'node:*'],
+  'network/ingress/process': ['base', 'network/ingress', 'drivers/trust.ts', 'drivers/log/rotate.js', 'node:*'],
   'federation/relay': ['base', 'federation', 'node:*'],
   // The core of a federation knows no objects; what runs in several clusters does.
   federation: ['base', 'consensus', 'cluster'],
@@ -306,5 +307,6 @@ export default {
     'package-home': packageHome,
     'ports-only': portsOnly,
     'whole-files': wholeFiles,
+    ...FILE_RULES,
   },
 };

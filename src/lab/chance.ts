@@ -3,7 +3,7 @@
  * does. So two variants with one seed meet the same faults, the same requests and the same delays on each link.
  */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import type { Distribution, FaultPlan, Load, NetworkOf, World } from './experiment.ts';
+import type { Distribution, FaultPlan, NetworkOf, World } from './experiment.ts';
 import type { FaultKind } from './faults.ts';
 
 export interface PlannedFault {
@@ -179,6 +179,3 @@ function mix(value: number): number {
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
   return (h ^ (h >>> 16)) >>> 0;
 }
-
-/** The load of a shrunk run without requests. */
-export const NO_LOAD: Load = { writesPerSecond: 0, readsPerSecond: 0, reads: 'linearizable', valueBytes: 0, keys: 1 };

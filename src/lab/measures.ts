@@ -50,5 +50,3 @@ export const MEASURES: Readonly<Record<string, Measure>> = {
   },
   doubledPods: { unit: '', meaning: 'the most Pods that ran beyond those asked for, on nodes that were cut off' },
 };
-
-export const isMeasure = (name: string): boolean => Object.hasOwn(MEASURES, name);

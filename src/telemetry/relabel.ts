@@ -6,20 +6,6 @@ import { compileRegexp, type Regexp } from '#src/base/re2.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import { md5 } from './md5.ts';
 
-export const RELABEL_ACTIONS = [
-  'replace',
-  'keep',
-  'drop',
-  'hashmod',
-  'labelmap',
-  'labeldrop',
-  'labelkeep',
-  'lowercase',
-  'uppercase',
-  'keepequal',
-  'dropequal',
-] as const;
-
 type Labels = Record<string, string>;
 type Step = (labels: Labels) => Labels | undefined;
 

@@ -1,9 +1,9 @@
-import type { Connection } from './http.ts';
-
 /**
  * Processes beside the node, each the same program with another command: a proxy for users' traffic never shares an event loop
  * with consensus, API or kubelet. Such a process ends when its node does.
  */
+import type { Connection } from './http.ts';
+
 export interface Companion {
   /** Messages arrive in order. A process that is ending may not take the last ones. A connection goes with its message. */
   send(message: object, connection?: Connection): void;

@@ -32,8 +32,7 @@ export interface HttpRequest {
   method: string;
   /** Path and query as sent, percent-encoded. */
   url: string;
-  /** Headers by their names in lower case. The values of a repeated header are joined by ', '. */
-  /** The values of a repeated header are joined by a comma; those of impersonation by REPEATED. */
+  /** By their names in lower case. The values of a repeated header are joined by a comma; those of impersonation by REPEATED. */
   headers: HttpHeaders;
   /** '1.1' or '2'. */
   httpVersion: string;

@@ -12,7 +12,6 @@ import { HeaderReader, type Headers, HeaderWriter, malformed } from './header-bl
 import { INITIAL_WINDOW_BYTES, SendWindow, WINDOW_BYTES_MAX } from './send-window.ts';
 import { type SpdyStream, Stream } from './stream.ts';
 
-export type { Headers } from './header-block.ts';
 export type { SpdyStream } from './stream.ts';
 
 /** Streams that may be open at the same time; a port-forward needs two for each of its connections. */

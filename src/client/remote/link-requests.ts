@@ -21,8 +21,6 @@ export interface CarriedHead {
 }
 
 const LENGTH_BYTES = 4;
-/** More than the largest head that a server sends. */
-export const HEAD_BYTES_MAX = 64 * 1024;
 
 export function encodeHead(head: CarriedHead): Uint8Array {
   const text = new TextEncoder().encode(JSON.stringify(head));

@@ -29,7 +29,6 @@ import type { StoreSnapshot } from './snapshot.ts';
 import { execute } from './transaction.ts';
 import { compacted, type WatchHub } from './watch.ts';
 
-export type { StoreSnapshot } from './snapshot.ts';
 export { SnapshotReader } from './snapshot.ts';
 export type { StoreMutation } from './safeguards.ts';
 export { STORE_MUTATIONS } from './safeguards.ts';

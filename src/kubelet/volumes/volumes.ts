@@ -282,10 +282,3 @@ function isSame(files: Files, before: Files | undefined): boolean {
     return now.content.length === then.content.length && now.content.every((byte, i) => byte === then.content[i]);
   });
 }
-
-/** Returns true if a Pod has volumes that follow their sources. */
-export function hasLiveVolumes(pod: Pod): boolean {
-  return (pod.spec?.volumes ?? []).some(
-    (volume) => volume.configMap ?? volume.secret ?? volume.downwardAPI ?? volume.projected,
-  );
-}

@@ -18,7 +18,7 @@ import { type Grid, windowsOf } from './windows.ts';
 
 export { formatQuery } from './format.ts';
 export { QUERY_LIMITS, type QueryLimits } from './context.ts';
-export { ExpressionProblem, QueryProblem, type ErrorType } from './problems.ts';
+export { QueryProblem } from './problems.ts';
 export { readExpression, type Expression };
 
 /** The time of an instant query, or of a range query with both ends included. */
