@@ -28,6 +28,7 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from './clock.ts';
+import { ROTATED } from './log/rotate.js';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_LINKED: ExpiringProblemKind = {
@@ -41,7 +42,6 @@ const PODS = 'pods';
 const CONTAINERS = 'containers';
 /** The interval at which rotated log files are looked for, to give the new file its name. */
 const LOOK_MS = 1000;
-const ROTATED = '.1';
 
 export function createContainerLogs(options: {
   /** The folder of this node. */

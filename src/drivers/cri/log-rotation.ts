@@ -1,5 +1,6 @@
 /** Logs of containerd's containers: it writes them, and leaves it to others that they end somewhere. */
-import { renameSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { rotateLog } from '../log/rotate.js';
 import type { CriEngine } from './client.ts';
 
 /** The size at which a log is rotated, as with Docker. One earlier file of the same size is kept. */
@@ -20,13 +21,6 @@ export function createLogRotation(
     for (const [one, atMs] of lookedAtMs) if (now - atMs > 10 * lookMs) lookedAtMs.delete(one);
     lookedAtMs.set(id, now);
     if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) <= bytesMax) return;
-    renameSync(path, `${path}.1`);
-    try {
-      await engine.call('ReopenContainerLog', { containerId: id });
-    } catch (error) {
-      // The engine goes on writing to the same file, which must be found and checked again.
-      renameSync(`${path}.1`, path);
-      throw error;
-    }
+    await rotateLog(path, () => engine.call('ReopenContainerLog', { containerId: id }));
   };
 }

@@ -1,13 +1,12 @@
 /** Reading CRI log files: tail, since, timestamps, follow. Shared by drivers that write them. */
 import { closeSync, existsSync, fstatSync, openSync, readSync, statSync, watch } from 'node:fs';
 import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
+import { ROTATED } from '../log/rotate.js';
 
 const CHUNK_BYTES = 64 * 1024;
 /** inotify may miss a rotation; look at least this often while following. */
 const POLL_MS = 250;
 const TAIL_LINES_MAX = 1_000_000;
-/** The suffix of the earlier log file, as the shim and the rotation of containerd's logs write it. */
-const ROTATED = '.1';
 
 interface Line {
   atMs: number;

@@ -3,6 +3,7 @@
  * may have the same file as its error output, where Node itself writes when it crashes.
  */
 import { fstatSync, ftruncateSync, openSync, readSync, writeFileSync, writeSync } from 'node:fs';
+import { ROTATED } from './rotate.js';
 
 /** Copied at once, in a few ms. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024;
@@ -17,7 +18,7 @@ export function createLogFile(path: string, bytesMax = FILE_BYTES_MAX): (line: s
     // The file may have grown before there was a bound.
     const kept = Buffer.alloc(all < 2 * bytesMax ? all : bytesMax);
     const bytes = readSync(file, kept, 0, kept.length, all - kept.length);
-    writeFileSync(`${path}.1`, kept.subarray(0, bytes), { mode: 0o600 });
+    writeFileSync(path + ROTATED, kept.subarray(0, bytes), { mode: 0o600 });
     ftruncateSync(file, 0);
     size = 0;
   }

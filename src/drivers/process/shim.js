@@ -24,6 +24,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { constants } from 'node:os';
+import { rotateLog } from '../log/rotate.js';
 
 const LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LINE_BYTES_MAX = 16 * 1024;
@@ -49,6 +50,13 @@ function writeWhole(name, value) {
   renameSync(`${directory}/${name}.new`, `${directory}/${name}`);
 }
 
+function reopenLog() {
+  const next = openSync(logFile, 'a');
+  closeSync(log);
+  log = next;
+  logBytes = 0;
+}
+
 function writeLine(stream, tag, bytes) {
   const line = Buffer.concat([
     Buffer.from(`${new Date().toISOString().slice(0, -1)}000000Z ${stream} ${tag} `),
@@ -56,12 +64,7 @@ function writeLine(stream, tag, bytes) {
     Buffer.from('\n'),
   ]);
   try {
-    if (logBytes + line.length > LOG_BYTES_MAX) {
-      closeSync(log);
-      renameSync(logFile, `${logFile}.1`);
-      log = openSync(logFile, 'a');
-      logBytes = 0;
-    }
+    if (logBytes + line.length > LOG_BYTES_MAX) rotateLog(logFile, reopenLog);
     logBytes += writeSync(log, line);
   } catch {
     // A full disk costs log lines, not the container.
