@@ -2,7 +2,7 @@
  * Runs the self-tests of a node: at its start, soon after changes, and again and again. A test that keeps failing is a problem.
  * Read next: probes.ts (what is tested).
  */
-import { createLoop, pause } from '#src/base/loop.ts';
+import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { TestResult } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -53,8 +53,12 @@ export function createSelfTests(options: { clock: Clock; log: Log; probes: reado
     changed() {
       for (const runner of runners) runner.changed();
     },
-    runNow: (waitMs) =>
-      Promise.race([Promise.all(runners.map((runner) => runner.runNow())), pause(clock, waitMs)]).then(() => undefined),
+    async runNow(waitMs) {
+      const late = Promise.withResolvers<void>();
+      const timer = clock.after(waitMs, late.resolve);
+      await Promise.race([Promise.all(runners.map((runner) => runner.runNow())), late.promise]);
+      timer.cancel();
+    },
     results: () => [...results].map(([name, result]) => ({ name, ...result })),
   };
 }
