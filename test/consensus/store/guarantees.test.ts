@@ -19,7 +19,6 @@ const put = (key: string, lease?: string): Operation => ({
   ...(lease === undefined ? {} : { lease }),
 });
 const remove = (key: string): Operation => ({ type: 'delete', key });
-const marks = new Set<string>();
 
 class Subject {
   readonly store: Store;
@@ -27,7 +26,7 @@ class Subject {
   sequence = 0;
 
   constructor(mutations: StoreMutation[] = [], store?: Store) {
-    this.store = store ?? createStore({ mutations: new Set(mutations), mark: (mark) => marks.add(mark) });
+    this.store = store ?? createStore({ mutations: new Set(mutations) });
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
@@ -361,12 +360,42 @@ test('a watch that catches up takes no more at once than its queue holds, and a 
   t.is((await watch.next())!.length, 2);
 });
 
-test.after('every mark of the store can be hit', (t) => {
-  const elsewhere = [
-    'store: sequence below the window',
-    'store: fence refused an old term',
-    'store: watch too slow for its queue',
-  ];
-  t.log(STORE_MARKS.filter((mark) => !marks.has(mark) && !elsewhere.includes(mark)));
-  t.pass();
+test('every mark of the store can be hit', async (t) => {
+  const marks = new Set<string>();
+  const subject = new Subject([], createStore({ mark: (mark) => marks.add(mark) }));
+  const { store } = subject;
+  const send = (session: string, sequence: number, transaction: Transaction) =>
+    subject.entry({ version: 1, type: 'batch', items: [{ session, sequence, transactions: [transaction] }] });
+  const write = { conditions: [], operations: [put('a')] };
+
+  subject.run(put('a'));
+  send('s', subject.sequence, write);
+  send('never opened', 1, write);
+  send('s', ++subject.sequence, { ...write, conditions: [{ type: 'entryTerm', term: 0 }] });
+
+  subject.entry({ version: 2, type: 'setVersion', to: 2 });
+  subject.run({ type: 'grantLease', lease: 'l', ttlMs: LEASE_TTL_MS_MIN }, put('b', 'l'));
+  subject.run({ type: 'revokeLease', lease: 'l' });
+  subject.run(put('c'), { type: 'keepAlive', lease: 'l' });
+  subject.entry({ version: 2, type: 'setVersion', to: 1 });
+
+  const slow = store.watch({ ...ALL, afterRevision: store.revision, queueBytesMax: 1 });
+  const first = slow.next();
+  subject.run(put('a'));
+  await first;
+  for (let at = 0; at < 3; at++) subject.run(put('a'));
+  slow.cancel();
+
+  const snapshot = store.snapshot();
+  subject.compact(store.revision);
+  snapshot.release();
+
+  const ahead = new Subject();
+  for (let at = 0; at < 50; at++) ahead.run(put('a'));
+  ahead.compact(50);
+  const overtaken = store.watch({ ...ALL, afterRevision: store.revision });
+  store.restore(ahead.store.snapshot().chunks());
+  await t.throwsAsync(overtaken.next(), { code: 'STORE_COMPACTED' });
+
+  t.deepEqual([...marks].toSorted(), STORE_MARKS.toSorted());
 });

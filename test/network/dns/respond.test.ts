@@ -379,8 +379,9 @@ test('junk gets a refusal or nothing, and the next question its answer', async (
 });
 
 test('an answer that comes as a question is dropped, or two servers would talk for ever', async (t) => {
-  const { responder } = await stage(onlyExample);
+  const { responder, ask } = await stage(onlyExample);
   const reply = encode({ type: 'response', id: 1, questions: [{ name: 'example.com', type: 'A' }] });
   responder.handle(reply, { address: POD, way: 'udp' }, () => t.fail());
-  t.pass();
+  // A forwarded question takes as long as an answer to the reply would.
+  t.not(dataOf(await ask('example.com')).length, 0);
 });

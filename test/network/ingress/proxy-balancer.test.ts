@@ -11,6 +11,7 @@ import { readProxied } from '#src/network/ingress/process/proxy-protocol.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
 import type { Handling, Pool, Table } from '#src/network/ingress/route.ts';
 import { CHROMIUM, launchBrowser } from '#test/support/dashboard.ts';
+import { needs } from '#test/support/needs.ts';
 import {
   certificate,
   echo,
@@ -199,8 +200,7 @@ for (const [title, handling, fields, want] of GUARDED)
       t.notRegex(await say(strict, get('/', ...fields)), want, 'nobody else is believed');
   });
 
-test('a browser behind a balancer that ends TLS: no endless redirect, one Pod for each Service, streams that end with it', async (t) => {
-  if (CHROMIUM === undefined) return t.pass('no Chromium here');
+needs('Chromium', CHROMIUM !== undefined)('a browser behind a balancer that ends TLS: no endless redirect, one Pod for each Service, streams that end with it', async (t) => {
   const handling: Handling = { httpsOnly: true, affinity: { cookie: 'C' } };
   const left = Promise.withResolvers<void>();
   const podsOf = async (name: string): Promise<Pool> =>

@@ -156,7 +156,7 @@ for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
     const named = { name: 'example', ...own } as { name: string };
     const body = { apiVersion, kind: kindName, ...example, metadata: named };
     const created = await f.ask({ method: 'POST', url: collectionOf(kind), body });
-    if (created.status !== 201) return t.pass(`${created.status}: an example that needs others`);
+    t.is(created.status, 201);
     const url = `${collectionOf(kind)}/${named.name}`;
     t.deepEqual(created.json, (await f.ask({ url })).json);
     const patched = await f.ask({
