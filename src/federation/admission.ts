@@ -31,7 +31,7 @@ const INVITES_MAX = 100;
 const CLOCKS_APART_MS = 60_000;
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 250;
-/** Removed members that are remembered, to be told so when they come again. */
+/** Removed members that are remembered, to be informed of it when they come again. */
 const REMOVED_MAX = 100;
 
 export interface Admitting {

@@ -8,7 +8,7 @@ import type { Proposer } from '#src/base/store/command.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
 import { openMember, type Member, type MemberOptions } from './member.ts';
-import { type Bond, DISK_PREFIX, othersOf } from './own-records.ts';
+import { type Membership, DISK_PREFIX, othersOf } from './own-records.ts';
 import type { FederationTimes } from './settings.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Reader } from '#src/base/store/view.ts';
@@ -39,10 +39,10 @@ export interface ClusterMemberOptions {
   proposer: Proposer;
   reader: Reader;
   times: FederationTimes;
-  /** The bond of this cluster, from its own store; undefined when it takes part in no federation. */
-  bond: () => Bond | undefined;
+  /** The membership of this cluster, from its own store; undefined when it takes part in no federation. */
+  membership: () => Membership | undefined;
   /** `term`: that of the cluster's leader. Of two processes of a member the one with the newer term counts. */
-  connect: (bond: Bond, term: number) => Promise<MemberLinks>;
+  connect: (membership: Membership, term: number) => Promise<MemberLinks>;
   /** Called with each member that runs, and the function that this returns at its end. */
   onMember: (member: Member) => () => void;
   replica?: MemberOptions['replica'];
@@ -79,7 +79,7 @@ export class ClusterMember {
     void this.refresh();
   }
 
-  /** To be called when the cluster's bond may be another. Resolves when the member runs, or has ended, accordingly. */
+  /** To be called when the cluster's membership may be another. Resolves when the member runs, or has ended, accordingly. */
   refresh(): Promise<void> {
     this.#retry?.cancel();
     this.#work = this.#work.then(() => this.#settle());
@@ -97,12 +97,12 @@ export class ClusterMember {
   }
 
   async #settle(): Promise<void> {
-    const bond = this.#term === undefined ? undefined : this.#options.bond();
+    const membership = this.#term === undefined ? undefined : this.#options.membership();
     const running = this.#running;
-    if (running !== undefined && (bond === undefined || running.term !== this.#term)) await this.#end(running);
-    if (bond === undefined || this.#term === undefined || this.#running !== undefined) return;
+    if (running !== undefined && (membership === undefined || running.term !== this.#term)) await this.#end(running);
+    if (membership === undefined || this.#term === undefined || this.#running !== undefined) return;
     try {
-      await this.#open(bond, this.#term);
+      await this.#open(membership, this.#term);
     } catch (error) {
       this.#log.warn(
         'the member of the federation did not start; trying again',
@@ -113,10 +113,10 @@ export class ClusterMember {
     }
   }
 
-  async #open(bond: Bond, term: number): Promise<void> {
+  async #open(membership: Membership, term: number): Promise<void> {
     const { ports, proposer, reader, times, connect, onMember, replica } = this.#options;
     const disk: ClusterDisk = await openClusterDisk({ proposer, reader, term, prefix: DISK_PREFIX, isLate });
-    const links = await connect(bond, term);
+    const links = await connect(membership, term);
     let member: Member | undefined;
     try {
       member = await openMember({
@@ -124,7 +124,7 @@ export class ClusterMember {
         disk,
         peers: links.peers,
         privateKeyPem: links.privateKeyPem,
-        bond,
+        membership,
         times,
         isHeld: () => disk.isHeld(),
         others: () => othersOf(reader.local()),
@@ -133,7 +133,7 @@ export class ClusterMember {
       });
       this.#running = { term, member, links, end: onMember(member) };
       member.start();
-      this.#log.info('this node runs the member of the federation', { federation: bond.federationName, term });
+      this.#log.info('this node runs the member of the federation', { federation: membership.federationName, term });
     } catch (error) {
       await links.close();
       throw error;

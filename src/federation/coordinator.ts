@@ -1,6 +1,6 @@
 /**
  * What a node does for the federation of its cluster. Every node takes links of other clusters. The leader runs the cluster's member, and
- * carries out what operators and joining clusters ask.
+ * executes what operators and joining clusters ask.
  * Read next: cluster-member.ts (the member's life), admission.ts (who belongs to the federation), links/connect.ts.
  */
 import type { Reader } from '#src/base/store/view.ts';
@@ -23,6 +23,7 @@ import {
   openLinkAuthority,
 } from './links/credentials.ts';
 import { parseLinkName } from './links/names.ts';
+import { type OwnFacts, startMemberSync } from './member-sync.ts';
 import {
   type AdmitRequest,
   checkAddresses,
@@ -34,9 +35,9 @@ import {
 import { type ClusterLinks, connectClusters } from './links/connect.ts';
 import type { Member } from './member.ts';
 import {
-  type Bond,
+  type Membership,
   DISK_PREFIX,
-  endedBond,
+  endedMembership,
   type Others,
   OTHERS_KEY,
   othersOf,
@@ -47,7 +48,6 @@ import {
 import { DEADLINE_MS, type FederationTimes } from './settings.ts';
 import type { Capacity } from './shared-records.ts';
 import { type FederationStatus, HEARD_MS, mayFail } from './status.ts';
-import { startSteward, type OwnFacts } from './steward.ts';
 
 const INVITE_MS_DEFAULT = 3_600_000;
 const INVITE_MS_MAX = 30 * 86_400_000;
@@ -58,7 +58,7 @@ const CAPACITY_MS = 15_000;
 /** A new member is waited for this long; it goes on by itself. */
 const SETTLE_MS = 15_000;
 
-export interface OfficeOptions {
+export interface CoordinatorOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'transport'> & { http: Http };
   /** The cluster's own store. */
   proposer: Proposer;
@@ -76,8 +76,8 @@ export interface OfficeOptions {
   works: readonly FederationWork[];
 }
 
-export class Office {
-  readonly #options: OfficeOptions;
+export class Coordinator {
+  readonly #options: CoordinatorOptions;
   readonly #member: ClusterMember;
   #credentials: { of: string; issued: Promise<LinkCredentials> } | undefined;
   #links: ClusterLinks | undefined;
@@ -85,13 +85,13 @@ export class Office {
   #leaves: (() => void) | undefined;
   #room: { untilMs: number; known: Capacity | undefined } = { untilMs: 0, known: undefined };
 
-  constructor(options: OfficeOptions) {
+  constructor(options: CoordinatorOptions) {
     this.#options = options;
     const { ports, proposer, reader, times } = options;
     this.#member = new ClusterMember({
       ...{ ports, proposer, reader, times },
-      bond: () => this.#bond(),
-      connect: (bond, term) => this.#connect(bond, term),
+      membership: () => this.#membership(),
+      connect: (membership, term) => this.#connect(membership, term),
       onMember: (member) => this.#opened(member),
     });
   }
@@ -102,7 +102,7 @@ export class Office {
   async identityFor(serverName: string): Promise<LinkIdentity | undefined> {
     const name = parseLinkName(serverName);
     const view = this.#options.reader.local();
-    const self = this.#bond();
+    const self = this.#membership();
     const other = name && othersOf(view)[name.member];
     if (self === undefined || other === undefined || name?.federationId !== self.federationId) return undefined;
     return { ...(await this.#credentialsOf(self)), authorityPem: other.certificatePem };
@@ -123,11 +123,11 @@ export class Office {
     return this.#credentials.issued;
   }
 
-  async #connect(bond: Bond, term: number): Promise<MemberLinks> {
+  async #connect(membership: Membership, term: number): Promise<MemberLinks> {
     const { ports, reader, release, clusterKeys } = this.#options;
     const { privateKeyPem } = await openLinkAuthority(ports.crypto, clusterKeys(), selfOf(reader.local())!);
     const links = await connectClusters({
-      ...{ ports, bond, term, release },
+      ...{ ports, membership, term, release },
       credentials: await this.#credentialsOf(selfOf(reader.local())!),
       others: () => othersOf(reader.local()),
       onRemoved: (why) => void this.#removed(why),
@@ -157,9 +157,9 @@ export class Office {
     return this.#member.stop();
   }
 
-  #bond(): SelfRecord | undefined {
+  #membership(): SelfRecord | undefined {
     const self = selfOf(this.#options.reader.local());
-    return self === undefined || endedBond(self, this.#options.clusterId) !== undefined ? undefined : self;
+    return self === undefined || endedMembership(self, this.#options.clusterId) !== undefined ? undefined : self;
   }
 
   #opened(member: Member): () => void {
@@ -169,9 +169,9 @@ export class Office {
     member.federation.onAsk('federation/remove', (_from, body) =>
       this.#removeHere(member, checkName(body, 'the cluster')),
     );
-    const end = startSteward({
+    const end = startMemberSync({
       member,
-      bond: selfOf(this.#options.reader.local())!,
+      membership: selfOf(this.#options.reader.local())!,
       clock: ports.clock,
       log: ports.log,
       facts: () => this.#facts(),
@@ -204,10 +204,10 @@ export class Office {
       return;
     }
     const { ports, reader, proposer } = this.#options;
-    const self = this.#bond();
+    const self = this.#membership();
     if (self === undefined) return;
     ports.log.scope('federation').warn('this cluster was removed from its federation', { why });
-    // The bond may have ended meanwhile, or be a new one. If this write fails, the others tell it again.
+    // The membership may have ended meanwhile, or be a new one. If this write fails, the others report it again.
     const conditions = [unchanged(reader.local(), SELF_KEY)];
     const operations = [putRecord(SELF_KEY, { ...plain(self), removed: why })];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS }).catch(() => undefined);
@@ -254,7 +254,7 @@ export class Office {
   #status(): FederationStatus {
     const self = selfOf(this.#options.reader.local());
     if (self === undefined) return { isMember: false };
-    return statusOf(self, endedBond(self, this.#options.clusterId), this.#member.member);
+    return statusOf(self, endedMembership(self, this.#options.clusterId), this.#member.member);
   }
 
   async #init(given: Record<string, unknown>): Promise<unknown> {
@@ -290,18 +290,18 @@ export class Office {
       addresses: own.addresses ?? nodeAddresses(),
     };
     const answer = await this.#again(() => askToJoin(ports, invitation, request), mayAskAgain);
-    const { others, ...bond } = answer;
-    await this.#begin({ ...own, ...bond }, others);
+    const { others, ...membership } = answer;
+    await this.#begin({ ...own, ...membership }, others);
     const isIn = (): boolean =>
       this.#member.member?.federation.members().some(({ isSelf, isVoter }) => isSelf && isVoter) === true;
-    const message = `${own.cluster} belongs to the federation ${bond.federationName}`;
+    const message = `${own.cluster} belongs to the federation ${membership.federationName}`;
     return { message: (await this.#until(isIn)) ? message : `${message}; it has no vote yet: look at its status` };
   }
 
   async #leave({ force }: Record<string, unknown>): Promise<unknown> {
     const self = selfOf(this.#options.reader.local());
     if (self === undefined) throw notMember();
-    if (force !== true && this.#bond() !== undefined) {
+    if (force !== true && this.#membership() !== undefined) {
       // The others may end the links before the answer has come, and say why.
       const removed = Promise.withResolvers<void>();
       this.#leaves = removed.resolve;
@@ -322,7 +322,7 @@ export class Office {
   }
 
   async #place(given: Record<string, unknown>): Promise<unknown> {
-    const self = this.#bond();
+    const self = this.#membership();
     if (self === undefined) throw notMember();
     const place = { ...self.place, ...checkPlace(given) };
     const addresses = given['addresses'] === undefined ? {} : { addresses: checkAddresses(given['addresses']) };
@@ -331,9 +331,9 @@ export class Office {
     return { message: `${self.cluster}: region ${region}, zone ${zone}` };
   }
 
-  /** A cluster that was removed or restored may begin anew. */
+  /** A cluster that was removed or restored may start over. */
   #requireFree(): void {
-    const self = this.#bond();
+    const self = this.#membership();
     if (self === undefined) return;
     const message = `this cluster belongs to the federation ${self.federationName} already; 'kontiki federation leave' ends that`;
     throw new Fault('FEDERATION_MEMBER', message, 'never');
@@ -369,7 +369,8 @@ export class Office {
     if (member !== undefined) return member;
     const self = selfOf(this.#options.reader.local());
     if (self === undefined) throw notMember();
-    const why = endedBond(self, this.#options.clusterId) ?? 'the member of this cluster is just starting; try again';
+    const why =
+      endedMembership(self, this.#options.clusterId) ?? 'the member of this cluster is just starting; try again';
     throw new Fault('FEDERATION_NOT_RUNNING', why, 'later');
   }
 

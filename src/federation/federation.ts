@@ -26,7 +26,7 @@ export interface Federation {
    * `{ type: 'entryTerm', term }` with the term from `onLeadership`, so that a former leader writes nothing.
    */
   readonly proposer: Proposer;
-  /** Reads the shared state. `reader.local().watch(…)` tells of changes, as in the cluster's own store. */
+  /** Reads the shared state. `reader.local().watch(…)` reports changes, as in the cluster's own store. */
   readonly reader: Reader;
   /** All clusters, this one included, by name. */
   members(): ClusterView[];

@@ -19,7 +19,7 @@ const WAITING_MAX = 256;
  * no newer term *now*, and a read rests on it. The new process may have voted in a newer term. So such an answer, and that of a leader to a
  * read, leaves only when the cluster has confirmed that no other process has taken over.
  */
-export function vouchedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
+export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
   let waiting = 0;
   /** The newest round of reads that was confirmed to each member; a heartbeat without a new one asks nothing. */
   const confirmed = new Map<string, { term: number; context: number }>();

@@ -1,5 +1,5 @@
 /**
- * The standing work of a member: it tells the others about its cluster, and its cluster about the others. Where the federation is led, it
+ * The periodic work of a member: it publishes its cluster's record, and stores those of the others in its cluster. Where the federation is led, it
  * also gives a vote to members that have caught up. A witness does not keep the lead, since no planner runs there.
  */
 import type { StoreView } from '#src/base/store/view.ts';
@@ -9,7 +9,7 @@ import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { othersIn } from './admission.ts';
 import type { Member } from './member.ts';
-import type { Bond, Others } from './own-records.ts';
+import type { Membership, Others } from './own-records.ts';
 import { DEADLINE_MS } from './settings.ts';
 import { type Capacity, type MemberRecord, memberRecords, MEMBERS, REMOVED, type Room } from './shared-records.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -27,12 +27,12 @@ const LOOK_MS = 1000;
 /** Capacity changes with every Pod. A part of it is too little to write. */
 const CAPACITY_PART = 1 / 20;
 
-/** What a cluster tells of itself. */
+/** What a cluster reports about itself. */
 export type OwnFacts = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
 
-export interface StewardOptions {
+export interface MemberSyncOptions {
   member: Member;
-  bond: Bond;
+  membership: Membership;
   clock: Clock;
   log: Log;
   facts: () => Promise<OwnFacts>;
@@ -41,39 +41,39 @@ export interface StewardOptions {
   onRemoved: (why: string) => void;
 }
 
-export function startSteward(options: StewardOptions): () => void {
-  const { member, bond, clock, facts, keepOthers, onRemoved } = options;
+export function startMemberSync(options: MemberSyncOptions): () => void {
+  const { member, membership, clock, facts, keepOthers, onRemoved } = options;
   const log = options.log.scope('federation');
   const { federation, replica } = member;
   let isStopped = false;
   let kept = '';
 
-  async function tellOwn(view: StoreView): Promise<void> {
+  async function publishOwnRecord(view: StoreView): Promise<void> {
     const records = memberRecords(view);
-    const known = records.get(bond.cluster);
-    if (known?.member !== bond.member) {
-      if (view.get(REMOVED + bond.member) !== undefined) onRemoved('the federation has removed this cluster');
+    const known = records.get(membership.cluster);
+    if (known?.member !== membership.member) {
+      if (view.get(REMOVED + membership.member) !== undefined) onRemoved('the federation has removed this cluster');
       // Only the founder has to introduce itself: others were admitted with a record.
-      if (bond.isFounder !== true || records.size > 0) return;
+      if (membership.isFounder !== true || records.size > 0) return;
     }
     const now = await facts();
     const next: MemberRecord = {
       ...now,
-      member: bond.member,
+      member: membership.member,
       joinedAtMs: known?.joinedAtMs ?? Math.round(clock.wallMs()),
     };
     if (known?.capacity !== undefined && isAlike(known.capacity, next.capacity)) next.capacity = known.capacity;
     if (known !== undefined && isSame(known, next)) return;
-    const key = MEMBERS + bond.cluster;
+    const key = MEMBERS + membership.cluster;
     await federation.proposer.propose([{ conditions: [unchanged(view, key)], operations: [putRecord(key, next)] }], {
       deadlineMs: DEADLINE_MS,
     });
   }
 
-  async function tellOthers(view: StoreView): Promise<void> {
-    // A member that has just joined knows nobody yet, but was told who lets it in.
+  async function storeOthers(view: StoreView): Promise<void> {
+    // A member that has just joined knows nobody yet, but was given the member that admits it.
     if (memberRecords(view).size === 0) return;
-    const others = othersIn(view, bond.member);
+    const others = othersIn(view, membership.member);
     const text = JSON.stringify(others);
     if (text === kept) return;
     await keepOthers(others);
@@ -85,11 +85,11 @@ export function startSteward(options: StewardOptions): () => void {
     const { learners, progress } = replica.members.status();
     for (const id of learners)
       if (progress[id]?.caughtUp === true) await replica.members.promote(id, { deadlineMs: LOOK_MS });
-    if (memberRecords(view).get(bond.cluster)?.isWitness === true) await replica.members.transferLeadership();
+    if (memberRecords(view).get(membership.cluster)?.isWitness === true) await replica.members.transferLeadership();
   }
 
   async function look(): Promise<void> {
-    for (const work of [tellOthers, tellOwn, lead]) {
+    for (const work of [storeOthers, publishOwnRecord, lead]) {
       if (isStopped) return;
       try {
         await work(federation.reader.local());

@@ -1,6 +1,6 @@
 /**
  * The member of one cluster (or witness) in the group of a federation: a replica over the disk and the links that it is given.
- * Read next: cluster-member.ts (its life on the leader of a cluster), steward.ts (what the leader of the federation does).
+ * Read next: cluster-member.ts (its life on the leader of a cluster), member-sync.ts (what the leader of the federation does).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
@@ -9,11 +9,11 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Reader } from '#src/base/store/view.ts';
 import { createReplica, type Replica, type ReplicaOptions } from '#src/consensus/replica/replica.ts';
 import type { Federation } from './federation.ts';
-import type { Bond, ClusterView, Others } from './own-records.ts';
+import { fencedPeers } from './fencing.ts';
+import type { Membership, ClusterView, Others } from './own-records.ts';
 import { ownedPeers } from './ownership.ts';
 import { ASK_TIMEOUT_MS, type FederationTimes, replicaSettings, WAL_SEGMENT_BYTES } from './settings.ts';
 import { type ClusterName, type MemberRecord, memberRecords } from './shared-records.ts';
-import { vouchedPeers } from './vouching.ts';
 
 /** The directory of the log on the member's disk. */
 export const LOG_DIRECTORY = 'log';
@@ -25,7 +25,7 @@ export interface MemberOptions {
   disk: Disk;
   /** The members of the other clusters, by their names in the group. */
   peers: Peers;
-  bond: Bond;
+  membership: Membership;
   times: FederationTimes;
   /** Whether this process is still the only one of its member. Absent: its disk can be held by one only. */
   isHeld?: () => Promise<boolean>;
@@ -49,9 +49,9 @@ export interface Member {
 
 /** Faults: those of `createReplica`. */
 export async function openMember(options: MemberOptions): Promise<Member> {
-  const { ports, disk, bond, isHeld, times } = options;
+  const { ports, disk, membership, isHeld, times } = options;
   const log = scopedLog(ports.log);
-  const peers = ownedPeers(isHeld === undefined ? options.peers : vouchedPeers(options.peers, isHeld, log), {
+  const peers = ownedPeers(isHeld === undefined ? options.peers : fencedPeers(options.peers, isHeld, log), {
     clusterOf,
     view: () => opened.reads.local(),
     log,
@@ -60,14 +60,19 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   const opened = await createReplica({
     ports: { ...ports, disk, log },
     directory: LOG_DIRECTORY,
-    clusterId: bond.federationId,
-    self: bond.member,
+    clusterId: membership.federationId,
+    self: membership.member,
     peers,
     config: {
       settings: replicaSettings(times),
       walSegmentBytes: WAL_SEGMENT_BYTES,
-      ...(bond.isFounder === true
-        ? { bootstrap: { voters: [bond.member], addresses: { [bond.member]: addressOf(bond.member) } } }
+      ...(membership.isFounder === true
+        ? {
+            bootstrap: {
+              voters: [membership.member],
+              addresses: { [membership.member]: addressOf(membership.member) },
+            },
+          }
         : {}),
     },
     ...options.replica,
@@ -98,7 +103,7 @@ export const addressOf = (member: string): string => `${member}:1`;
 function federationOf(
   replica: Replica,
   peers: Peers,
-  { bond, isHeld, others, privateKeyPem }: MemberOptions,
+  { membership, isHeld, others, privateKeyPem }: MemberOptions,
 ): Federation {
   const { members } = replica;
   // A record that names the member of another cluster would lend it that cluster's links and certificate.
@@ -113,13 +118,17 @@ function federationOf(
     const record = records().get(cluster);
     if (record !== undefined) return record.member;
     const known = [...records().keys()].join(', ');
-    const message = `the federation ${bond.federationName} has no cluster '${cluster}'; it has ${known}`;
+    const message = `the federation ${membership.federationName} has no cluster '${cluster}'; it has ${known}`;
     throw new Fault('FEDERATION_UNKNOWN_CLUSTER', message, 'never');
   }
   const handlerOf = <T>(handlers: Map<string, T>, path: string): T => {
     const handler = handlers.get(path);
     if (handler !== undefined) return handler;
-    throw new Fault('WIRE_NO_METHOD', `cluster ${bond.cluster} answers nothing at ${path.slice(0, 100)}`, 'never');
+    throw new Fault(
+      'WIRE_NO_METHOD',
+      `cluster ${membership.cluster} answers nothing at ${path.slice(0, 100)}`,
+      'never',
+    );
   };
 
   peers.onRequest(ASK, async (from, payload) => {
@@ -132,18 +141,18 @@ function federationOf(
   });
 
   return {
-    id: bond.federationId,
-    name: bond.federationName,
-    self: bond.cluster,
+    id: membership.federationId,
+    name: membership.federationName,
+    self: membership.cluster,
     ...(privateKeyPem === undefined ? {} : { privateKeyPem }),
     proposer: replica.writes,
-    reader: isHeld === undefined ? replica.reads : vouchedReader(replica.reads, isHeld),
+    reader: isHeld === undefined ? replica.reads : fencedReader(replica.reads, isHeld),
     members: () => clustersOf({ replica, peers }, records()),
     leadingTerm: () => term,
     onLeadership: (handle) => members.onLeadership(handle),
     certificateOf(cluster) {
       const record = records().get(cluster);
-      if (cluster === bond.cluster && bond.certificatePem !== undefined) return bond.certificatePem;
+      if (cluster === membership.cluster && membership.certificatePem !== undefined) return membership.certificatePem;
       // The shared state says what the cluster that leads has written. The links go by what this cluster has pinned.
       return record && (others === undefined ? record : others()[record.member])?.certificatePem;
     },
@@ -162,8 +171,8 @@ function askedOf(payload: unknown): { path: string; body: unknown } {
   throw new Fault('FEDERATION_REQUEST', 'a question of another cluster names no path', 'never');
 }
 
-/** What a leader confirms is only true if no other process of its member has voted meanwhile (steward.ts). */
-function vouchedReader(reads: Pick<Reader, keyof Reader>, isHeld: () => Promise<boolean>): Reader {
+/** What a leader confirms is only true if no other process of its member has voted meanwhile (fencing.ts). */
+function fencedReader(reads: Pick<Reader, keyof Reader>, isHeld: () => Promise<boolean>): Reader {
   return {
     ageMs: () => reads.ageMs(),
     local: () => reads.local(),

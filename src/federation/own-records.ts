@@ -6,7 +6,7 @@
  *   /kontiki/federation/disk/    the disk of the cluster's member (disk/cluster-disk.ts)
  *
  * A backup has all of it. But a cluster that is restored, or recovered from what was left of it, may have forgotten a vote or an entry that
- * it had acknowledged. It has a new id then, and takes no part under the old bond: like a member with an empty disk it is removed by the
+ * it had acknowledged. It has a new id then, and takes no part under the old membership: like a member with an empty disk it is removed by the
  * others and joins again under a new name in the group.
  */
 import type { StoreView } from '#src/base/store/view.ts';
@@ -29,7 +29,7 @@ export interface ClusterView extends Place {
   isVoter: boolean;
   /** It runs nothing and only votes. */
   isWitness: boolean;
-  /** Absent until the cluster has told it. */
+  /** Absent until the cluster has reported it. */
   capacity?: Capacity;
   /** The time since this cluster last heard it, in milliseconds; 0 for itself. Infinity: never since this member was opened. */
   lastHeardMs: number;
@@ -38,8 +38,8 @@ export interface ClusterView extends Place {
   release: string;
 }
 
-/** Who this is in which federation. */
-export interface Bond {
+/** The identity of this cluster in its federation. */
+export interface Membership {
   federationId: string;
   federationName: string;
   /** This cluster's name. */
@@ -52,7 +52,7 @@ export interface Bond {
   certificatePem?: string;
 }
 
-export interface SelfRecord extends Bond {
+export interface SelfRecord extends Membership {
   /** The id that the cluster had when it joined. */
   clusterId: string;
   /** The certificate of the cluster's authority for links, which the others have pinned. */
@@ -71,7 +71,7 @@ export interface Other {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
-  /** It was removed from the federation. It may still connect, to be told so. */
+  /** It was removed from the federation. It may still connect, to be informed of it. */
   isRemoved?: boolean;
 }
 
@@ -89,11 +89,11 @@ export function othersOf(view: StoreView): Others {
 /** Returns true while the cluster takes part in a federation. */
 export function isFederated(view: StoreView, clusterId: string): boolean {
   const self = view.get(SELF_KEY) === undefined ? undefined : selfOf(view);
-  return self !== undefined && endedBond(self, clusterId) === undefined;
+  return self !== undefined && endedMembership(self, clusterId) === undefined;
 }
 
-/** Why this cluster takes no part in the federation that it has a bond with; undefined when it does. */
-export function endedBond(self: SelfRecord, clusterId: string): string | undefined {
+/** Why this cluster takes no part in the federation that it has a membership in; undefined when it does. */
+export function endedMembership(self: SelfRecord, clusterId: string): string | undefined {
   if (self.removed !== undefined) return self.removed;
   if (self.clusterId === clusterId) return undefined;
   return (

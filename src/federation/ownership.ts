@@ -1,5 +1,5 @@
 /**
- * Who may write what of the shared state. A cluster tells of itself, of its own share and of objects whose home it is; for the objects of others
+ * Who may write what of the shared state. A cluster reports about itself, of its own share and of objects whose home it is; for the objects of others
  * it may only ask for changes. What the leader of the federation decides, nobody else writes. The leader refuses the rest, so that a cluster
  * with a fault, or in the wrong hands, changes nothing that runs elsewhere. The leader itself can write any record, so each cluster also
  * checks the signatures of objects (workloads/envelope.ts).
@@ -13,8 +13,8 @@ import { getRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
 import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
+import { boundTo } from './fencing.ts';
 import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from './shared-records.ts';
-import { boundTo } from './vouching.ts';
 
 /** The name of a cluster follows. */
 const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
@@ -34,18 +34,18 @@ interface ObjectOwner {
 const ASKED = new Set(['edits', 'heard', 'sealed', 'revision']);
 
 /** Why a cluster may not do this; undefined: it may. `view`: the shared state as it is. */
-export function trespass(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
+export function ownershipViolation(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
   const { conditions, operations } = transaction;
   if (conditions.some((condition) => isOutrun(condition, view))) return undefined;
   for (const operation of operations) {
-    const why = trespassOf(from, operation, view);
+    const why = violationOf(from, operation, view);
     if (why !== undefined) return why;
   }
   return undefined;
 }
 
 /**
- * The record has been written since the cluster read it. The store does nothing then, and the cluster works its change out anew. A refusal
+ * The record has been written since the cluster read it. The store does nothing then, and the cluster computes its change again. A refusal
  * would concern everything that came with it.
  */
 const isOutrun = (condition: Condition, view: StoreView): boolean =>
@@ -53,7 +53,7 @@ const isOutrun = (condition: Condition, view: StoreView): boolean =>
   condition.revision <= view.revision &&
   view.get(condition.key)?.modRevision !== condition.revision;
 
-function trespassOf(from: ClusterName, operation: Operation, view: StoreView): string | undefined {
+function violationOf(from: ClusterName, operation: Operation, view: StoreView): string | undefined {
   if (operation.type !== 'put' && operation.type !== 'delete' && operation.type !== 'deleteRange') return undefined;
   const key = operation.type === 'deleteRange' ? operation.from : operation.key;
   // A range of one key deletes it whether it is there or not.
@@ -109,7 +109,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
     const from = clusterOf(member);
     const state = view();
     const why = transactionsIn(payload)
-      .map((one) => trespass(from, one, state))
+      .map((one) => ownershipViolation(from, one, state))
       .find((one) => one !== undefined);
     if (why === undefined) return;
     if (nowMs() - (said.get(from) ?? -Infinity) > SAY_AGAIN_MS) {

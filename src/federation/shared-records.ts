@@ -2,12 +2,12 @@
  * Keys and content of the records that all clusters of a federation share. Pure. Each record is JSON (`putRecord` and `getRecord` of
  * cluster/record-data.ts write and read it).
  *
- *   members/CLUSTER      who belongs to the federation, and what it tells of itself
- *   removed/MEMBER       who belonged to it, to be told so
+ *   members/CLUSTER      who belongs to the federation, and what it reports about itself
+ *   removed/MEMBER       who belonged to it, to be informed of it
  *   invites/HASH         who may join
  *   objects/…            what is to run in several clusters
  *   placements/…         which cluster runs how much of it
- *   shares/CLUSTER/…     what a cluster tells of its share
+ *   shares/CLUSTER/…     what a cluster reports about its share
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';

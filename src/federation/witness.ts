@@ -10,13 +10,13 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault } from '#src/base/fault.ts';
 import { askToJoin, parseInvitation } from './joining.ts';
 import { createLinkAuthority, issueLinkCredentials, type SealedAuthority } from './links/credentials.ts';
+import { startMemberSync } from './member-sync.ts';
 import { FEDERATION_PROTOCOL } from './requests.ts';
 import { connectClusters } from './links/connect.ts';
 import { openMember, type Member } from './member.ts';
-import type { Bond, Others } from './own-records.ts';
+import type { Membership, Others } from './own-records.ts';
 import { FEDERATION_TIMES, type FederationTimes } from './settings.ts';
 import type { Place } from './shared-records.ts';
-import { startSteward } from './steward.ts';
 
 const FILE = 'witness.json';
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -24,7 +24,7 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024;
 /** What a witness keeps of itself, beside the log. */
 interface Kept extends SealedAuthority {
   version: 1;
-  bond: Bond;
+  bond: Membership;
   key: string;
   place: Place;
   others: Others;
@@ -45,7 +45,7 @@ export interface WitnessOptions {
 
 export interface Witness {
   member: Member;
-  bond: Bond;
+  membership: Membership;
   stop(): Promise<void>;
 }
 
@@ -55,21 +55,21 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, clock, crypto } = ports;
   await disk.lock(onFatal);
   let kept = (await read(disk)) ?? (await join(options));
-  const { bond } = kept;
+  const { bond: membership } = kept;
   const removed = (why: string): void => {
     const message = `${why}; its data directory is of no use any more: a new witness needs an empty one, and an invitation`;
     onFatal(new Fault('FEDERATION_REMOVED', message, 'never'));
   };
   const links = await connectClusters({
-    ...{ ports, bond, release, onRemoved: removed },
+    ...{ ports, membership, release, onRemoved: removed },
     // A later start has a higher number.
     term: Math.round(clock.wallMs()),
     credentials: await issueLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,
   });
-  const member = await openMember({ ...{ ports, disk, bond, times, onFatal }, peers: links.peers });
-  const end = startSteward({
-    ...{ member, bond, clock, log: ports.log, onRemoved: removed },
+  const member = await openMember({ ...{ ports, disk, membership, times, onFatal }, peers: links.peers });
+  const end = startMemberSync({
+    ...{ member, membership, clock, log: ports.log, onRemoved: removed },
     facts: () =>
       Promise.resolve({
         ...kept.place,
@@ -83,7 +83,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   member.start();
   return {
     member,
-    bond,
+    membership,
     async stop() {
       end();
       await member.stop({ transfer: true });
@@ -100,11 +100,11 @@ async function join({ ports, invitation, as, place, release }: WitnessOptions): 
   }
   const key = hex(ports.random.bytes(32));
   const authority = await createLinkAuthority(ports.crypto, key);
-  const { others, ...bond } = await askToJoin(ports, parseInvitation(invitation), {
+  const { others, ...membership } = await askToJoin(ports, parseInvitation(invitation), {
     ...{ protocol: FEDERATION_PROTOCOL, cluster: as, place, release, isWitness: true, addresses: [] },
     ...{ certificatePem: authority.certificatePem, nowMs: ports.clock.wallMs() },
   });
-  const kept: Kept = { version: 1, bond: { ...bond, cluster: as }, key, place, others, ...authority };
+  const kept: Kept = { version: 1, bond: { ...membership, cluster: as }, key, place, others, ...authority };
   await write(ports.disk, kept);
   return kept;
 }

@@ -9,10 +9,10 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { allKeys } from '#src/cluster/own-key.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
-import { endedBond, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
+import { endedMembership, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
 import { RELAY_ANNOTATION, RelayKeeper } from '#src/federation/services/relay-keeper.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { sayFarewell } from '#src/federation/workloads/cluster-objects.ts';
+import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import type { Ground } from './ground.ts';
@@ -29,7 +29,7 @@ interface TableRecord {
   bond: string;
 }
 
-const bondText = ({ federationId, member }: SelfRecord): string => `${federationId}/${member}`;
+const membershipText = ({ federationId, member }: SelfRecord): string => `${federationId}/${member}`;
 const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 export class ServicesPart {
@@ -87,27 +87,27 @@ export class ServicesPart {
   async keepTable(table: RelayTable | undefined): Promise<void> {
     const { reads, writes } = this.#ground.replica;
     const view = reads.local();
-    const self = this.#bondIn(view);
+    const self = this.#membershipIn(view);
     if (self === undefined || (table === undefined && view.get(TABLE_KEY) === undefined)) return;
     const operation: Operation =
       table === undefined
         ? { type: 'delete', key: TABLE_KEY }
-        : putRecord(TABLE_KEY, { table, bond: bondText(self) } satisfies TableRecord);
+        : putRecord(TABLE_KEY, { table, bond: membershipText(self) } satisfies TableRecord);
     await writes.propose([{ conditions: [], operations: [operation] }], { deadlineMs: DEADLINE_MS });
   }
 
   /** What the relays are told now. */
   table(): RelayTable | undefined {
     const view = this.#ground.replica.reads.local();
-    const self = this.#bondIn(view);
+    const self = this.#membershipIn(view);
     const record = self && getRecord<TableRecord>(view, TABLE_KEY);
-    return self !== undefined && record?.bond === bondText(self) ? record.table : undefined;
+    return self !== undefined && record?.bond === membershipText(self) ? record.table : undefined;
   }
 
   /** Undefined: the cluster takes part in no federation now. */
-  #bondIn(view: StoreView): SelfRecord | undefined {
+  #membershipIn(view: StoreView): SelfRecord | undefined {
     const self = selfOf(view);
-    const isIn = self !== undefined && endedBond(self, this.#ground.own.identity.clusterId) === undefined;
+    const isIn = self !== undefined && endedMembership(self, this.#ground.own.identity.clusterId) === undefined;
     return isIn ? self : undefined;
   }
 
@@ -122,7 +122,7 @@ export class ServicesPart {
     this.#isLeaving = true;
     const { clientOf, options } = this.#ground;
     try {
-      await sayFarewell({ client: clientOf('system:federation', 'system:masters'), term });
+      await cleanUpAfterLeaving({ client: clientOf('system:federation', 'system:masters'), term });
       this.#hasMarks = false;
     } catch (error) {
       options.ports.log
@@ -135,12 +135,12 @@ export class ServicesPart {
 
   #look(): void {
     const view = this.#ground.replica.reads.local();
-    const self = this.#bondIn(view);
-    const bond = self === undefined ? '' : bondText(self);
-    const seen = `${bond} ${view.get(TABLE_KEY)?.modRevision}`;
+    const self = this.#membershipIn(view);
+    const membership = self === undefined ? '' : membershipText(self);
+    const seen = `${membership} ${view.get(TABLE_KEY)?.modRevision}`;
     if (seen !== this.#seen) {
-      // A relay has the certificates of one bond.
-      if (!this.#seen.startsWith(`${bond} `)) this.#keeper?.use(undefined);
+      // A relay has the certificates of one membership.
+      if (!this.#seen.startsWith(`${membership} `)) this.#keeper?.use(undefined);
       this.#seen = seen;
       this.#keeper?.use(this.table());
     }

@@ -5,6 +5,7 @@
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import type { Coordinator } from '#src/federation/coordinator.ts';
 import { RELAY, SUFFIX } from '#src/federation/links/names.ts';
 import type { RelayHeader } from '#src/federation/links/relay.ts';
 import type { Capacity, ClusterName, Room } from '#src/federation/shared-records.ts';
@@ -15,7 +16,6 @@ import { roomOf } from '#src/dashboard/overview.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
-import type { Office } from '#src/federation/office.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Guests, Link, LinkKind } from '#src/base/ports/transport.ts';
@@ -48,11 +48,11 @@ export class FederationPart {
   /** Links of other clusters come to the port of the nodes' own links. */
   readonly guests: Guests = {
     suffix: SUFFIX,
-    identityFor: async (serverName) => await (await this.#office())?.identityFor(serverName),
+    identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),
   };
   #ground: Ground | undefined;
-  #loaded: Promise<Office> | undefined;
+  #loaded: Promise<Coordinator> | undefined;
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
@@ -126,7 +126,7 @@ export class FederationPart {
     wire.onStream(RELAY, async (_from, header, stream) => {
       const { kind, serverName, address } = header as RelayHeader;
       const { linkOver } = await import('#src/federation/links/relay.ts');
-      if ((await this.#office())?.take(linkOver(stream, address), kind, serverName) === true) return;
+      if ((await this.#coordinator())?.take(linkOver(stream, address), kind, serverName) === true) return;
       throw new Fault('FEDERATION_NOT_HERE', 'this node does not speak for its cluster', 'later');
     });
   }
@@ -136,7 +136,7 @@ export class FederationPart {
     this.#looking?.start();
     this.#unsubscribe = this.#ground?.replica.members.onLeadership((term) => {
       this.#term = term;
-      void this.#office().then((office) => office?.lead(this.#term));
+      void this.#coordinator().then((coordinator) => coordinator?.lead(this.#term));
     });
   }
 
@@ -197,9 +197,9 @@ export class FederationPart {
 
   async #here(what: string, body: unknown): Promise<unknown> {
     if (what === WHY) return await this.#askWhy(body as { cluster: ClusterName; of: Asked });
-    const office = await this.#load();
+    const coordinator = await this.#load();
     if (what === 'accept' || what === 'refuse' || what === 'accepts') return await this.#decide(what, body);
-    if (what !== REACH) return await office.call(what, body);
+    if (what !== REACH) return await coordinator.call(what, body);
     const { parseAskedPort } = await import('./federation-reach.ts');
     return (await this.#reach?.(parseAskedPort(body))) ?? [];
   }
@@ -217,7 +217,7 @@ export class FederationPart {
 
   async #accept(link: Link, kind: LinkKind, serverName: string): Promise<void> {
     try {
-      if ((await this.#office())?.take(link, kind, serverName) === true) return;
+      if ((await this.#coordinator())?.take(link, kind, serverName) === true) return;
       const { replica, wire } = this.#ground!;
       const { leader, self } = replica.members.status();
       if (leader === undefined || leader === self) throw new Fault('CLUSTER_NO_LEADER', 'no leader is known', 'later');
@@ -231,14 +231,14 @@ export class FederationPart {
   }
 
   /** Undefined when this cluster belongs to no federation. */
-  async #office(): Promise<Office | undefined> {
+  async #coordinator(): Promise<Coordinator | undefined> {
     const isMember = this.#ground?.replica.store.get(SELF_KEY) !== undefined;
     return isMember || this.#loaded !== undefined ? await this.#load() : undefined;
   }
 
-  #load(): Promise<Office> {
+  #load(): Promise<Coordinator> {
     this.#loaded ??= Promise.all([
-      import('#src/federation/office.ts'),
+      import('#src/federation/coordinator.ts'),
       import('#src/federation/workloads/workloads.ts'),
       import('#src/federation/services/service-rounds.ts'),
       this.#openServices(),
@@ -246,11 +246,19 @@ export class FederationPart {
       import('./federation-reach.ts'),
       import('./federation-age.ts'),
     ]).then(
-      ([{ Office: Loaded }, { spreadWorkloads }, { shareServices }, services, proxy, { answerReach }, { tellAge }]) => {
+      ([
+        { Coordinator: Loaded },
+        { spreadWorkloads },
+        { shareServices },
+        services,
+        proxy,
+        { answerReach },
+        { tellAge },
+      ]) => {
         const { options, own, replica, clientOf } = this.#ground!;
         const client = clientOf('system:federation', 'system:masters');
         const leader = { ...options.ports, client, term: (): number | undefined => this.#term };
-        const office = new Loaded({
+        const coordinator = new Loaded({
           ports: options.ports,
           proposer: replica.writes,
           reader: replica.reads,
@@ -286,8 +294,8 @@ export class FederationPart {
             }),
           ],
         });
-        office.lead(this.#term);
-        return office;
+        coordinator.lead(this.#term);
+        return coordinator;
       },
     );
     return this.#loaded;

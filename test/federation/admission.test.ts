@@ -4,7 +4,7 @@ import test from 'ava';
 import { admit, invite, othersIn, remove } from '#src/federation/admission.ts';
 import { parseInvitation } from '#src/federation/joining.ts';
 import { type AdmitRequest, FEDERATION_PROTOCOL, parseAdmitRequest } from '#src/federation/requests.ts';
-import { endedBond, type SelfRecord } from '#src/federation/own-records.ts';
+import { endedMembership, type SelfRecord } from '#src/federation/own-records.ts';
 import { memberRecords, MEMBERS, REMOVED } from '#src/federation/shared-records.ts';
 import { mayFail } from '#src/federation/status.ts';
 import { createWorld, type NodeClock } from '#src/lab/sim/clock.ts';
@@ -91,9 +91,9 @@ test('requests from outside are checked field by field', (t) => {
 
 test('a cluster that was restored takes no part under its old bond', (t) => {
   const self = { clusterId: 'old', cluster: 'b', federationName: 'world' } as SelfRecord;
-  t.is(endedBond(self, 'old'), undefined);
-  t.regex(endedBond(self, 'new') ?? '', /restored .* may have forgotten .*federation remove b/);
-  t.is(endedBond({ ...self, removed: 'a says so' }, 'old'), 'a says so');
+  t.is(endedMembership(self, 'old'), undefined);
+  t.regex(endedMembership(self, 'new') ?? '', /restored .* may have forgotten .*federation remove b/);
+  t.is(endedMembership({ ...self, removed: 'a says so' }, 'old'), 'a says so');
 });
 
 test('the status says how many clusters may fail', (t) => {

@@ -1,9 +1,9 @@
-/** A deposed process of a member must not confirm reads (steward.ts). */
+/** A deposed process of a member must not confirm reads (fencing.ts). */
 import test from 'ava';
 
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
-import { vouchedPeers } from '#src/federation/vouching.ts';
+import { fencedPeers } from '#src/federation/fencing.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';
 
@@ -25,7 +25,7 @@ function stage(): { sent: string[]; peers: Peers; asked: () => number; answer: (
     waiting = [];
     await drained();
   };
-  return { sent, peers: vouchedPeers(plain, isHeld, memoryLog()), asked: () => asked, answer };
+  return { sent, peers: fencedPeers(plain, isHeld, memoryLog()), asked: () => asked, answer };
 }
 
 test('answers on which reads rest leave only while no other process has taken over', async (t) => {

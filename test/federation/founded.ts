@@ -36,7 +36,7 @@ export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: f
     openMember({
       ports: { clock, random, log: memoryLog() },
       ...{ disk, peers: network.enter('a', clock), times: FEDERATION_TIMES },
-      bond: { federationId: 'f', federationName: 'world', cluster: 'a', member: 'a', isFounder: true },
+      membership: { federationId: 'f', federationName: 'world', cluster: 'a', member: 'a', isFounder: true },
       onFatal: (fault) => {
         throw fault;
       },

@@ -39,7 +39,7 @@ async function side(name: string): Promise<Side> {
 async function open(t: ExecutionContext, of: Side, term: number): Promise<ClusterLinks> {
   const links = await connectClusters({
     ports: { clock, random: createRandom(), log: memoryLog(), transport },
-    bond: { federationId: FEDERATION, federationName: 'world', cluster: of.name, member: of.name },
+    membership: { federationId: FEDERATION, federationName: 'world', cluster: of.name, member: of.name },
     ...{ term, credentials: of.credentials, release: 'test' },
     others: () => of.others,
     onRemoved: (why) => void of.removed.push(why),

@@ -5,7 +5,7 @@ import { putRecord } from '#src/cluster/record-data.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import type { Operation } from '#src/base/store/command.ts';
-import { ownedPeers, trespass } from '#src/federation/ownership.ts';
+import { ownedPeers, ownershipViolation } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
@@ -14,7 +14,7 @@ const replica = memoryReplica();
 replica.apply([{ conditions: [], operations: [putRecord(WEB, { home: 'a', replicas: 3 })] }]);
 const view = replica.reader.local();
 const refusal = (operation: Operation): string | undefined =>
-  trespass('b', { conditions: [], operations: [operation] }, view);
+  ownershipViolation('b', { conditions: [], operations: [operation] }, view);
 
 const ALLOWED: [string, Operation][] = [
   ['what it tells of itself', putRecord('members/b', {})],
@@ -47,7 +47,7 @@ test('a change that was worked out from an older record is left to the store, wh
   write(3);
   const { revision } = replica.reader.local();
   const wish = (at: number): string | undefined =>
-    trespass(
+    ownershipViolation(
       'b',
       {
         conditions: [{ type: 'modRevision', key: WEB, revision: at }],

@@ -39,7 +39,9 @@ export async function runWitness(flags: Flags, given: { data: string; as: string
       over.resolve(1);
     },
   });
-  console.log(`${witness.bond.cluster} is a witness of the federation ${witness.bond.federationName}; Ctrl+C ends it`);
+  console.log(
+    `${witness.membership.cluster} is a witness of the federation ${witness.membership.federationName}; Ctrl+C ends it`,
+  );
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => over.resolve(0));
   const code = await over.promise;
   await witness.stop();

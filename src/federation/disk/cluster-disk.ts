@@ -371,7 +371,7 @@ class StoredDisk implements ClusterDisk {
 
   /** One write after the other: a later one must not be there without an earlier one. */
   #sync(content: Content | undefined): Promise<void> {
-    this.#writing = this.#writing.catch(() => undefined).then(() => this.#write(content)); // each caller is told of its own write
+    this.#writing = this.#writing.catch(() => undefined).then(() => this.#write(content)); // each caller gets the result of its own write
     return this.#writing;
   }
 

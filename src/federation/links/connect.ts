@@ -3,7 +3,7 @@ import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Link, LinkKind, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { addressOf } from '../member.ts';
-import type { Bond, Others } from '../own-records.ts';
+import type { Membership, Others } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
 import type { LinkName } from './names.ts';
 import { WideTransport } from './transport.ts';
@@ -15,7 +15,7 @@ const REMOVED = 'removed from the federation:';
 
 export interface ConnectOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
-  bond: Bond;
+  membership: Membership;
   /** Of two processes of one member the one with the higher number counts. */
   term: number;
   credentials: LinkCredentials;
@@ -33,13 +33,13 @@ export interface ClusterLinks {
 }
 
 export async function connectClusters(options: ConnectOptions): Promise<ClusterLinks> {
-  const { ports, bond, term, credentials, others, release, onRemoved } = options;
+  const { ports, membership, term, credentials, others, release, onRemoved } = options;
   const { clock, random } = ports;
   const transport = new WideTransport({
     transport: ports.transport,
     clock,
-    self: bond.member,
-    federationId: bond.federationId,
+    self: membership.member,
+    federationId: membership.federationId,
     credentials,
     other: (member) => others()[member],
     askBack: async (member, back) => void (await wire.request(member, BACK, back, { timeoutMs: BACK_TIMEOUT_MS })),
@@ -49,8 +49,8 @@ export async function connectClusters(options: ConnectOptions): Promise<ClusterL
     clock,
     random,
     log: ports.log.scope('federation'),
-    self: bond.member,
-    clusterId: bond.federationId,
+    self: membership.member,
+    clusterId: membership.federationId,
     incarnation: random.uuid(),
     version: release,
     boots: term,

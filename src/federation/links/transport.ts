@@ -113,7 +113,7 @@ export class WideTransport implements Transport {
     const known = other(member);
     if (known === undefined || known.isRemoved === true)
       throw new Fault('NETWORK_UNREACHABLE', `the federation has no member ${member}`, 'later');
-    const troubles: string[] = [];
+    const errors: string[] = [];
     for (const address of known.addresses) {
       try {
         const link = await transport.connect({
@@ -126,10 +126,10 @@ export class WideTransport implements Transport {
         });
         return linkOf(link, member);
       } catch (error) {
-        troubles.push(messageOf(error));
+        errors.push(messageOf(error));
       }
     }
-    const why = troubles.length === 0 ? 'it has told no address' : troubles.join('; ');
+    const why = errors.length === 0 ? 'it has told no address' : errors.join('; ');
     throw new Fault('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
   }
 

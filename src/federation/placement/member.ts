@@ -21,7 +21,7 @@ export interface Member {
   taints: Taint[];
   /** It leaves the federation: nothing is placed there anymore. */
   isLeaving: boolean;
-  /** `apiVersion/kind` of all that it serves; undefined while it has not told. */
+  /** `apiVersion/kind` of all that it serves; undefined while it has not reported. */
   serves?: ReadonlySet<string>;
   /** What is free on each of its nodes. */
   free: Amounts[];

@@ -29,7 +29,7 @@ export interface PlaceInput {
   affinityName?: string;
   /** Clusters that it had to leave, while the old copy may still be there. */
   left?: ReadonlySet<string>;
-  /** Divide anew instead of leaving what runs where it is. */
+  /** Divide again instead of leaving what runs where it is. */
   isFresh?: boolean;
 }
 

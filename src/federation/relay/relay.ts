@@ -32,7 +32,7 @@ const ANY_PORT = 0;
 type Listen = Extract<ToRelay, { type: 'listen' }>;
 
 export class Relay {
-  readonly #tell: (message: FromRelay) => void;
+  readonly #sendToNode: (message: FromRelay) => void;
   readonly #outlets = new Map<number, Server>();
   readonly #datagrams = new Map<number, DatagramOutlet>();
   #table: RelayTable = { peers: {}, outlets: [], exported: {} };
@@ -42,8 +42,8 @@ export class Relay {
   #connections = 0;
   #isClosed = false;
 
-  constructor(tell: (message: FromRelay) => void) {
-    this.#tell = tell;
+  constructor(send: (message: FromRelay) => void) {
+    this.#sendToNode = send;
   }
 
   async take(message: Exclude<ToRelay, { type: 'end' }>): Promise<void> {
@@ -97,8 +97,8 @@ export class Relay {
     this.#server = server;
     const bound = (await this.#listenAt(server, port, host)) || (await listening(server, ANY_PORT, host));
     const address = server.address();
-    if (bound && typeof address === 'object' && address !== null) this.#tell({ type: 'listening', port: address.port });
-    else this.#tell({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
+    if (bound && typeof address === 'object' && address !== null) this.#sendToNode({ type: 'listening', port: address.port });
+    else this.#sendToNode({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
   }
 
   /** An earlier relay of this node may still be giving the port back, and firewalls know it. */

@@ -1,4 +1,4 @@
-/** The exports that clusters have told, each of them checked: a malformed one must not hold up the Services of the others. Pure. */
+/** The exports that clusters have reported, each of them checked: a malformed one must not hold up the Services of the others. Pure. */
 import { type Check, isCount, isListOf, isOneOf, isShaped, isText, optional } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';

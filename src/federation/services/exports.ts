@@ -1,5 +1,5 @@
 /**
- * Services over clusters, after the Multi-Cluster Services API (KEP-1645): what clusters tell of the Services that they export, and what
+ * Services over clusters, after the Multi-Cluster Services API (KEP-1645): what clusters report about the Services that they export, and what
  * becomes of several exports of one name. Pure.
  *
  *   exports/CLUSTER/NAMESPACE/NAME   an exported Service, by its cluster

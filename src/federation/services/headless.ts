@@ -16,7 +16,7 @@ import {
 } from './exports.ts';
 import type { RelayTable } from './relay-table.ts';
 
-/** Endpoints of one Service that a cluster tells the others; DNS may give a part of them. */
+/** Endpoints of one Service that a cluster publishes; DNS may give a part of them. */
 const ENDPOINTS_MAX = 100;
 const NAME_CHARS_MAX = 40;
 const HASH_DIGITS = 10;
@@ -47,8 +47,8 @@ function endpointsOf(service: Service, slices: readonly EndpointSlice[]): Found[
   return [...byHost.values()].toSorted((a, b) => (a.host < b.host ? -1 : 1)).slice(0, ENDPOINTS_MAX);
 }
 
-/** What other clusters are told: the names of the endpoints, those with the same ports together. */
-export function toldEndpoints(service: Service, slices: readonly EndpointSlice[]): ExportedEndpoints[] {
+/** What is published to other clusters: the names of the endpoints, those with the same ports together. */
+export function publishedEndpoints(service: Service, slices: readonly EndpointSlice[]): ExportedEndpoints[] {
   const byPorts = Map.groupBy(endpointsOf(service, slices), ({ ports }) => JSON.stringify(ports));
   return [...byPorts.values()].map((same) => ({ ports: same[0]!.ports, hosts: same.map(({ host }) => host) }));
 }

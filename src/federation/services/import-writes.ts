@@ -7,7 +7,7 @@ import { ENDPOINT_SLICES, type ResourceRef, SERVICES } from '#src/api/resources.
 import { SERVICE_LABEL } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import type { LocalObjects } from '#src/federation/workloads/local-objects.ts';
-import type { Troubles } from '#src/federation/workloads/troubles.ts';
+import type { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
 import type { ServiceKey } from './exports.ts';
 
 export const IMPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceImport';
@@ -36,14 +36,14 @@ interface Leftovers {
 export class ImportWrites {
   readonly #client: Client;
   readonly #local: LocalObjects;
-  readonly #troubles: Troubles;
+  readonly #errors: ObjectErrors;
   /** What was last written, so that it is written only when it changes. */
   readonly #written = new Map<string, string>();
 
-  constructor(client: Client, local: LocalObjects, troubles: Troubles) {
+  constructor(client: Client, local: LocalObjects, errors: ObjectErrors) {
     this.#client = client;
     this.#local = local;
-    this.#troubles = troubles;
+    this.#errors = errors;
   }
 
   /** Nothing was written since `forget`. */
@@ -61,7 +61,7 @@ export class ImportWrites {
     // Somebody may have deleted it.
     if (isThere && this.#written.get(key) === text) return;
     const options = { namespace, term, fieldManager: MANAGER, force: true };
-    await this.#troubles.attempt(() => this.#client.patch(resource, name, { type: 'apply', body: object }, options));
+    await this.#errors.attempt(() => this.#client.patch(resource, name, { type: 'apply', body: object }, options));
     this.#written.set(key, text);
   }
 
@@ -92,14 +92,14 @@ export class ImportWrites {
     for (const one of this.#local.of(IMPORT_TYPE)) {
       if (resource === undefined || wanted.has(keyOf(one))) continue;
       isAllGone = false;
-      await this.#troubles.apart('import', keyOf(one), () => this.#delete(resource, one, term));
+      await this.#errors.apart('import', keyOf(one), () => this.#delete(resource, one, term));
     }
     // By the Service the next leader sees that there is something left.
     for (const service of services.values()) {
       const name = derivedFrom(service);
       if (name === undefined || wanted.has(`${service.metadata.namespace}/${name}`)) continue;
       isAllGone = false;
-      await this.#troubles.apart('import', keyOf(service), async () => {
+      await this.#errors.apart('import', keyOf(service), async () => {
         await this.removeSlices(slicesOf(keyOf(service)), [], term);
         await this.#delete(SERVICES, service, term);
       });
@@ -112,7 +112,7 @@ export class ImportWrites {
     for (const key of [`${resource.resource}/${namespace}/${name}`, `status/${namespace}/${name}`])
       this.#written.delete(key);
     try {
-      await this.#troubles.attempt(() => this.#client.delete(resource, name, { namespace, term }));
+      await this.#errors.attempt(() => this.#client.delete(resource, name, { namespace, term }));
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
     }

@@ -29,7 +29,7 @@ export interface RelayKeeperOptions {
   /** The same as one address. */
   datagramSide: string;
   credentials: () => Promise<LinkCredentials>;
-  /** Tells the cluster the port at which the relay takes connections of other clusters. */
+  /** Reports to the cluster the port at which the relay takes connections of other clusters. */
   announce: (port: number) => Promise<void>;
 }
 

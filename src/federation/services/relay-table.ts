@@ -1,4 +1,4 @@
-/** What the relay of a node is told: the process that carries connections to Services of other clusters. */
+/** The table and messages for the relay of a node: the process that carries connections to Services of other clusters. */
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { ServiceKey } from './exports.ts';
 

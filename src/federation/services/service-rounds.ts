@@ -1,5 +1,5 @@
 /**
- * Services over clusters, on the leader of a cluster: tells what it exports, and makes of all exports ServiceImports, with Services that
+ * Services over clusters, on the leader of a cluster: reports what it exports, and makes of all exports ServiceImports, with Services that
  * lead there, and the table of the nodes' relays.
  * Read next: exports.ts and imports.ts (the pure part), exports.ts.
  */
@@ -16,12 +16,12 @@ import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { type ClusterName, endOf, memberRecords } from '#src/federation/shared-records.ts';
 import { Acceptance, acceptCommand, JUDGED_BY } from '#src/federation/workloads/acceptance.ts';
 import { SILENT_MS } from '#src/federation/workloads/members.ts';
+import { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
 import { Pace } from '#src/federation/workloads/pace.ts';
 import { objectRecords, shareRecords } from '#src/federation/workloads/records.ts';
 import { LocalObjects } from '#src/federation/workloads/local-objects.ts';
 import type { WorkloadsOptions } from '#src/federation/workloads/round.ts';
 import { SharedWrites } from '#src/federation/workloads/shared-writes.ts';
-import { Troubles } from '#src/federation/workloads/troubles.ts';
 import { exportsIn } from './checked-exports.ts';
 import {
   exportOf,
@@ -37,7 +37,7 @@ import {
   endpointExport,
   exportedEndpoints,
   farEndpoints,
-  toldEndpoints,
+  publishedEndpoints,
   type FarEndpoint,
 } from './headless.ts';
 import { derivedFrom, IMPORT_TYPE, ImportWrites, keyOf } from './import-writes.ts';
@@ -75,14 +75,14 @@ class ServiceRounds {
   readonly #local: LocalObjects;
   readonly #pace: Pace;
   readonly #writes: ImportWrites;
-  readonly #troubles: Troubles;
+  readonly #errors: ObjectErrors;
   readonly #acceptance: Acceptance;
   readonly #recorder: EventRecorder;
   /** It was said what this cluster accepts. */
   #isReady = false;
   /** Exports that are not accepted here, so that this is said once. */
   readonly #unaccepted = new Set<string>();
-  /** What the relays have been told; undefined: nobody knows, since another node has led the cluster. */
+  /** The table that the relays were sent; undefined: nobody knows, since another node has led the cluster. */
   #table: string | undefined;
   /** An earlier leader has imported something. */
   #hasImports: boolean | undefined;
@@ -96,7 +96,7 @@ class ServiceRounds {
   constructor(options: ServicesOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
-    this.#troubles = new Troubles(options.log, () => options.term() !== undefined);
+    this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
     this.#pace = new Pace({
       ...{ clock: options.clock, log: options.log, what: 'Services of the federation' },
       revision: () => federation.reader.local().revision,
@@ -105,11 +105,11 @@ class ServiceRounds {
     this.#local = new LocalObjects(options, this.#pace.changed);
     this.#acceptance = new Acceptance({ client: options.client, federation, local: this.#local });
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
-    this.#writes = new ImportWrites(options.client, this.#local, this.#troubles);
+    this.#writes = new ImportWrites(options.client, this.#local, this.#errors);
   }
 
   stop(): void {
-    this.#troubles.stop();
+    this.#errors.stop();
     this.#pace.stop();
     this.#local.stop();
     this.#recorder.stop();
@@ -118,7 +118,7 @@ class ServiceRounds {
   async #round(): Promise<void> {
     const term = this.#options.term();
     if (term === undefined) return;
-    this.#troubles.beginRound();
+    this.#errors.beginRound();
     const view = this.#federation.reader.local();
     const members = new Set(this.#federation.members().map(({ name }) => name));
     // The cluster that begins a federation introduces itself a moment later.
@@ -140,7 +140,7 @@ class ServiceRounds {
         this.#local.of<EndpointSlice>('discovery.k8s.io/v1/EndpointSlice'),
         ({ metadata }) => `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL]}`,
       );
-      this.#tell(view, writes);
+      this.#publishExports(view, writes);
       this.#isReady ||= this.#acceptance.isReady();
       if (!this.#isReady) return;
       const exports = await this.#accepted(view, this.#exports(view));
@@ -169,7 +169,7 @@ class ServiceRounds {
           cluster === this.#federation.self ||
           (namespace !== undefined && (ours(cluster).has(name) || (await this.#acceptance.mayOffer(cluster, name))));
         if (isIn) own.set(cluster, one);
-        else if (namespace !== undefined) this.#tellUnaccepted(namespace, key, cluster);
+        else if (namespace !== undefined) this.#warnUnaccepted(namespace, key, cluster);
       }
       if (own.size > 0) accepted.set(key, own);
     }
@@ -191,7 +191,7 @@ class ServiceRounds {
     };
   }
 
-  #tellUnaccepted(namespace: KubeObject, key: ServiceKey, cluster: ClusterName): void {
+  #warnUnaccepted(namespace: KubeObject, key: ServiceKey, cluster: ClusterName): void {
     const text = `cluster ${cluster} exports the Service ${key}`;
     if (this.#unaccepted.has(text)) return;
     this.#unaccepted.add(text);
@@ -206,7 +206,7 @@ class ServiceRounds {
     return items.some((service) => derivedFrom(service) !== undefined);
   }
 
-  /** What removed clusters have told. Others do not read it any more. */
+  /** What removed clusters have reported. Others do not read it any more. */
   #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: SharedWrites): void {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
@@ -257,7 +257,7 @@ class ServiceRounds {
   }
 
   /** What this cluster exports, and where its relays are. */
-  #tell(view: StoreView, writes: SharedWrites): void {
+  #publishExports(view: StoreView, writes: SharedWrites): void {
     const { self } = this.#federation;
     const services = this.#services();
     const before = this.#exports(view);
@@ -274,7 +274,7 @@ class ServiceRounds {
       const isHeadless = service.spec?.clusterIP === 'None';
       const created = {
         createdAt: one.metadata?.creationTimestamp ?? '',
-        ...(isHeadless ? { endpoints: toldEndpoints(service, this.#slicesOf(key)) } : {}),
+        ...(isHeadless ? { endpoints: publishedEndpoints(service, this.#slicesOf(key)) } : {}),
         ...(labels && { labels }),
         ...(annotations && { annotations }),
       };
@@ -302,7 +302,7 @@ class ServiceRounds {
       ];
       if (resource === undefined || deepEqual(conditions, one.status?.conditions)) continue;
       const changed = { ...one, status: { conditions } } as KubeObject;
-      await this.#troubles.apart('export', keyOf(one), () =>
+      await this.#errors.apart('export', keyOf(one), () =>
         this.#options.client.update(resource, changed, { subresource: 'status', term }),
       );
     }
@@ -361,7 +361,7 @@ class ServiceRounds {
       const far = this.#farAddresses(key, services);
       const isTaken = (port: number): boolean => (this.#outlets.get(port) ?? key) !== key;
       const input = { self: this.#federation.self, namespace, name, merged: one, derived, relays, isTaken, far };
-      await this.#troubles.apart('import', key, async () => {
+      await this.#errors.apart('import', key, async () => {
         if (derived !== undefined && derivedFrom(derived) !== name)
           throw new Error(`the Service ${derived.metadata.name} is there already, and is somebody else's`);
         const plan = planImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });

@@ -23,8 +23,8 @@ import type { Federation } from '#src/federation/federation.ts';
 import { groupOf, homeGroupOf, newNamespacesGroupOf, type Sender, userOf } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { dependenciesOf } from '../placement/dependencies.ts';
+import { CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS } from './default-access.ts';
 import type { LocalObjects } from './local-objects.ts';
-import { CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS } from './openings.ts';
 import {
   keyOfObject,
   type ObjectKey,
@@ -38,7 +38,7 @@ import {
 import { beyond, type Need, needsOf, type Surroundings } from './required-rights.ts';
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-/** Bindings give rights, and copies are told from the cluster's own by their objects. */
+/** Bindings give rights, and copies are distinguished from the cluster's own by their objects. */
 export const JUDGED_BY: readonly TypeName[] = [
   'rbac.authorization.k8s.io/v1/RoleBinding',
   'rbac.authorization.k8s.io/v1/ClusterRoleBinding',
@@ -152,7 +152,7 @@ export class Acceptance {
     if (key !== keyOfObject(copy)) return { message: `cluster ${home} sends ${what} under the name of ${key}` };
     if (!mayTravel(copy)) return { message: `${what} belongs to a cluster alone, and is accepted from nobody` };
     const kind = this.#kindOf(copy);
-    // What this cluster does not serve is told when it is to be written.
+    // What this cluster does not serve is reported when it is to be written.
     if (kind === undefined) return undefined;
     const namespace = copy.metadata?.namespace;
     let needs: Need[];
@@ -197,7 +197,7 @@ export class Acceptance {
 
   /**
    * Whether others may change an object of this cluster so. They may change what they could send; else only what does not reach further than
-   * before: who spreads an object shares it, and not all that is beside it.
+   * before: propagating an object shares that object, not the others in its namespace.
    */
   async refusedEdit(before: KubeObject, after: KubeObject, isEditable: boolean): Promise<string | undefined> {
     const kind = this.#kindOf(before);
@@ -252,7 +252,7 @@ export class Acceptance {
       hasRights({ namespace, name }) {
         const key = `${namespace}/${name}`;
         if (!bound.has(key) && !bound.has(`${namespace}/`) && !bound.has('/')) return false;
-        // Who gives rights to an account that another cluster has sent knows whom he gives them to.
+        // An administrator who grants rights to an account from another cluster does so deliberately.
         return accounts.get(key)?.metadata?.labels?.[HOME_LABEL] !== home;
       },
     };
@@ -264,7 +264,7 @@ export class Acceptance {
     return undefined;
   }
 
-  #isAllowed({ why: _told, ...resourceAttributes }: Need, { user, groups }: Sender): Promise<boolean> {
+  #isAllowed({ why: _reported, ...resourceAttributes }: Need, { user, groups }: Sender): Promise<boolean> {
     const spec = { user, groups, resourceAttributes };
     const key = JSON.stringify(spec);
     let answer = this.#answers.get(key);

@@ -20,17 +20,17 @@ import {
   visitorsGroupOf,
 } from '#src/federation/identities.ts';
 import { Fault } from '#src/base/fault.ts';
-import { trustAgain } from './known-clusters.ts';
 import {
   beginNamespaces,
-  CLUSTER_ROLE_BINDINGS,
   closeNamespace,
+  CLUSTER_ROLE_BINDINGS,
+  type LocalWriter,
   openNamespace,
   ROLE_BINDINGS,
   VISITORS,
   WORKLOADS,
-  type LocalWriter,
-} from './openings.ts';
+} from './default-access.ts';
+import { trustAgain } from './known-clusters.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const PREFIX = 'kontiki:accepts:';
@@ -100,7 +100,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
     await openNamespace(writer, namespace!, federation);
     return { message: `the namespace ${namespace} takes part in the federation ${federation.name}` };
   }
-  const { role, told } = roleFor(writer, asked);
+  const { role, description } = roleFor(writer, asked);
   if (role.rules !== undefined) await apply(writer, role);
   const resource = namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS;
   await apply(
@@ -113,7 +113,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
     } as KubeObject,
     resource,
   );
-  return { message: `${told} of ${whom} ${told.endsWith('s') ? 'are' : 'is'} accepted${place}` };
+  return { message: `${description} of ${whom} ${description.endsWith('s') ? 'are' : 'is'} accepted${place}` };
 }
 
 /** What is there already stays; only rights and webhooks end at once. */
@@ -205,8 +205,8 @@ interface Role extends KubeObject {
   rules?: object[];
 }
 
-/** `told`: what it stands for. */
-function roleFor({ client }: LocalWriter, asked: Asked): { role: Role; told: string } {
+/** `description`: what it stands for. */
+function roleFor({ client }: LocalWriter, asked: Asked): { role: Role; description: string } {
   const { what, name, from } = asked;
   const role = (called: string, rules?: object[]): Role => ({
     ...{ apiVersion: `${RBAC}/v1`, kind: 'ClusterRole', metadata: { name: called } },
@@ -214,19 +214,22 @@ function roleFor({ client }: LocalWriter, asked: Asked): { role: Role; told: str
   });
   const named = name === undefined ? {} : { resourceNames: [name] };
   const own = `${PREFIX}${[what?.replaceAll('/', ':'), name].filter((one) => one !== undefined).join(':')}`;
-  if (what === undefined) return { role: role(WORKLOADS), told: 'ordinary workloads' };
+  if (what === undefined) return { role: role(WORKLOADS), description: 'ordinary workloads' };
   if (what === 'all') {
     if (from === undefined) throw bad('--from must name the cluster that may do everything');
-    return { role: role('cluster-admin'), told: 'everything' };
+    return { role: role('cluster-admin'), description: 'everything' };
   }
   if (what === 'users')
     return {
       role: role(own, [{ apiGroups: [''], resources: ['users'], verbs: ['impersonate'], ...named }]),
-      told: 'users',
+      description: 'users',
     };
   const beyond = BEYOND.get(what);
   if (beyond !== undefined)
-    return { role: role(own, [{ apiGroups: [''], resources: [what], verbs: ['create'], ...named }]), told: beyond };
+    return {
+      role: role(own, [{ apiGroups: [''], resources: [what], verbs: ['create'], ...named }]),
+      description: beyond,
+    };
   const kind = kindOf(client.kinds(), what);
   if (kind === undefined)
     throw bad(
@@ -236,7 +239,7 @@ function roleFor({ client }: LocalWriter, asked: Asked): { role: Role; told: str
     throw bad(`${kind.kind} is in no namespace; leave out --namespace`);
   return {
     role: role(own, [{ apiGroups: [kind.group], resources: [kind.resource], verbs: ['create'], ...named }]),
-    told: `${kind.resource}`,
+    description: `${kind.resource}`,
   };
 }
 

@@ -30,7 +30,7 @@ export interface KeyHolders {
 }
 
 /** What the deciding cluster knows of the others. */
-export interface Acquaintance {
+export interface KnownMembers {
   authorOf(cluster: ClusterName): Author | undefined;
   /** It has the name of a cluster that had another certificate. */
   isStranger(cluster: ClusterName): boolean;
@@ -69,7 +69,7 @@ export interface AudienceInput {
   hasCopy: (cluster: ClusterName) => boolean;
   /** As the home has signed it last. */
   before: Audience | undefined;
-  known: Acquaintance;
+  known: KnownMembers;
 }
 
 export function audienceOf(input: AudienceInput): Audience {

@@ -1,7 +1,7 @@
 /**
  * Labels that people set on a Cluster object, in any cluster of the federation (`kubectl label cluster`). Policies select clusters by them. They
- * come on top of those that the cluster tells of itself. Each Cluster object notes the labels that it was written with, so that a change by
- * people is told from one that comes from another cluster. Pure.
+ * come on top of those that the cluster reports about itself. Each Cluster object notes the labels that it was written with, so that a change by
+ * people can be distinguished from one that comes from another cluster. Pure.
  *
  *   labels/CLUSTER   what people have changed: a value, or null for a label that they have taken away
  */

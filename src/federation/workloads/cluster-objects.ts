@@ -14,6 +14,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { isFields } from '#src/api/patch/merge-patch.ts';
 import { SHARED_TAINTS_ANNOTATION, type ShownTaints } from './cluster-taints.ts';
 import { SHARED_LABELS_ANNOTATION, type ShownLabels } from './cluster-labels.ts';
+import type { LocalWriter } from './default-access.ts';
 import { performStep } from './local-writes.ts';
 import { PROVIDER_LABEL, SILENT_MS } from './members.ts';
 import { typeOf } from './records.ts';
@@ -21,7 +22,6 @@ import { importedName, nothingOfSpec } from '#src/api/claims.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { KNOWN_CLUSTERS } from './known-clusters.ts';
 import { KEYS_SECRET } from './secret-keys.ts';
-import type { LocalWriter } from './openings.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
 
 export const CLUSTERS: ResourceRef = { group: 'cluster.karmada.io', version: 'v1alpha1', resource: 'clusters' };
@@ -39,7 +39,7 @@ const isOurs = ({ metadata }: KubeObject): boolean =>
   );
 
 /** What the cluster has from elsewhere stays as it is. What it has from an earlier release is brought up to date. */
-export async function giveKinds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
+export async function installKinds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
   for (const object of objects) {
     const resource = client.kinds().find((kind) => typeOf(kind) === typeOf(object));
     if (resource === undefined) continue;
@@ -152,14 +152,14 @@ async function showCluster(
   await client.update(CLUSTERS, { ...stored, ...(status && { status }) }, { subresource: 'status', term });
 }
 
-interface Showing {
+interface HomeStatus {
   before: ClusterObject | undefined;
   taints: ShownTaints | undefined;
   labels: ShownLabels | undefined;
   nowMs: number;
 }
 
-function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs }: Showing): ClusterObject {
+function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs }: HomeStatus): ClusterObject {
   const { labels = view.labels, noted = view.labels } = given ?? {};
   const { name, region, zone, capacity, release, isSelf, lastHeardMs } = view;
   const status = isSelf || lastHeardMs < SILENT_MS ? 'True' : 'Unknown';
@@ -215,7 +215,7 @@ interface Binding extends KubeObject {
  * What becomes of the marks of a federation when the cluster belongs to it no more. All that runs here stays, as ordinary objects: what was
  * written here runs as its spec says, and copies keep their share. What led to other clusters goes. It can be done again at any time.
  */
-export async function sayFarewell(writer: LocalWriter): Promise<void> {
+export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
   await releaseCopies(writer);
   await unmarkObjects(writer);
   await removeImports(writer);

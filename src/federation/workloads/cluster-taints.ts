@@ -1,6 +1,6 @@
 /**
  * Taints that people set on a Cluster object, in any cluster of the federation. They keep new objects away, or move what runs. Each Cluster
- * object notes the taints that the federation has, so that a change by people is told from a change of another cluster.
+ * object notes the taints that the federation has, so that a change by people can be distinguished from a change of another cluster.
  *
  *   taints/CLUSTER   the taints of a cluster
  */

@@ -1,4 +1,4 @@
-/** What a cluster does for the placements that concern it: copies to write and to delete, and what it tells of them. Pure. */
+/** What a cluster does for the placements that concern it: copies to write and to delete, and what it reports about them. Pure. */
 import { asHere, changesOf, isSuspendedIn, nothingOfSpec } from '#src/api/claims.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { CHANGES_ANNOTATION, HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
@@ -24,7 +24,7 @@ import {
 import { keptReplicas, replicasOf } from './replicas.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
-export interface CarryInput {
+export interface CopyPlanInput {
   self: Member;
   author: Author;
   /** All clusters of the federation. */
@@ -35,8 +35,8 @@ export interface CarryInput {
   unproven?: { has(key: ObjectKey): boolean };
   placements: Map<ObjectKey, PlacementRecord>;
   nowMs: number;
-  /** What this cluster has told of its shares. */
-  told: ReadonlyMap<ObjectKey, ShareRecord>;
+  /** What this cluster has reported about its shares. */
+  reported: ReadonlyMap<ObjectKey, ShareRecord>;
   /** Objects of this cluster that are not placed yet. They run nothing so far. */
   awaiting: ReadonlySet<ObjectKey>;
   /** What this cluster spreads, as its own store has it. */
@@ -50,26 +50,26 @@ export interface CarryInput {
   digest: (form: string) => string;
 }
 
-export interface Carried {
+export interface CopyPlan {
   steps: Step[];
   /** Changes of copies that are meant for all clusters. */
   edits: Map<ObjectKey, Edit>;
-  told: Map<ObjectKey, ShareRecord>;
+  reported: Map<ObjectKey, ShareRecord>;
 }
 
 /** Yields after each object. */
-export function* planCarrying(input: CarryInput): Generator<undefined, Carried> {
+export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan> {
   const steps: Step[] = [];
-  const told = new Map<ObjectKey, ShareRecord>();
+  const reported = new Map<ObjectKey, ShareRecord>();
   const edits = new Map<ObjectKey, Edit>();
   for (const [key, placement] of input.placements) {
     const record = input.records.get(key);
     if (record === undefined) continue;
     yield;
-    const { step, share, edit } = carried(key, record, placement, input);
+    const { step, share, edit } = cachedCopyPlan(key, record, placement, input);
     if (edit !== undefined) edits.set(key, edit);
     if (step !== undefined) steps.push(step);
-    if (share !== undefined) told.set(key, share);
+    if (share !== undefined) reported.set(key, share);
   }
   for (const [key, object] of input.objects) {
     if (edits.has(key) || input.unproven?.has(key) === true) continue;
@@ -77,7 +77,7 @@ export function* planCarrying(input: CarryInput): Generator<undefined, Carried> 
     const step = leftOver(key, object, input);
     if (step !== undefined) steps.push(step);
   }
-  return { steps, told, edits };
+  return { steps, reported, edits };
 }
 
 export interface Result {
@@ -87,7 +87,12 @@ export interface Result {
 }
 
 /** Without anything to do it follows from the same inputs again. */
-function carried(key: ObjectKey, record: ObjectRecord, placement: PlacementRecord, input: CarryInput): Result {
+function cachedCopyPlan(
+  key: ObjectKey,
+  record: ObjectRecord,
+  placement: PlacementRecord,
+  input: CopyPlanInput,
+): Result {
   const inputs = [
     input.objects.get(key),
     record,
@@ -96,19 +101,19 @@ function carried(key: ObjectKey, record: ObjectRecord, placement: PlacementRecor
     input.unaccepted?.get(key),
     input.own?.get(key),
   ];
-  const result = input.remembered.of(key, inputs, () => carry(key, record, placement, input));
+  const result = input.remembered.of(key, inputs, () => planCopy(key, record, placement, input));
   if (result.step !== undefined || result.edit !== undefined) input.remembered.forget(key);
   return result;
 }
 
-function carry(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, input: CarryInput): Result {
+function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, input: CopyPlanInput): Result {
   const { self, objects } = input;
   const object = objects.get(key);
   const placement = withKept(record, planned, self, object);
   const isHome = record.home === self.name;
   const why = input.unaccepted?.get(key);
   if (!isHome && !isHere(placement, self.name)) {
-    // It is told for as long as it is so: then others have the replicas.
+    // It is reported for as long as it is so: then others have the replicas.
     const isCopy = object?.metadata?.labels?.[HOME_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
       return { share: { ...refusedShare(record, why.message), isRefused: true } };
@@ -179,7 +184,7 @@ function unaccepted(
   key: ObjectKey,
   { message, isWaiting }: Refusal,
   { record, placement, object }: { record: ObjectRecord; placement: PlacementRecord; object: KubeObject | undefined },
-  input: CarryInput,
+  input: CopyPlanInput,
 ): Result {
   const refused = refusedShare(record, message);
   if (object?.metadata?.labels?.[HOME_LABEL] !== record.home)
@@ -218,7 +223,7 @@ interface Form {
 const forms = new WeakMap<ObjectRecord, Form>();
 
 /** The copy and its digest. They are made once for a record, and not in each round. */
-function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CarryInput): Form {
+function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CopyPlanInput): Form {
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
   if (known?.placement === placement && known.place === place) return known;
@@ -228,7 +233,7 @@ function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest
   return made;
 }
 
-/** What is told of an object that could not be written here. */
+/** What is reported about an object that could not be written here. */
 export const refusedShare = (record: ObjectRecord, message: string): ShareRecord => ({
   type: typeOf(record.object),
   uid: record.uid,
@@ -276,19 +281,19 @@ interface WithStatus extends KubeObject {
   spec?: object;
 }
 
-/** What is told of it: of the object at home only what runs there. */
+/** What is reported about it: of the object at home only what runs there. */
 function shareOf(
   object: WithStatus,
   record: ObjectRecord,
   placement: PlacementRecord,
-  { self, nowMs, told }: CarryInput,
+  { self, nowMs, reported }: CopyPlanInput,
 ): Pick<Result, 'share'> {
   if (!isHere(placement, self.name)) return {};
   const { status } = asHere(object);
   const replicas = placement.shares[self.name]?.replicas;
   const seen = { ...object, status, ...(replicas === undefined ? {} : { spec: { ...object.spec, replicas } }) };
   const health = healthOf(seen);
-  const before = told.get(keyOfObject(record.object));
+  const before = reported.get(keyOfObject(record.object));
   const since = (before?.uid === record.uid ? before.unhealthySince : undefined) ?? formatTime(nowMs);
   const available = status?.['availableReplicas'] ?? status?.['active'] ?? 0;
   return {
@@ -309,7 +314,7 @@ function shareOf(
  * Copies that are to run here no more, and objects at home that are spread no more. When the home of a copy has left the federation, the
  * copy stays as an ordinary object.
  */
-function leftOver(key: ObjectKey, object: KubeObject, input: CarryInput): Step | undefined {
+function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Step | undefined {
   const { self, members, records, placements } = input;
   const { labels, annotations, deletionTimestamp } = object.metadata ?? {};
   const record = records.get(key);
@@ -337,10 +342,10 @@ interface Noted {
 }
 
 /**
- * What a copy has to tell of the changes that were noted on it, also when it is about to go.
+ * What a copy has to report about the changes that were noted on it, also when it is about to go.
  * What the other clusters do not know yet of the changes that are noted on a copy.
  */
-function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CarryInput): Edit | undefined {
+function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): Edit | undefined {
   const changes = unreported(object, record, input.author);
   const last = changes.at(-1);
   if (last === undefined) return undefined;
@@ -352,12 +357,12 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Car
 const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
   record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
 
-/** What a copy that is to go still has to tell. It stays until the others know. */
+/** What a copy that is to go still has to report. It stays until the others know. */
 function lastEdit(
   key: ObjectKey,
   record: ObjectRecord,
   placement: PlacementRecord,
-  input: CarryInput,
+  input: CopyPlanInput,
 ): Edit | undefined {
   const { self, objects } = input;
   const object = objects.get(key);

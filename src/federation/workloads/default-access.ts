@@ -99,10 +99,10 @@ export const ROLES: readonly KubeObject[] = [
     rule('', ['events', 'pods/log', 'pods/status'], READ),
     rule('', ['pods/attach', 'pods/exec', 'pods/portforward'], ['create', 'get']),
   ]),
-  // Who writes policies has to know what the clusters are called.
+  // Authors of policies need the names of the clusters.
   roleOf(CLUSTER_NAMES, [rule('cluster.karmada.io', ['clusters'], READ)]),
   roleOf(IMPORTS, [rule('multicluster.x-k8s.io', ['serviceimports'])]),
-  // Who may write workloads in a namespace may say there where they run.
+  // Users who may write workloads in a namespace may also write its policies.
   roleOf(
     'kontiki:federation:edit',
     [rule('policy.karmada.io', POLICIES), rule('multicluster.x-k8s.io', ['serviceexports'])],
@@ -132,7 +132,7 @@ const bindingOf = (
 
 const group = (name: string): Subject => ({ apiGroup: RBAC, kind: 'Group', name });
 
-export type Bond = Pick<Federation, 'name' | 'certificateOf'>;
+export type FederationIdentity = Pick<Federation, 'name' | 'certificateOf'>;
 
 /**
  * The namespace takes part in the federation from now on. `homes`: for these clusters only, since the others may have another one of this name.
@@ -141,7 +141,7 @@ export type Bond = Pick<Federation, 'name' | 'certificateOf'>;
 export async function openNamespace(
   { client, term }: LocalWriter,
   namespace: string,
-  federation: Bond,
+  federation: FederationIdentity,
   homes?: readonly ClusterName[],
 ): Promise<void> {
   const { name } = federation;
@@ -192,7 +192,7 @@ async function unlessThere(created: Promise<unknown>): Promise<void> {
  */
 export async function openAtFirst(
   writer: LocalWriter,
-  federation: Bond & { self: ClusterName },
+  federation: FederationIdentity & { self: ClusterName },
   shared: StoreView,
 ): Promise<string[]> {
   const { client, term } = writer;
@@ -277,5 +277,5 @@ export interface LocalWriter {
   /** The term in which this node leads the cluster. */
   term: number;
   /** Namespaces that begin with what another cluster sends take part in it. */
-  federation?: Bond;
+  federation?: FederationIdentity;
 }

@@ -1,5 +1,5 @@
 /**
- * The one door between the rounds and the records of objects. What goes out is signed, and encrypted if it is a Secret. What comes in
+ * The only path between the rounds and the records of objects. What goes out is signed, and encrypted if it is a Secret. What comes in
  * reaches the rounds only with its author proven, and only with the edits of clusters that may have a copy. The cluster that leads the
  * federation can write any record, so this is decided by each cluster for itself.
  * Read next: audience.ts (who may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do not sign yet).
@@ -15,13 +15,13 @@ import type { Federation } from '#src/federation/federation.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { Member } from '../placement/member.ts';
-import { admits, type Acquaintance, type Audience } from './audience.ts';
+import { admits, type KnownMembers, type Audience } from './audience.ts';
 import { isHere } from './copies.ts';
+import type { LocalWriter } from './default-access.ts';
 import { patchOf, stamped, stampOf, withReport } from './edit-log.ts';
 import type { Edit } from './edits.ts';
 import { KeyExchange } from './key-exchange.ts';
 import { KnownClusters } from './known-clusters.ts';
-import type { LocalWriter } from './openings.ts';
 import { keyOfObject, type ObjectKey, type ObjectRecord, type PlacementRecord, type StoredRecord } from './records.ts';
 import { holdersIn, SealedSecrets, shellOf, type SecretKey } from './sealed-secrets.ts';
 import { EarlierKeys } from './secret-keys.ts';
@@ -67,7 +67,7 @@ interface Reading extends Origin {
 }
 
 export class Envelope {
-  readonly known: Acquaintance;
+  readonly known: KnownMembers;
   readonly #federation: Federation;
   readonly #signatures: Signatures;
   readonly #clusters: KnownClusters;

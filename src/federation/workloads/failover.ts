@@ -18,7 +18,7 @@ export type Failures = Record<ClusterName, Failure>;
 interface FailoverInput {
   record: ObjectRecord;
   previous: PlacementRecord | undefined;
-  told: ReadonlyMap<ClusterName, ShareRecord>;
+  reported: ReadonlyMap<ClusterName, ShareRecord>;
   nowMs: number;
 }
 
@@ -39,12 +39,12 @@ export function knownFailures({ record, previous }: FailoverInput): Failures {
 
 /** Clusters where it has been unhealthy for too long. */
 export function newFailures(input: FailoverInput, known: Failures): Failures {
-  const { record, previous, told, nowMs } = input;
+  const { record, previous, reported, nowMs } = input;
   const rules = rulesOf(record);
   if (rules === undefined || previous?.uid !== record.uid) return {};
   const toleratedMs = (rules.decisionConditions?.tolerationSeconds ?? TOLERATION_SECONDS) * 1000;
   const isOver = (name: ClusterName): boolean => {
-    const { health, unhealthySince, uid } = told.get(name) ?? {};
+    const { health, unhealthySince, uid } = reported.get(name) ?? {};
     if (health !== 'Unhealthy' || unhealthySince === undefined || uid !== record.uid) return false;
     return nowMs - Date.parse(unhealthySince) >= toleratedMs;
   };
@@ -60,10 +60,10 @@ export const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefine
   );
 
 /** Decides about the old copies: each goes when its policy says so. */
-export function afterwards(failures: Failures, wanted: Shares, { record, told, nowMs }: FailoverInput): Failures {
+export function afterwards(failures: Failures, wanted: Shares, { record, reported, nowMs }: FailoverInput): Failures {
   const { purgeMode = 'Gracefully', gracePeriodSeconds = GRACE_PERIOD_SECONDS } = rulesOf(record) ?? {};
   const isReplaced = [...wanted.keys()].every((name) => {
-    const share = told.get(name);
+    const share = reported.get(name);
     return share?.health === 'Healthy' && share.uid === record.uid && share.available >= (wanted.get(name) ?? 0);
   });
   const isKept = ({ at, isKept: wasKept }: Failure): boolean => {
@@ -77,17 +77,17 @@ export function afterwards(failures: Failures, wanted: Shares, { record, told, n
 }
 
 /** With `Directly` nothing begins elsewhere before the old copy is gone. */
-export function mustWait(failures: Failures, { record, told }: FailoverInput): boolean {
+export function mustWait(failures: Failures, { record, reported }: FailoverInput): boolean {
   const mode = rulesOf(record)?.purgeMode;
   if (mode !== 'Directly' && mode !== 'Immediately') return false;
-  return Object.keys(failures).some((name) => told.has(name));
+  return Object.keys(failures).some((name) => reported.has(name));
 }
 
 /** Labels for the copies that take over, with values from the status of the old one. */
-export function preservedLabels(failures: Failures, { record, told }: FailoverInput): Record<string, string> {
+export function preservedLabels(failures: Failures, { record, reported }: FailoverInput): Record<string, string> {
   const rules = rulesOf(record)?.statePreservation?.rules ?? [];
   const [name] = Object.keys(failures);
-  const status = name === undefined ? undefined : told.get(name)?.status;
+  const status = name === undefined ? undefined : reported.get(name)?.status;
   const values = rules.map(({ aliasLabelName, jsonPath }) => [aliasLabelName, valueAt(status, jsonPath)] as const);
   return Object.fromEntries(values.filter((entry): entry is [string, string] => entry[1] !== undefined));
 }

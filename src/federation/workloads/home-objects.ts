@@ -1,4 +1,4 @@
-/** The part of a home cluster: it tells the others of its objects, and gives these the changes that were made to copies. */
+/** The part of a home cluster: it publishes its objects, and gives these the changes that were made to copies. */
 import { isApiError } from '#src/api/api-error.ts';
 import { decidingPolicy, EDITABLE, isSuspendedIn } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -9,14 +9,14 @@ import { inSlices } from '#src/base/slices.ts';
 import { type ClusterName, OBJECTS } from '#src/federation/shared-records.ts';
 import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
 import { type Audience, audienceOf } from './audience.ts';
+import type { LocalWriter } from './default-access.ts';
 import { changeAtHome, patchOf, takingOf, type Untaken } from './edit-log.ts';
 import { CLUSTER_TYPE } from './local-objects.ts';
 import { performStep, writeEdit } from './local-writes.ts';
-import type { LocalWriter } from './openings.ts';
 import { mayRunAlone } from './placements.ts';
 import { type Behind, planPublication, type Publication } from './publication.ts';
 import { keyOfObject, type ObjectKey, type ObjectRecord, typeOf } from './records.ts';
-import { type Desk, type Shared, slicesOf } from './round.ts';
+import { type RoundContext, type Shared, slicesOf } from './round.ts';
 import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
@@ -26,26 +26,26 @@ export const PLACEMENT_WAIT_MS = 15_000;
 /** 400, 403 and 422: the same change is refused again. */
 const REFUSALS = new Set([400, 403, 422]);
 
-export class Publishing {
-  readonly #desk: Desk;
+export class Publisher {
+  readonly #context: RoundContext;
   /** Objects that another cluster spreads already, so that this is said once. */
   #taken: ReadonlyMap<ObjectKey, ClusterName> = new Map();
   /** Since when objects wait for their placement, by their uid: monotonic ms; and whether it was said that this is too long. */
-  #waiting = new Map<string, { sinceMs: number; isTold: boolean }>();
+  #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
   #selected: Publication['selected'] = new Map();
   /** Of the Secrets among them. */
   #readers: ReadonlyMap<ObjectKey, readonly string[]> = new Map();
 
   /** Former copies that are not spread, as text. */
-  #former = { keys: '', sinceMs: 0, isTold: false };
+  #former = { keys: '', sinceMs: 0, isReported: false };
 
-  constructor(desk: Desk) {
-    this.#desk = desk;
-    desk.federation.onAsk(CONFIRM_PATH, async (from, asked) => await Promise.resolve(this.#confirm(from, asked)));
+  constructor(context: RoundContext) {
+    this.#context = context;
+    context.federation.onAsk(CONFIRM_PATH, async (from, asked) => await Promise.resolve(this.#confirm(from, asked)));
   }
 
   #confirm(from: ClusterName, asked: unknown): { isMine: boolean; signs: boolean } {
-    const { signs, known } = this.#desk.envelope;
+    const { signs, known } = this.#context.envelope;
     if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
     const key = object === undefined ? '' : keyOfObject(object);
@@ -62,26 +62,26 @@ export class Publishing {
   /** Returns the objects that run nothing until they are placed. */
   async publish(shared: Shared, writer: LocalWriter, writes: SharedWrites): Promise<Set<ObjectKey>> {
     const { records, unproven, placements, members } = shared;
-    const { local, federation, troubles } = this.#desk;
+    const { local, federation, errors } = this.#context;
     const { self } = federation;
     const objects = local.objects();
     const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records, unproven };
     const names = new Set(members.map(({ name }) => name));
-    const plan = await inSlices(planPublication({ ...input, members: names }), slicesOf(this.#desk));
+    const plan = await inSlices(planPublication({ ...input, members: names }), slicesOf(this.#context));
     this.#selected = plan.selected;
     await this.#putRecords({ plan, shared }, writer, writes);
     for (const key of plan.remove) writes.remove(OBJECTS + key);
-    this.#tellTaken(plan, objects);
-    this.#tellFormer(plan.former);
+    this.#warnTaken(plan, objects);
+    this.#warnFormer(plan.former);
     const awaiting = new Set([...plan.selected.keys(), ...plan.held].filter((key) => !placements.has(key)));
     const own = members.find(({ name }) => name === self);
-    const waiting = new Map<string, { sinceMs: number; isTold: boolean }>();
+    const waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
     for (const key of awaiting) {
       const object = objects.get(key);
       if (object?.metadata?.annotations?.[HERE_ANNOTATION] === undefined) continue;
       const uid = object.metadata.uid ?? '';
-      const nowMs = this.#desk.options.clock.monotonicMs();
-      const wait = this.#waiting.get(uid) ?? { sinceMs: nowMs, isTold: false };
+      const nowMs = this.#context.options.clock.monotonicMs();
+      const wait = this.#waiting.get(uid) ?? { sinceMs: nowMs, isReported: false };
       waiting.set(uid, wait);
       if (nowMs - wait.sinceMs <= PLACEMENT_WAIT_MS) continue;
       const record = plan.selected.get(key);
@@ -90,9 +90,9 @@ export class Publishing {
         own !== undefined &&
         !isSuspendedIn(record.policy?.spec ?? {}, self) &&
         mayRunAlone(record, own);
-      if (!wait.isTold) this.#tellLate(object, record, isAllowed);
-      wait.isTold = true;
-      if (isAllowed) await troubles.apart('placement', key, () => this.#begin(writer, key, object));
+      if (!wait.isReported) this.#warnLate(object, record, isAllowed);
+      wait.isReported = true;
+      if (isAllowed) await errors.apart('placement', key, () => this.#begin(writer, key, object));
     }
     this.#waiting = waiting;
     return awaiting;
@@ -103,8 +103,8 @@ export class Publishing {
     writer: LocalWriter,
     writes: SharedWrites,
   ): Promise<void> {
-    const { envelope, federation, troubles } = this.#desk;
-    const slices = slicesOf(this.#desk);
+    const { envelope, federation, errors } = this.#context;
+    const slices = slicesOf(this.#context);
     const hasWitness = federation.members().some(({ isWitness }) => isWitness);
     const readers = new Map<ObjectKey, readonly string[]>();
     /** The audience of an earlier release. */
@@ -116,25 +116,30 @@ export class Publishing {
       const audience: Audience = audienceOf({
         ...{ record, records: plan.selected, members: shared.members, hasWitness, known: envelope.known },
         ...{ placement: shared.placements.get(key), before: origin && (origin.audience ?? everybody) },
-        hasCopy: (cluster) => shared.told.get(cluster)?.get(key)?.applied === true,
+        hasCopy: (cluster) => shared.reported.get(cluster)?.get(key)?.applied === true,
       });
       if (audience.keys !== undefined) readers.set(key, audience.keys.readers);
       const behind = plan.behind.get(key);
       const isStale = origin === undefined || origin.rejected.length > 0 || !deepEqual(origin.audience, audience);
       if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
-      await troubles.apart('record', key, async () => {
+      await errors.apart('record', key, async () => {
         const next = behind === undefined ? record : await this.#takeOver(writer, behind);
         // Somebody has just changed the object. The next round sees it.
-        if (next === undefined) return this.#desk.again();
+        if (next === undefined) return this.#context.again();
         writes.put(OBJECTS + key, await envelope.close(key, next, audience));
-        for (const why of origin?.rejected ?? []) this.#tellRefused(this.#desk.local.objects().get(key), why);
+        for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
       });
     }
     this.#readers = readers;
   }
 
-  #tellRefused(object: KubeObject | undefined, why: string): void {
-    this.#desk.note(object, 'Warning', 'ChangeRefused', `a change that was made in another cluster is undone: ${why}`);
+  #warnRefused(object: KubeObject | undefined, why: string): void {
+    this.#context.note(
+      object,
+      'Warning',
+      'ChangeRefused',
+      `a change that was made in another cluster is undone: ${why}`,
+    );
   }
 
   /**
@@ -150,7 +155,7 @@ export class Publishing {
       object = taken.object;
       if (taken.refusal === undefined) continue;
       refused.push(patchOf(edit.edit));
-      this.#tellRefused(object, taken.refusal);
+      this.#warnRefused(object, taken.refusal);
     }
     const generation = object.metadata?.generation ?? 0;
     return { ...one.without, object: asSent(object), generation, ...(refused.length > 0 && { refused }) };
@@ -161,7 +166,7 @@ export class Publishing {
     object: KubeObject,
     edit: Untaken,
   ): Promise<{ object: KubeObject; refusal?: string } | 'conflict'> {
-    const { local, acceptance } = this.#desk;
+    const { local, acceptance } = this.#context;
     const resource = local.resourceOf(typeOf(object));
     const change = takingOf(edit, object);
     if (resource === undefined) return 'conflict';
@@ -181,38 +186,38 @@ export class Publishing {
     }
   }
 
-  #tellTaken({ taken }: Publication, objects: Map<ObjectKey, KubeObject>): void {
-    const told = this.#taken;
+  #warnTaken({ taken }: Publication, objects: Map<ObjectKey, KubeObject>): void {
+    const reported = this.#taken;
     this.#taken = taken;
     for (const [key, home] of taken) {
-      if (told.get(key) === home) continue;
+      if (reported.get(key) === home) continue;
       const message = `cluster ${home} of the federation spreads an object of this name already; this one stays here alone`;
-      this.#desk.note(objects.get(key), 'Warning', 'AlreadySpread', message);
+      this.#context.note(objects.get(key), 'Warning', 'AlreadySpread', message);
     }
   }
 
-  /** In one Event, after their home had the time to tell of them. */
-  #tellFormer(former: Publication['former']): void {
-    const { options, local, federation } = this.#desk;
+  /** In one Event, after their home had the time to report about them. */
+  #warnFormer(former: Publication['former']): void {
+    const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');
     const nowMs = options.clock.monotonicMs();
-    if (keys !== this.#former.keys) this.#former = { keys, sinceMs: nowMs, isTold: false };
-    if (keys === '' || this.#former.isTold || nowMs - this.#former.sinceMs <= PLACEMENT_WAIT_MS) return;
-    this.#former.isTold = true;
+    if (keys !== this.#former.keys) this.#former = { keys, sinceMs: nowMs, isReported: false };
+    if (keys === '' || this.#former.isReported || nowMs - this.#former.sinceMs <= PLACEMENT_WAIT_MS) return;
+    this.#former.isReported = true;
     const homes = [...new Set(former.values())].join(', ');
     const message = `copies from before that are not spread, since their home (${homes}) has them no more: ${keys}; delete them, or take away their annotation ${FORMER_HOME_ANNOTATION} to keep them as objects of this cluster`;
     const self = local.of(CLUSTER_TYPE).find(({ metadata }) => metadata?.name === federation.self);
-    this.#desk.note(self, 'Warning', 'FormerCopies', message);
+    this.#context.note(self, 'Warning', 'FormerCopies', message);
   }
 
-  #tellLate(object: KubeObject, record: ObjectRecord | undefined, isAllowed: boolean): void {
+  #warnLate(object: KubeObject, record: ObjectRecord | undefined, isAllowed: boolean): void {
     const then = isAllowed ? 'it begins in this cluster alone' : 'its policy does not let it run in this cluster alone';
     const why = record === undefined ? this.#missingOverrides(object) : `${this.#whyNotPlaced()}; ${then}`;
-    this.#desk.note(object, 'Warning', 'NotPlaced', why);
+    this.#context.note(object, 'Warning', 'NotPlaced', why);
   }
 
   #whyNotPlaced(): string {
-    const { federation } = this.#desk;
+    const { federation } = this.#context;
     const ageMs = federation.reader.ageMs();
     if (ageMs === undefined || ageMs > PLACEMENT_WAIT_MS) return 'no majority of the clusters has placed it';
     const leader = federation.members().find(({ isLeader }) => isLeader);
@@ -221,7 +226,7 @@ export class Publishing {
   }
 
   #missingOverrides(object: KubeObject): string {
-    const { local } = this.#desk;
+    const { local } = this.#context;
     const policy = decidingPolicy(object, local.policies());
     const present = new Set(local.overrides().map(({ metadata }) => `${metadata?.namespace}/${metadata?.name}`));
     const missing = (policy?.spec.dependentOverrides ?? []).filter(
@@ -231,7 +236,7 @@ export class Publishing {
   }
 
   async #begin(writer: LocalWriter, key: ObjectKey, object: KubeObject): Promise<void> {
-    const resource = this.#desk.local.resourceOf(typeOf(object));
+    const resource = this.#context.local.resourceOf(typeOf(object));
     if (resource !== undefined) await performStep(writer, resource, { type: 'mark', key, object, here: undefined });
   }
 }

@@ -2,46 +2,46 @@
 import { asHere, isSuspendedIn } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
+import type { LocalWriter } from './default-access.ts';
 import { performStep, writeBinding, writeStatus } from './local-writes.ts';
-import type { LocalWriter } from './openings.ts';
 import { type ObjectKey, type ObjectRecord, type PlacementRecord, type ShareRecord, typeOf } from './records.ts';
 import { replicasOf } from './replicas.ts';
-import { type Desk, type Shared, slicesOf, toldOf } from './round.ts';
+import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
 import { summedStatus } from './status-summary.ts';
 
-export class Showing {
-  readonly #desk: Desk;
+export class HomeStatus {
+  readonly #context: RoundContext;
   /** What was last written to a binding, so that it is written only when it changes. */
   readonly #bindings = new Map<ObjectKey, string>();
   /** From what all of it was written: nothing is compared again while that is the same. */
   readonly #done = new Map<ObjectKey, readonly unknown[]>();
 
-  /** The warnings of other clusters that were told. */
+  /** The warnings of other clusters that were reported. */
   readonly #warned = new Map<ObjectKey, ReadonlySet<string>>();
 
-  constructor(desk: Desk) {
-    this.#desk = desk;
+  constructor(context: RoundContext) {
+    this.#context = context;
   }
 
   async show(shared: Shared, writer: LocalWriter): Promise<void> {
-    const { federation, local, troubles } = this.#desk;
-    const slices = slicesOf(this.#desk);
+    const { federation, local, errors } = this.#context;
+    const slices = slicesOf(this.#context);
     const objects = local.objects();
     for (const [key, record] of shared.current) {
       if (slices.isOver(1)) await slices.next();
       const placement = shared.placements.get(key);
       const object = objects.get(key);
       if (record.home !== federation.self || placement === undefined || object === undefined) continue;
-      if (placement.shares[federation.self] === undefined && isOver(object, this.#desk.options.clock.wallMs())) {
-        await troubles.apart('end', key, () => this.#remove(writer, key, object));
+      if (placement.shares[federation.self] === undefined && isOver(object, this.#context.options.clock.wallMs())) {
+        await errors.apart('end', key, () => this.#remove(writer, key, object));
         continue;
       }
-      const told = toldOf(shared, key);
-      const inputs = [object, record, placement, ...told.values()];
+      const reported = reportedSharesOf(shared, key);
+      const inputs = [object, record, placement, ...reported.values()];
       const done = this.#done.get(key);
       if (done?.length === inputs.length && done.every((one, i) => one === inputs[i])) continue;
-      await troubles.apart('status', key, async () => {
-        await this.#showOne(writer, key, object, { record, placement, told });
+      await errors.apart('status', key, async () => {
+        await this.#showOne(writer, key, object, { record, placement, reported });
         this.#done.set(key, inputs);
       });
     }
@@ -51,20 +51,20 @@ export class Showing {
   }
 
   async #remove(writer: LocalWriter, key: ObjectKey, object: KubeObject): Promise<void> {
-    const resource = this.#desk.local.resourceOf(typeOf(object));
+    const resource = this.#context.local.resourceOf(typeOf(object));
     if (resource !== undefined) await performStep(writer, resource, { type: 'delete', key, copy: object });
   }
 
   /** Warnings of other clusters become Events of the object at home, once for each text. */
-  #tellWarnings(key: ObjectKey, object: KubeObject, { told }: SpreadObject): void {
+  #recordWarnings(key: ObjectKey, object: KubeObject, { reported }: SpreadObject): void {
     const before = this.#warned.get(key) ?? new Set<string>();
     const now = new Set<string>();
-    for (const [cluster, { warnings = [], applied, message: why }] of told) {
+    for (const [cluster, { warnings = [], applied, message: why }] of reported) {
       const refusals = applied || why === undefined ? [] : [{ reason: 'NotApplied', message: why }];
       for (const { reason, message } of [...refusals, ...warnings]) {
         const text = `cluster ${cluster}: ${message}`;
         now.add(text);
-        if (!before.has(text)) this.#desk.note(object, 'Warning', reason, text);
+        if (!before.has(text)) this.#context.note(object, 'Warning', reason, text);
       }
     }
     if (now.size > 0) this.#warned.set(key, now);
@@ -77,8 +77,8 @@ export class Showing {
     object: KubeObject & { status?: unknown },
     spread: SpreadObject,
   ): Promise<void> {
-    this.#tellWarnings(key, object, spread);
-    const resource = this.#desk.local.resourceOf(typeOf(object));
+    this.#recordWarnings(key, object, spread);
+    const resource = this.#context.local.resourceOf(typeOf(object));
     const status = statusAtHome(spread) ?? (asHere(object).status as object | undefined);
     if (resource !== undefined && status !== undefined && !deepEqual(status, object.status ?? {})) {
       await writeStatus(writer, resource, object, status);
@@ -90,8 +90,8 @@ export class Showing {
     this.#bindings.set(key, text);
     const { reason, message = '', shares } = spread.placement;
     if (reason === 'Success') {
-      this.#desk.note(object, 'Normal', 'Spread', `runs in ${Object.keys(shares).join(', ') || 'no cluster'}`);
-    } else this.#desk.note(object, 'Warning', reason, message);
+      this.#context.note(object, 'Normal', 'Spread', `runs in ${Object.keys(shares).join(', ') || 'no cluster'}`);
+    } else this.#context.note(object, 'Warning', reason, message);
   }
 }
 
@@ -111,7 +111,7 @@ function isOver({ kind, spec, status }: Finished, nowMs: number): boolean {
 export interface SpreadObject {
   record: ObjectRecord;
   placement: PlacementRecord;
-  told: Map<ClusterName, ShareRecord>;
+  reported: Map<ClusterName, ShareRecord>;
 }
 
 /** Kinds whose controllers leave the status of an object at home to the federation. The status of others speaks of the one cluster. */
@@ -119,10 +119,10 @@ const SUMMED = new Set(['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 
 export const hasSummedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
 
 /** The status of the object itself; undefined when that is not the business of the federation. */
-export function statusAtHome({ record, told, placement }: SpreadObject): Record<string, unknown> | undefined {
+export function statusAtHome({ record, reported, placement }: SpreadObject): Record<string, unknown> | undefined {
   if (!hasSummedStatus(record.object)) return undefined;
   const copies = Object.keys(placement.shares).map((cluster) => {
-    const share = told.get(cluster);
+    const share = reported.get(cluster);
     return {
       cluster,
       status: share?.status ?? {},
@@ -132,7 +132,7 @@ export function statusAtHome({ record, told, placement }: SpreadObject): Record<
   return summedStatus(record.object.kind ?? '', copies, record.generation);
 }
 
-export function bindingOf({ record, placement, told }: SpreadObject): KubeObject {
+export function bindingOf({ record, placement, reported }: SpreadObject): KubeObject {
   const { apiVersion = '', kind = '', metadata = {} } = record.object;
   const { name = '', namespace } = metadata;
   const inNamespace = namespace === undefined ? {} : { namespace };
@@ -144,9 +144,9 @@ export function bindingOf({ record, placement, told }: SpreadObject): KubeObject
   const isApplied =
     clusters.length > 0 &&
     placement.refused === undefined &&
-    clusters.every((one) => told.get(one.name)?.applied === true);
+    clusters.every((one) => reported.get(one.name)?.applied === true);
   const asked = [...new Set([...Object.keys(placement.shares), ...(placement.refused ?? [])])];
-  const refusal = asked.map((name) => told.get(name)).find((share) => share?.applied === false)?.message;
+  const refusal = asked.map((name) => reported.get(name)).find((share) => share?.applied === false)?.message;
   const condition = (type: string, isTrue: boolean, reason: string, message = ''): object => ({
     ...{ type, reason, message, status: isTrue ? 'True' : 'False' },
     lastTransitionTime: placement.plannedAt,
@@ -168,7 +168,7 @@ export function bindingOf({ record, placement, told }: SpreadObject): KubeObject
         condition('FullyApplied', isApplied, isApplied ? 'FullyAppliedSuccess' : 'FullyAppliedFailed', refusal),
       ],
       aggregatedStatus: asked.map((name) =>
-        aggregated(name, told.get(name), isSuspendedIn(record.policy?.spec ?? {}, name)),
+        aggregated(name, reported.get(name), isSuspendedIn(record.policy?.spec ?? {}, name)),
       ),
       schedulerObservedGeneration: 1,
       ...(placement.affinityName === undefined ? {} : { schedulerObservingAffinityName: placement.affinityName }),
@@ -177,7 +177,7 @@ export function bindingOf({ record, placement, told }: SpreadObject): KubeObject
   return binding;
 }
 
-/** Where it has failed, as Karmada tells it. */
+/** Where it has failed, in Karmada's format. */
 function evictions({ failed }: PlacementRecord): object {
   if (failed === undefined) return {};
   const gracefulEvictionTasks = Object.entries(failed).map(

@@ -5,7 +5,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
 import { isHere } from './copies.ts';
-import type { LocalWriter } from './openings.ts';
+import type { LocalWriter } from './default-access.ts';
 import type { ObjectKey, PlacementRecord, StoredRecord } from './records.ts';
 import { bytesOf, objectOfKeyId, type SealedSecrets, type SecretKey } from './sealed-secrets.ts';
 import type { EarlierKeys } from './secret-keys.ts';

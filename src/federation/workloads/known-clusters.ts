@@ -14,7 +14,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import type { Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { CONFIRM_PATH } from './acceptance.ts';
-import type { LocalWriter } from './openings.ts';
+import type { LocalWriter } from './default-access.ts';
 import type { Signatures } from './signatures.ts';
 
 export const KNOWN_CLUSTERS = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
@@ -89,7 +89,7 @@ export class KnownClusters {
     this.#entries = { ...this.#entries, ...(data['federation'] === federation && data), federation };
   }
 
-  /** Tells the others that this cluster signs all that it writes. */
+  /** Announces that this cluster signs all that it writes. */
   async announce(view: StoreView, writes: { put(key: string, record: object): void }): Promise<void> {
     const { self } = this.#federation;
     const author = this.#signatures.authorOf(self);

@@ -1,4 +1,4 @@
-/** Carries out the steps of a plan in this cluster, fenced by the term of its leader. */
+/** Executes the steps of a plan in this cluster, fenced by the term of its leader. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -12,8 +12,8 @@ import {
 } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import { KEEP_ANNOTATION } from './copies.ts';
+import { hasOwnObjects, type LocalWriter, openNamespace } from './default-access.ts';
 import { ADDED_ANNOTATION, editOf, excessOf, FORM_ANNOTATION, type Step } from './edits.ts';
-import { hasOwnObjects, type LocalWriter, openNamespace } from './openings.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
 /** Returns the written copy. Throws what the API says. An object that is gone already is no failure. */

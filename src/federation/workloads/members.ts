@@ -8,7 +8,7 @@ import { NOT_READY, UNREACHABLE } from '../placement/taints.ts';
 /** A cluster that is silent for so long gets nothing new. */
 export const SILENT_MS = 15_000;
 
-/** A cluster tells by it who runs its machines: `spec.provider` of the Cluster. */
+/** The label that says who runs its machines: `spec.provider` of the Cluster. */
 export const PROVIDER_LABEL = 'provider';
 
 export interface Hearing {

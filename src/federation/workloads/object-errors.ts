@@ -1,4 +1,4 @@
-/** What goes wrong with single objects in the rounds of a leader: it does not hold up the others, is tried again, and is logged once. */
+/** Errors of single objects in a leader's rounds: an error does not hold up other objects, is retried, and is logged once. */
 import { isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/clock.ts';
@@ -12,8 +12,8 @@ const OBJECT_WAITS: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** What goes wrong with single objects in the rounds of a leader: it does not hold up the others, is tried again, and is logged once. */
-export class Troubles {
+/** Errors of single objects in a leader's rounds: an error does not hold up other objects, is retried, and is logged once. */
+export class ObjectErrors {
   readonly #log: Log;
   readonly #isLeading: () => boolean;
   #before: ReadonlyMap<string, string> = new Map();

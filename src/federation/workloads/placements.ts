@@ -24,22 +24,22 @@ import {
   type ShareRecord,
 } from './records.ts';
 import { isDivided, keptReplicas, replicasOf, requestOf } from './replicas.ts';
-import { type Desk, type Shared, slicesOf, toldOf } from './round.ts';
+import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
 /** The part of the cluster that leads the federation: it decides where objects run, fenced by its term. */
-export class Placing {
-  readonly #desk: Desk;
+export class Planner {
+  readonly #context: RoundContext;
   readonly #planned = new Remembered<PlacementRecord | undefined>();
 
-  constructor(desk: Desk) {
-    this.#desk = desk;
+  constructor(context: RoundContext) {
+    this.#context = context;
   }
 
   async place(shared: Shared, term: number, writes: SharedWrites): Promise<void> {
     const { current: records, unproven, placements, members } = shared;
     const fence = { type: 'entryTerm', term } as const;
-    const slices = slicesOf(this.#desk);
+    const slices = slicesOf(this.#context);
     const names = new Set(members.map(({ name }) => name));
     // What others need goes where these have just been placed.
     const ordered = [...records].toSorted(([, a], [, b]) => (a.neededBy?.length ?? 0) - (b.neededBy?.length ?? 0));
@@ -52,7 +52,7 @@ export class Placing {
         if (placements.has(key)) writes.remove(PLACEMENTS + key, fence);
         continue;
       }
-      await this.#desk.troubles.apart('placement', key, () => {
+      await this.#context.errors.apart('placement', key, () => {
         const next = this.#plan(key, record, { ...shared, placements: now });
         if (next === undefined) return;
         now.set(key, next);
@@ -68,19 +68,19 @@ export class Placing {
   #plan(key: ObjectKey, record: ObjectRecord, shared: Shared): PlacementRecord | undefined {
     const { placements, members } = shared;
     const previous = placements.get(key);
-    const told = toldOf(shared, key);
+    const reported = reportedSharesOf(shared, key);
     const users = (record.neededBy ?? []).map((by) => placements.get(by));
-    const inputs = [record, previous, members, ...users, ...told.values()];
-    const nowMs = this.#desk.options.clock.wallMs();
+    const inputs = [record, previous, members, ...users, ...reported.values()];
+    const nowMs = this.#context.options.clock.wallMs();
     const next = this.#planned.of(key, inputs, () => {
       const needed = new Set(users.flatMap((placement) => Object.keys(placement?.shares ?? {})));
-      return planPlacement({ record, members, previous, needed, told, nowMs });
+      return planPlacement({ record, members, previous, needed, reported, nowMs });
     });
     // Time alone moves what must leave a cluster.
     const isPending =
       members.some(({ taints }) => taints.some(({ effect }) => effect === 'NoExecute')) ||
       (record.policy?.spec.failover?.application !== undefined &&
-        (previous?.failed !== undefined || [...told.values()].some(({ health }) => health === 'Unhealthy')));
+        (previous?.failed !== undefined || [...reported.values()].some(({ health }) => health === 'Unhealthy')));
     if (next !== undefined || isPending) this.#planned.forget(key);
     return next;
   }
@@ -95,8 +95,8 @@ export interface PlanInput {
   previous: PlacementRecord | undefined;
   /** Clusters where other objects need it. */
   needed?: ReadonlySet<ClusterName>;
-  /** What each cluster tells of its share. */
-  told: Map<ClusterName, ShareRecord>;
+  /** What each cluster reports about its share. */
+  reported: Map<ClusterName, ShareRecord>;
   nowMs: number;
 }
 
@@ -127,8 +127,8 @@ export function planPlacement(input: PlanInput): PlacementRecord | undefined {
 }
 
 /** Clusters that do not accept it. What is not divided is missing there alone, and nobody can make up for it. */
-const refusing = ({ record, told }: PlanInput): ClusterName[] =>
-  [...told]
+const refusing = ({ record, reported }: PlanInput): ClusterName[] =>
+  [...reported]
     .flatMap(([name, { uid, isRefused }]) =>
       isRefused === true && uid === record.uid && isDivided(record) ? [name] : [],
     )
@@ -172,7 +172,7 @@ function begun({ placed, failed, preserved }: Moved, input: PlanInput): Moved {
 
 /** Whether the policy of an object lets it run in this cluster while nobody can say where it is to run. */
 export function mayRunAlone(record: ObjectRecord, self: Member): boolean {
-  const input = { record, members: [self], previous: undefined, told: new Map(), nowMs: 0 };
+  const input = { record, members: [self], previous: undefined, reported: new Map(), nowMs: 0 };
   return placedBy(input, new Set()).reason !== 'NoClusterFit';
 }
 
@@ -222,7 +222,7 @@ function leftClusters(members: Member[], spec: PropagationSpec | undefined, nowM
 
 /**
  * Where it stands, as the planner should see it. A cluster that was lost and is heard again has still what it had, so that its replicas
- * return to it and those that stood in for them go.
+ * return to it and their replacements go.
  */
 function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): Shares {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
@@ -240,13 +240,13 @@ const sharesOf = (shares: Shares): Record<ClusterName, Share> =>
  */
 function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName>): Shares {
   const { record } = input;
-  const { told } = input;
+  const { reported } = input;
   const previous = input.previous ?? atHome(record);
   const total = replicasOf(record.object);
   if (total === undefined || previous?.uid !== record.uid) return new Map(wanted);
-  // Its home tells of its share only after it has one.
+  // Its home reports about its share only after it has one.
   const began = (name: ClusterName): number => (name === record.home ? (record.began ?? 0) : 0);
-  const answering = (name: ClusterName): number => told.get(name)?.available ?? began(name);
+  const answering = (name: ClusterName): number => reported.get(name)?.available ?? began(name);
   if (!isDivided(record)) {
     const isReady = [...wanted].every(([name, replicas]) => answering(name) >= replicas);
     const left = Object.entries(previous.shares).filter(

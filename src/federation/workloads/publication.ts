@@ -1,4 +1,4 @@
-/** What the home cluster of an object tells the others: the objects that its policies select. Pure. */
+/** What the home cluster of an object publishes: the objects that its policies select. Pure. */
 import { decidingPolicy, mayTravel, selects } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
@@ -116,12 +116,12 @@ function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean 
   return same;
 }
 
-type Told = ObjectRecord | 'held' | undefined;
+type Publishable = ObjectRecord | 'held' | undefined;
 
-const made = new WeakMap<KubeObject, { from: unknown[]; record: Told }>();
+const made = new WeakMap<KubeObject, { from: unknown[]; record: Publishable }>();
 
 /** It is worked out once for each version of the object, of the policies and overrides, and of what the others know. */
-function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Told {
+function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   const from = [input.self, input.policies, input.overrides, known];
   const before = made.get(object);
   if (before?.from.every((one, i) => one === from[i]) === true) return before.record;
@@ -131,7 +131,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
 }
 
 /** Undefined: no policy has ever selected it. When its policy goes, the object stays where it is. */
-function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Told {
+function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   // The record of an earlier object of this name does not spread a new one.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
   const found = decidingPolicy(object, input.policies, own?.policy?.uid);

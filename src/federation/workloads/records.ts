@@ -1,5 +1,5 @@
 /**
- * What clusters tell each other about the objects that run in several of them.
+ * The records that clusters exchange about the objects that run in several of them.
  *
  *   objects/KEY          the object as it was written, by its home cluster, with the policy that decides about it
  *   placements/KEY       where it runs, and how much of it, by the cluster that leads the federation

@@ -1,4 +1,4 @@
-/** What the parts of a round share: how they read the records of the federation, once for each round, and how they speak to people. */
+/** The context of one reconciliation round: the federation's records, read once per round, and the recorder of Events. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Slices } from '#src/base/slices.ts';
@@ -15,6 +15,7 @@ import { inForce } from './edit-log.ts';
 import type { Envelope, Opened } from './envelope.ts';
 import type { LocalObjects } from './local-objects.ts';
 import { type Hearing, plannedMembers } from './members.ts';
+import type { ObjectErrors } from './object-errors.ts';
 import {
   type ObjectKey,
   type ObjectRecord,
@@ -25,7 +26,6 @@ import {
   shareRecords,
   Steady,
 } from './records.ts';
-import type { Troubles } from './troubles.ts';
 
 /** Objects that are looked at in one turn of the event loop, at most. */
 const TURN_OBJECTS_MAX = 500;
@@ -41,11 +41,11 @@ export interface WorkloadsOptions extends CacheSetup {
   graceMs: () => number;
 }
 
-export interface Desk {
+export interface RoundContext {
   options: WorkloadsOptions;
   federation: Federation;
   local: LocalObjects;
-  troubles: Troubles;
+  errors: ObjectErrors;
   envelope: Envelope;
   acceptance: Acceptance;
   /** An Event of the object. */
@@ -54,7 +54,7 @@ export interface Desk {
   again: () => void;
 }
 
-export const slicesOf = ({ options }: Desk): Slices => new Slices(options.clock, TURN_OBJECTS_MAX);
+export const slicesOf = ({ options }: RoundContext): Slices => new Slices(options.clock, TURN_OBJECTS_MAX);
 
 export interface Shared extends Opened {
   view: StoreView;
@@ -62,40 +62,40 @@ export interface Shared extends Opened {
   current: Map<ObjectKey, ObjectRecord>;
   placements: Map<ObjectKey, PlacementRecord>;
   members: Member[];
-  /** What each cluster tells of its shares. */
-  told: Map<ClusterName, Map<ObjectKey, ShareRecord>>;
+  /** What each cluster reports about its shares. */
+  reported: Map<ClusterName, Map<ObjectKey, ShareRecord>>;
 }
 
 export class SharedReader {
-  readonly #desk: Desk;
+  readonly #context: RoundContext;
   readonly #members = new Steady<Member[]>(deepEqual);
   readonly #current = new WeakMap<ObjectRecord, ObjectRecord>();
 
-  constructor(desk: Desk) {
-    this.#desk = desk;
+  constructor(context: RoundContext) {
+    this.#context = context;
   }
 
   async read(view: StoreView, hearing: Hearing): Promise<Shared> {
-    const slices = slicesOf(this.#desk);
-    const { envelope } = this.#desk;
+    const slices = slicesOf(this.#context);
+    const { envelope } = this.#context;
     const stored = objectRecords(view);
     const placements = placementRecords(view);
     const members = this.#members.of(plannedMembers(this.#clusters(view), hearing, sharedTaints(view)));
-    const told: Shared['told'] = new Map();
+    const reported: Shared['reported'] = new Map();
     for (const { name } of members) {
       const shares = shareRecords(view, name);
-      told.set(name, shares);
+      reported.set(name, shares);
       if (slices.isOver(shares.size)) await slices.next();
     }
     const { records, unproven } = await envelope.open({ records: stored, placements, members }, slices);
     const current = new Map([...records].map(([key, record]) => [key, this.#inForce(record)]));
-    return { view, records, unproven, current, placements, members, told };
+    return { view, records, unproven, current, placements, members, reported };
   }
 
   /** With the labels that people have given them. */
   #clusters(view: StoreView): ClusterView[] {
     const changes = labelChanges(view);
-    return this.#desk.federation
+    return this.#context.federation
       .members()
       .map((one) => ({ ...one, labels: labelled(one.labels, changes.get(one.name)) }));
   }
@@ -108,9 +108,9 @@ export class SharedReader {
   }
 }
 
-export function toldOf({ told }: Shared, key: ObjectKey): Map<ClusterName, ShareRecord> {
+export function reportedSharesOf({ reported }: Shared, key: ObjectKey): Map<ClusterName, ShareRecord> {
   const found = new Map<ClusterName, ShareRecord>();
-  for (const [cluster, shares] of told) {
+  for (const [cluster, shares] of reported) {
     const share = shares.get(key);
     if (share !== undefined) found.set(cluster, share);
   }

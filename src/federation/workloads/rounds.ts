@@ -17,25 +17,25 @@ import { OBJECTS, SHARES } from '#src/federation/shared-records.ts';
 import type { Member } from '../placement/member.ts';
 import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
 import { admits } from './audience.ts';
-import { type Carried, planCarrying, refusedShare, type Result } from './carried-out.ts';
 import { labelChanges, LABELS, labelsOf, type ShownLabels } from './cluster-labels.ts';
-import { giveKinds, nameCluster, showClusters } from './cluster-objects.ts';
+import { installKinds, nameCluster, showClusters } from './cluster-objects.ts';
 import { sharedTaints, type ShownTaints, TAINTS, taintsOf } from './cluster-taints.ts';
 import { copyFor, isHere } from './copies.ts';
+import { type CopyPlan, planCopies, refusedShare, type Result } from './copy-plan.ts';
+import { beginNamespaces, CLUSTER_ROLE_BINDINGS, type LocalWriter, openAtFirst, ROLES } from './default-access.ts';
 import { unreported } from './edit-log.ts';
 import { editOf, type Step, withAdded } from './edits.ts';
 import { Envelope } from './envelope.ts';
-import { Publishing } from './home-objects.ts';
-import { Showing } from './home-status.ts';
+import { Publisher } from './home-objects.ts';
+import { HomeStatus } from './home-status.ts';
 import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES } from './local-objects.ts';
 import { makeExact, performStep } from './local-writes.ts';
-import { beginNamespaces, CLUSTER_ROLE_BINDINGS, type LocalWriter, openAtFirst, ROLES } from './openings.ts';
+import { ObjectErrors } from './object-errors.ts';
 import { Pace } from './pace.ts';
-import { Placing } from './placements.ts';
+import { Planner } from './placements.ts';
 import { type ObjectKey, type ObjectRecord, Remembered, type ShareRecord, type TypeName, typeOf } from './records.ts';
-import { type Desk, type Shared, SharedReader, slicesOf, type WorkloadsOptions } from './round.ts';
+import { type RoundContext, type Shared, SharedReader, slicesOf, type WorkloadsOptions } from './round.ts';
 import { SharedWrites } from './shared-writes.ts';
-import { Troubles } from './troubles.ts';
 import { Warnings } from './warnings.ts';
 
 /** Kinds that travel along with a workload. */
@@ -61,33 +61,33 @@ export class Rounds {
   readonly #unfollow: () => void;
   /** The version of a copy when this process last wrote it: nobody has changed it since. */
   readonly #written = new Map<ObjectKey, string>();
-  readonly #carried = new Remembered<Result>();
+  readonly #copyPlans = new Remembered<Result>();
   readonly #copies = new Remembered<KubeObject | undefined>();
   /** Shares that say what the others know already, with that record. */
-  readonly #told = new WeakMap<ShareRecord, ShareRecord>();
+  readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
   readonly #warnings: Warnings;
   /** The objects of the clusters, as they were last written. */
   readonly #clusters: Parameters<typeof showClusters>[2] = new Map();
   #hasKinds = false;
   /** The shared state here is at least as new as any that an earlier leader of this cluster has acted on. */
   #isCurrent = false;
-  readonly #troubles: Troubles;
+  readonly #errors: ObjectErrors;
   /** This cluster leads the federation in this term, since this time. */
   #leading: { term: number; sinceMs: number } | undefined;
   readonly #pace: Pace;
   readonly #acceptance: Acceptance;
   /** What was not accepted, so that this is said once. */
   #unaccepted: ReadonlyMap<ObjectKey, Refusal> = new Map();
-  readonly #desk: Desk;
+  readonly #context: RoundContext;
   readonly #reader: SharedReader;
-  readonly #publishing: Publishing;
-  readonly #placing: Placing;
-  readonly #showing: Showing;
+  readonly #publisher: Publisher;
+  readonly #planner: Planner;
+  readonly #homeStatus: HomeStatus;
 
   constructor(options: WorkloadsOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
-    this.#troubles = new Troubles(options.log, () => options.term() !== undefined);
+    this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
     this.#pace = new Pace({
       ...{ clock: options.clock, log: options.log, what: 'objects of the federation' },
       revision: () => federation.reader.local().revision,
@@ -96,17 +96,17 @@ export class Rounds {
     this.#local = new LocalObjects(options, this.#pace.changed);
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
     this.#acceptance = new Acceptance({ client: options.client, federation, local: this.#local });
-    this.#desk = {
+    this.#context = {
       acceptance: this.#acceptance,
-      ...{ options, federation, local: this.#local, troubles: this.#troubles, again: this.#pace.changed },
+      ...{ options, federation, local: this.#local, errors: this.#errors, again: this.#pace.changed },
       envelope: new Envelope(options, federation),
       note: (...event) => this.#note(...event),
     };
     this.#warnings = new Warnings(options);
-    this.#reader = new SharedReader(this.#desk);
-    this.#publishing = new Publishing(this.#desk);
-    this.#placing = new Placing(this.#desk);
-    this.#showing = new Showing(this.#desk);
+    this.#reader = new SharedReader(this.#context);
+    this.#publisher = new Publisher(this.#context);
+    this.#planner = new Planner(this.#context);
+    this.#homeStatus = new HomeStatus(this.#context);
     this.#unfollow = federation.onLeadership((term) => {
       this.#leading = term === undefined ? undefined : { term, sinceMs: options.clock.wallMs() };
       this.#pace.changed();
@@ -114,7 +114,7 @@ export class Rounds {
   }
 
   stop(): void {
-    this.#troubles.stop();
+    this.#errors.stop();
     this.#pace.stop();
     this.#unfollow();
     this.#local.stop();
@@ -125,12 +125,12 @@ export class Rounds {
     const term = this.#options.term();
     if (term === undefined) return;
     const writer = { client: this.#options.client, term, federation: this.#federation };
-    this.#troubles.beginRound();
+    this.#errors.beginRound();
     await this.#give(writer);
     const isCurrent = await this.#becomeCurrent();
     const view = this.#federation.reader.local();
     const writes = new SharedWrites(this.#federation, view);
-    if (await this.#desk.envelope.prepare(view, writer, writes)) this.#pace.changed();
+    if (await this.#context.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
     // The records rest on what this cluster had stored when they were written. Older objects would undo that.
     if (!this.#local.use(this.#types(shared)) || !(await this.#local.catchUp())) {
@@ -138,14 +138,14 @@ export class Rounds {
       return;
     }
     await this.#showClusters(view, writer, writes);
-    const awaiting = await this.#publishing.publish(shared, writer, writes);
+    const awaiting = await this.#publisher.publish(shared, writer, writes);
     // The cluster that begins a federation introduces itself a moment later.
     const isKnown = shared.members.some(({ name }) => name === this.#federation.self);
-    if (this.#leading !== undefined && isKnown) await this.#placing.place(shared, this.#leading.term, writes);
+    if (this.#leading !== undefined && isKnown) await this.#planner.place(shared, this.#leading.term, writes);
     if (isCurrent) {
-      await this.#carryOut({ shared, awaiting }, writer, writes);
-      await this.#showing.show(shared, writer);
-      if (await this.#desk.envelope.finishUpgrade(shared, writer)) this.#pace.changed();
+      await this.#applyPlan({ shared, awaiting }, writer, writes);
+      await this.#homeStatus.show(shared, writer);
+      if (await this.#context.envelope.finishUpgrade(shared, writer)) this.#pace.changed();
     }
     if (!(await writes.send()) || !isCurrent) this.#pace.changed();
   }
@@ -162,7 +162,7 @@ export class Rounds {
 
   async #give(writer: LocalWriter): Promise<void> {
     if (!this.#hasKinds) {
-      await giveKinds(writer, [...(await this.#options.definitions()), ...ROLES]);
+      await installKinds(writer, [...(await this.#options.definitions()), ...ROLES]);
       await nameCluster(writer, this.#federation);
       for (const name of await openAtFirst(writer, this.#federation, this.#federation.reader.local())) {
         const message = `takes part in the federation, since other clusters run something in it; 'kontiki federation refuse --namespace ${name}' ends that`;
@@ -170,7 +170,7 @@ export class Rounds {
       }
       this.#hasKinds = true;
     }
-    // Who has taken it away wants no new namespaces. The next leader must not take that for the first time.
+    // An administrator who removed it wants no new namespaces. The next leader must not take that for the first time.
     if (this.#local.has(JUDGED_BY[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
   }
 
@@ -217,7 +217,7 @@ export class Rounds {
   }
 
   /** Of everything that policies select, that is spread, or of which there may be a copy. */
-  #types({ records, told }: Shared): Set<TypeName> {
+  #types({ records, reported }: Shared): Set<TypeName> {
     const isSharing = records.size > 0;
     const types = new Set([...POLICY_TYPES, CLUSTER_TYPE]);
     for (const { object } of records.values()) types.add(typeOf(object));
@@ -225,24 +225,24 @@ export class Rounds {
       for (const selector of spec.resourceSelectors) types.add(typeOf(selector));
       if (spec.propagateDeps === true) for (const type of NEEDED_TYPES) types.add(type);
     }
-    for (const { type } of told.get(this.#federation.self)?.values() ?? []) types.add(type);
+    for (const { type } of reported.get(this.#federation.self)?.values() ?? []) types.add(type);
     if (isSharing) for (const type of JUDGED_BY) types.add(type);
     return types;
   }
 
-  async #carryOut(
+  async #applyPlan(
     { shared, awaiting }: { shared: Shared; awaiting: ReadonlySet<ObjectKey> },
     writer: LocalWriter,
     writes: SharedWrites,
   ): Promise<void> {
     const { self } = this.#federation;
     await this.#judge(shared);
-    const planned = await this.#carrying(shared, awaiting);
+    const planned = await this.#planCopies(shared, awaiting);
     /** Why a copy could not be written. */
     const refused = new Map<ObjectKey, string>();
     const isApply = ({ type }: Step): boolean => type === 'apply';
     for (const [key, edit] of planned.edits)
-      writes.put(OBJECTS + key, await this.#desk.envelope.report(key, shared.records.get(key)!, edit));
+      writes.put(OBJECTS + key, await this.#context.envelope.report(key, shared.records.get(key)!, edit));
     const awaitedKeys = this.#awaitedKeys(shared);
     const present = awaitedKeys.length === 0 ? undefined : this.#local.objects();
     const absent = awaitedKeys.filter((key) => present?.has(key) !== true);
@@ -255,27 +255,28 @@ export class Rounds {
     if (!planned.steps.every(isApply)) {
       // What is taken away must be gone for a majority of the clusters, and not only in an old copy of their state.
       const view = await this.#federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
-      const { steps } = await this.#carrying(await this.#read(view), awaiting);
+      const { steps } = await this.#planCopies(await this.#read(view), awaiting);
       for (const step of steps.filter((one) => !isApply(one))) {
         await this.#perform(writer, step, refused);
-        this.#tellUnreported(step, shared.records.get(step.key));
+        this.#warnUnreported(step, shared.records.get(step.key));
       }
     }
-    const told = new Map(planned.told);
+    const reported = new Map(planned.reported);
     for (const [key, message] of refused) {
       const record = shared.records.get(key);
-      if (record !== undefined) told.set(key, refusedShare(record, message));
+      if (record !== undefined) reported.set(key, refusedShare(record, message));
     }
     const objects = this.#local.objects();
     const isSick = ([key, share]: [ObjectKey, ShareRecord]): boolean =>
       share.health === 'Unhealthy' && shared.records.get(key)?.home !== self && objects.has(key);
-    const sick = new Map([...told].filter(isSick).map(([key]) => [key, objects.get(key)!]));
-    for (const [key, warnings] of await this.#warnings.about(sick)) told.set(key, { ...told.get(key)!, warnings });
-    const before = shared.told.get(self) ?? new Map<ObjectKey, ShareRecord>();
-    for (const [key, share] of told) {
+    const sick = new Map([...reported].filter(isSick).map(([key]) => [key, objects.get(key)!]));
+    for (const [key, warnings] of await this.#warnings.about(sick))
+      reported.set(key, { ...reported.get(key)!, warnings });
+    const before = shared.reported.get(self) ?? new Map<ObjectKey, ShareRecord>();
+    for (const [key, share] of reported) {
       const known = before.get(key);
-      if (known !== undefined && this.#told.get(share) === known) continue;
-      if (deepEqual(share, known)) this.#told.set(share, known!);
+      if (known !== undefined && this.#reported.get(share) === known) continue;
+      if (deepEqual(share, known)) this.#reported.set(share, known!);
       else writes.put(`${SHARES}${self}/${key}`, share);
     }
     // A share is forgotten when its copy is gone: until then its type must be watched.
@@ -285,10 +286,10 @@ export class Rounds {
       const isGone =
         placement === undefined
           ? !isMarked(object)
-          : !isHere(placement, self) && !told.has(key) && runsNothing(object, shared.records.get(key));
+          : !isHere(placement, self) && !reported.has(key) && runsNothing(object, shared.records.get(key));
       if (isGone) writes.remove(`${SHARES}${self}/${key}`);
     }
-    this.#carried.keep(shared.records);
+    this.#copyPlans.keep(shared.records);
     for (const key of this.#written.keys()) if (!shared.records.has(key)) this.#written.delete(key);
   }
 
@@ -310,16 +311,16 @@ export class Rounds {
   }
 
   /** A cluster that may not read a Secret any more cannot report what was changed in its copy. */
-  #tellUnreported(step: Step, record: ObjectRecord | undefined): void {
+  #warnUnreported(step: Step, record: ObjectRecord | undefined): void {
     if (step.type !== 'delete' || record?.isWithheld !== true) return;
-    if (unreported(step.copy, record, this.#desk.envelope.author).length === 0) return;
+    if (unreported(step.copy, record, this.#context.envelope.author).length === 0) return;
     const message = `a change that was made here is lost: cluster ${record.home} has taken this Secret away from this cluster`;
     this.#note(step.copy, 'Warning', 'ChangeRefused', message);
   }
 
-  /** A placement that the policy does not allow is not carried out. */
+  /** A placement that the policy does not allow is not applied. */
   #misplaced(record: ObjectRecord, self: Member, records: Shared['records']): Refusal | undefined {
-    const sites = this.#desk.envelope.originOf(record).audience?.sites;
+    const sites = this.#context.envelope.originOf(record).audience?.sites;
     if (sites === undefined || sites.includes(self.name) || admits(record, self, false, records)) return undefined;
     return { message: `it is placed in cluster ${self.name}, where its policy does not let it run`, isWaiting: true };
   }
@@ -328,7 +329,7 @@ export class Rounds {
   async #judge({ records: bases, current: records, placements, members }: Shared): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
-    const slices = slicesOf(this.#desk);
+    const slices = slicesOf(this.#context);
     const objects = this.#local.objects();
     const unaccepted = new Map<ObjectKey, Refusal>();
     for (const [key, placement] of placements) {
@@ -338,7 +339,7 @@ export class Rounds {
       if (slices.isOver(1)) await slices.next();
       const copy = this.#copies.of(key, [record, placement, self], () => copyOrNone(record, placement, self));
       const stored = objects.get(key);
-      // An override that cannot be applied is told when the copy is made.
+      // An override that cannot be applied is reported when the copy is made.
       const base = bases.get(key)!;
       const why =
         (isHere(placement, self.name) ? this.#misplaced(base, self, bases) : undefined) ??
@@ -361,20 +362,20 @@ export class Rounds {
     this.#copies.keep(records);
   }
 
-  async #carrying(
-    { current: records, unproven, placements, members, told }: Shared,
+  async #planCopies(
+    { current: records, unproven, placements, members, reported }: Shared,
     awaiting: ReadonlySet<ObjectKey>,
-  ): Promise<Carried> {
+  ): Promise<CopyPlan> {
     const self = members.find(({ name }) => name === this.#federation.self);
-    if (self === undefined) return { steps: [], told: new Map(), edits: new Map() };
-    const work = planCarrying({
+    if (self === undefined) return { steps: [], reported: new Map(), edits: new Map() };
+    const work = planCopies({
       ...{ self, members: new Set(members.map(({ name }) => name)), objects: this.#local.objects() },
-      ...{ records, placements, awaiting, digest, remembered: this.#carried, unaccepted: this.#unaccepted },
-      ...{ own: this.#publishing.selected, author: this.#desk.envelope.author, unproven },
-      ...{ nowMs: this.#options.clock.wallMs(), told: told.get(self.name) ?? new Map() },
+      ...{ records, placements, awaiting, digest, remembered: this.#copyPlans, unaccepted: this.#unaccepted },
+      ...{ own: this.#publisher.selected, author: this.#context.envelope.author, unproven },
+      ...{ nowMs: this.#options.clock.wallMs(), reported: reported.get(self.name) ?? new Map() },
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
-    return await inSlices(work, slicesOf(this.#desk));
+    return await inSlices(work, slicesOf(this.#context));
   }
 
   #edited(key: ObjectKey, form: KubeObject, stored: KubeObject): object | undefined {
@@ -398,13 +399,13 @@ export class Rounds {
       return;
     }
     try {
-      const written = await this.#troubles.attempt(() => performStep(writer, resource, step));
+      const written = await this.#errors.attempt(() => performStep(writer, resource, step));
       const kind = this.#kindOf(object);
       if (written === undefined || kind === undefined) return;
       const exact = await makeExact(writer, kind, { form: object, written });
       this.#written.set(step.key, versionOf(exact));
     } catch (error) {
-      if (!this.#troubles.isOfOne(error)) throw error;
+      if (!this.#errors.isOfOne(error)) throw error;
       refused.set(step.key, messageOf(error));
     }
   }

@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { LocalWriter } from './openings.ts';
+import type { LocalWriter } from './default-access.ts';
 import { bytesOf, objectOfKeyId, type SecretKey } from './sealed-secrets.ts';
 
 export const KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };

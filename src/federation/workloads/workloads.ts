@@ -1,13 +1,13 @@
 /**
  * Objects that run in several clusters. Each cluster publishes the objects that its policies select, the cluster that leads the federation
- * decides where they run, and each cluster carries out what concerns it. All of it follows from stored objects and records: a new leader
+ * decides where they run, and each cluster executes what concerns it. All of it follows from stored objects and records: a new leader
  * begins by looking at them.
  *
- *   policy + object ──publish──▶ objects/ ──plan──▶ placements/ ──carry out──▶ copies ──tell──▶ shares/ ──sum──▶ status at home
+ *   policy + object ──publish──▶ objects/ ──plan──▶ placements/ ──apply──────▶ copies ──report──▶ shares/ ──sum──▶ status at home
  *
  * Owns: the rounds of this work on the leader of a cluster.
  * Imports: std, ports, api, the Client, and the records of the federation. Never: consensus, links.
- * Read next: records.ts, envelope.ts, edit-log.ts, home-objects.ts, placements.ts, carried-out.ts, home-status.ts.
+ * Read next: records.ts, envelope.ts, edit-log.ts, home-objects.ts, placements.ts, copy-plan.ts, home-status.ts.
  */
 import type { FederationWork } from '#src/federation/federation.ts';
 import { Rounds } from './rounds.ts';

@@ -10,8 +10,8 @@ import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { shareServices } from '#src/federation/services/service-rounds.ts';
-import { giveKinds, sayFarewell } from '#src/federation/workloads/cluster-objects.ts';
-import { ROLES } from '#src/federation/workloads/openings.ts';
+import { installKinds, cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
+import { ROLES } from '#src/federation/workloads/default-access.ts';
 import { stamped } from '#src/federation/workloads/edit-log.ts';
 import { editStatement, recordStatement } from '#src/federation/workloads/envelope.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
@@ -95,7 +95,7 @@ async function writeKinds(): Promise<Transaction[]> {
     },
     config: { serviceCidr: '10.96.0.0/16' },
   });
-  await settle(world, giveKinds({ client: registry.clientFor(ADMIN), term: 1 }, [...definitions(), ...ROLES]));
+  await settle(world, installKinds({ client: registry.clientFor(ADMIN), term: 1 }, [...definitions(), ...ROLES]));
   return written;
 }
 
@@ -222,7 +222,7 @@ export async function clusters(
       async leave() {
         stop();
         hasLeft = true;
-        await plane.run(sayFarewell({ client: admin, term: 1 }));
+        await plane.run(cleanUpAfterLeaving({ client: admin, term: 1 }));
       },
       leadAnew(spread) {
         stop();

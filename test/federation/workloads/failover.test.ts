@@ -31,12 +31,12 @@ const share = (health: ShareRecord['health'], more: Partial<ShareRecord> = {}): 
 /** Plans as the leader does, from what the clusters tell after so many seconds. */
 function story(
   record: ObjectRecord,
-): (seconds: number, told: Record<string, ShareRecord>, now?: ObjectRecord) => string {
+): (seconds: number, reported: Record<string, ShareRecord>, now?: ObjectRecord) => string {
   let placement: PlacementRecord | undefined;
-  return (seconds, told, now = record) => {
+  return (seconds, reported, now = record) => {
     const input = { record: now, members: [member('a', { pods: 9 }), member('b', { pods: 5 })], previous: placement };
     placement =
-      planPlacement({ ...input, told: new Map(Object.entries(told)), nowMs: START + seconds * 1000 }) ?? placement;
+      planPlacement({ ...input, reported: new Map(Object.entries(reported)), nowMs: START + seconds * 1000 }) ?? placement;
     const kept = Object.entries(placement?.failed ?? {}).filter(([, one]) => one.isKept);
     return `${Object.keys(placement?.shares ?? {}).join()} kept ${kept.map(([name]) => name).join()}`.trim();
   };
@@ -72,8 +72,8 @@ test('directly: nothing begins before the old copy is gone, and its state goes a
     statePreservation: { rules },
   });
   const members = [member('a', { pods: 9 }), member('b', { pods: 5 })];
-  const plan = (previous: PlacementRecord | undefined, told: [string, ShareRecord][], seconds: number) =>
-    planPlacement({ record, members, previous, told: new Map(told), nowMs: START + seconds * 1000 }) ?? previous;
+  const plan = (previous: PlacementRecord | undefined, reported: [string, ShareRecord][], seconds: number) =>
+    planPlacement({ record, members, previous, reported: new Map(reported), nowMs: START + seconds * 1000 }) ?? previous;
   const first = plan(undefined, [], 0);
   const left = plan(first, [['a', share('Unhealthy', { status: { jobs: [{ id: 7 }] } })]], 10);
   t.deepEqual(left?.shares, {});
@@ -83,7 +83,7 @@ test('directly: nothing begins before the old copy is gone, and its state goes a
 
 test('where no other cluster can have it, it stays', (t) => {
   const record = recordWith({ decisionConditions: { tolerationSeconds: 10 } });
-  const input = { record, members: [member('a', { pods: 9 })], told: new Map([['a', share('Unhealthy')]]) };
+  const input = { record, members: [member('a', { pods: 9 })], reported: new Map([['a', share('Unhealthy')]]) };
   const previous = planPlacement({ ...input, previous: undefined, nowMs: START });
   t.is(planPlacement({ ...input, previous, nowMs: START + 60_000 }), undefined);
 });

@@ -49,11 +49,11 @@ class World {
 
   /** Those that are heard tell how many replicas answer; one replica comes at a time, and surplus ones go at once. */
   step(nowMs: number): void {
-    const told = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, ShareRecord] => [
+    const reported = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, ShareRecord] => [
       name,
       { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: this.running.get(name) ?? 0 },
     ]);
-    const input = { record: deployment(this.replicas), members: this.members(), told: new Map(told), nowMs };
+    const input = { record: deployment(this.replicas), members: this.members(), reported: new Map(reported), nowMs };
     this.placement = planPlacement({ ...input, previous: this.placement }) ?? this.placement;
     for (const name of NAMES) {
       if (this.lost.has(name)) continue;
@@ -91,14 +91,14 @@ test('after each heal exactly the wanted number runs, and a move never takes a r
 
 test('replicas that people have added where they are answer there until others do elsewhere', (t) => {
   const plan = (previous: PlacementRecord | undefined, available: Record<string, number>): PlacementRecord => {
-    const told = Object.entries(available).map(([name, count]): [string, ShareRecord] => [
+    const reported = Object.entries(available).map(([name, count]): [string, ShareRecord] => [
       name,
       { type: '', uid: 'u', generation: 0, applied: true, health: 'Healthy', available: count },
     ]);
     const members = ['a', 'b'].map((name) => member(name, { pods: 20 }));
     const replicas = previous === undefined ? 2 : 6;
     return (
-      planPlacement({ record: deployment(replicas), members, previous, told: new Map(told), nowMs: 0 }) ?? previous!
+      planPlacement({ record: deployment(replicas), members, previous, reported: new Map(reported), nowMs: 0 }) ?? previous!
     );
   };
   const first = plan(undefined, {});

@@ -7,7 +7,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { ClusterMember } from '#src/federation/cluster-member.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { addressOf, type Member } from '#src/federation/member.ts';
-import type { Bond } from '#src/federation/own-records.ts';
+import type { Membership } from '#src/federation/own-records.ts';
 import { GroupChecks } from '../consensus/checks.ts';
 import { SimGroup } from '../consensus/group.ts';
 import type { GroupNode, GroupState, RunningNode } from '../consensus/rules.ts';
@@ -133,7 +133,7 @@ export class SimFederation extends HostedStage implements GroupState {
         proposer: replica.writes,
         reader: replica.reads,
         times: FEDERATION_TIMES,
-        bond: () => this.#bondOf(name),
+        membership: () => this.#bondOf(name),
         connect: (_bond, term) => {
           const { peers, leave } = this.wide.enter(place, clock, term);
           return Promise.resolve({ peers, close: () => Promise.resolve(leave()) });
@@ -145,7 +145,7 @@ export class SimFederation extends HostedStage implements GroupState {
     replica.members.onLeadership((term) => attached.member.lead(term));
   }
 
-  #bondOf(cluster: string): Bond {
+  #bondOf(cluster: string): Membership {
     const isFounder = this.clusters[0]?.name === cluster;
     return { federationId: 'sim', federationName: 'sim', cluster, member: cluster, isFounder };
   }

@@ -63,7 +63,7 @@ export interface SitesOptions {
 async function loadCode(): Promise<void> {
   await Promise.all([
     import('#src/federation/links/connect.ts'),
-    import('#src/federation/office.ts'),
+    import('#src/federation/coordinator.ts'),
     import('#src/federation/services/service-rounds.ts'),
     import('#src/federation/workloads/workloads.ts'),
     import('#src/node/federation-services.ts'),

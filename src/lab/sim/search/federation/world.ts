@@ -10,7 +10,7 @@ import { NAMESPACES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Authority } from '#src/base/ports/crypto.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
-import { giveKinds } from '#src/federation/workloads/cluster-objects.ts';
+import { installKinds } from '#src/federation/workloads/cluster-objects.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
@@ -132,7 +132,7 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
       ground.sites.set(site.name, site);
       for (const name of [namespace, 'kube-system'])
         site.answerOf(site.client.create(NAMESPACES, { metadata: { name } }));
-      site.answerOf(giveKinds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
+      site.answerOf(installKinds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
     }
     everybody();
     const site = ground.sites.get(home)!;
