@@ -3,7 +3,8 @@
  * a majority, while a slow follower holds up nobody. A leader that is only busy stays and reports it, since its work would move
  * with the leadership. The rule is pure; the loop runs on the leader.
  */
-import { askEach, createLoop } from '#src/base/loop.ts';
+import { askEach } from '#src/base/ask-each.ts';
+import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { messageOf } from '#src/base/fault.ts';

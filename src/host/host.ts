@@ -25,7 +25,6 @@ import { runToEnd } from './running.ts';
 import { spareMemory } from './spare-memory.ts';
 import { type HostOptions, worldOf, writerOf } from './world.ts';
 
-
 /** A leader that has run for so long has executed all its code at least once. */
 const SETTLED_SECONDS = 8;
 

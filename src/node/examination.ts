@@ -2,8 +2,8 @@
  * What `kontiki doctor` asks: GET /cluster/v1/examination of any node, which asks all other members over their links. With `?own`
  * the node answers for itself alone, for a member that the others do not reach.
  */
+import { askEach } from '#src/base/ask-each.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import { askEach } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
 import { nodeOf } from '#src/cluster/record-data.ts';

@@ -2,8 +2,8 @@
  * The cluster as its leader sees it, whichever node is asked: the leader asks every member at that moment, so that one that
  * has just gone is not counted. Without a leader the node that was asked does the same, and what it says is its own view.
  */
+import { askEach } from '#src/base/ask-each.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import { askEach } from '#src/base/loop.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { type Statement, survivalNow, type Trouble, troublesOf } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';

@@ -6,8 +6,8 @@
  * Never: sockets or files, except in process/ and the parts that it hosts.
  * Read next: process/parts.ts (the questions that the process answers), between-nodes.ts.
  */
+import { askEach } from '#src/base/ask-each.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { askEach } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Peers } from '#src/base/ports/peers.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { askEach } from '#src/base/loop.ts';
+import { askEach } from '#src/base/ask-each.ts';
 import { drained } from '../support/virtual.ts';
 
 test('each node is asked once, some at a time, and the answers are in the order of the nodes', async (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { keepCompanion } from '#src/base/loop.ts';
+import { keepCompanion } from '#src/base/kept-companion.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';

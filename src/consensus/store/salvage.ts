@@ -7,7 +7,7 @@
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS } from './codec.ts';
 import type { Key } from '#src/base/store/command.ts';
-import { passOutcome } from './sessions.ts';
+import { passOutcome } from './outcome.ts';
 import { BASE, COUNTER, END, EVENT, FRAME_BYTES, HEADER, LEASE, SESSION, SnapshotReader } from './snapshot.ts';
 
 /** No record is longer: an object of 1.5 MiB, or a session with its outcomes. A longer length is damage. */

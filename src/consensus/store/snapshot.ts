@@ -12,20 +12,21 @@ import { assert, Fault } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
 import type { Key } from '#src/base/store/command.ts';
+import { countersOfNextLife } from './floors.ts';
+import type { Slab } from './slabs.ts';
 import {
-  countersOfNextLife,
-  writeVersion,
+  readEvent,
+  readLease,
+  readSession,
   readVersion,
   writeEvent,
-  readEvent,
-  writeSession,
-  readSession,
   writeLease,
-  readLease,
+  writeSession,
+  writeVersion,
 } from './snapshot-records.ts';
 import type { Session } from './sessions.ts';
 import { StoreState } from './state.ts';
-import { isIntact, type Slab, type Version } from './version.ts';
+import { isIntact, type Version } from './version.ts';
 
 /** Chunks are at most this long. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;

@@ -19,19 +19,23 @@ import {
   type Value,
 } from '#src/base/store/command.ts';
 import type { RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
-import { floorsThrough, isQuietSince } from './snapshot-records.ts';
-import { DeepHash, mixNumber, mixString, emptyState, type StoreMark, type StoreState } from './state.ts';
-import { eventBytes, versionAt, sealAgain, type Lease } from './version.ts';
-import { safeguardsWith, type StoreMutation, type Safeguards } from './safeguards.ts';
-import { UNKNOWN, type Session } from './sessions.ts';
+import { floorsThrough, isQuietSince } from './floors.ts';
+import { DeepHash, mixNumber, mixString } from './hash.ts';
+import type { Lease } from './leases.ts';
+import type { StoreMark } from './marks.ts';
+import { safeguardsWith, type StoreMutation } from './mutations.ts';
+import { UNKNOWN } from './outcome.ts';
+import { emptyState, type StoreState } from './state.ts';
+import { eventBytes, sealAgain, versionAt } from './version.ts';
+import type { Safeguards } from './safeguards.ts';
+import type { Session } from './sessions.ts';
 import { captureSnapshot, SnapshotReader } from './snapshot.ts';
 import type { StoreSnapshot } from './snapshot.ts';
 import { execute } from './transaction.ts';
 import { compacted, type WatchHub } from './watch.ts';
 
 export { SnapshotReader } from './snapshot.ts';
-export type { StoreMutation } from './safeguards.ts';
-export { STORE_MUTATIONS } from './safeguards.ts';
+export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
 
 /** Each entry frees at most this many compacted events, so that compaction never blocks a turn. */
 const PRUNE_EVENTS_PER_ENTRY = 2048;

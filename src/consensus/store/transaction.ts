@@ -1,7 +1,8 @@
 /** Judges and executes one transaction: all of it happens, or nothing. */
 import { unreachable } from '#src/base/fault.ts';
 import type { Condition, Key, LeaseId, Operation, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import { mixNumber, mixString, type StoreState } from './state.ts';
+import { mixNumber, mixString } from './hash.ts';
+import type { StoreState } from './state.ts';
 
 /** One deleteRange deletes no more keys than this, whatever its limit says. Its result tells the number, and the caller goes on. */
 export const DELETE_RANGE_KEYS_MAX = 10_000;

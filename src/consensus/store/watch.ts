@@ -6,9 +6,11 @@
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Key, StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
-import { isQuietSince } from './snapshot-records.ts';
-import type { StoreMark, StoreState } from './state.ts';
+import { isQuietSince } from './floors.ts';
+import type { StoreMark } from './marks.ts';
+import type { StoreState } from './state.ts';
 import { eventBytes, type VersionEvent } from './version.ts';
+import { WatchIndex } from './watch-index.ts';
 
 /** One `next` takes this many events from the history, up to the end of the transaction in which it stops. */
 const CATCH_UP_EVENTS_MAX = 1024;
@@ -263,87 +265,4 @@ export function compacted(what: 'read' | 'watch', revision: number, floor: numbe
     `${what} at revision ${revision}, but history begins at ${floor}; list again`,
     'never',
   );
-}
-
-type Ranged = { readonly from: Key; readonly to: Key };
-type Place<T> = { from: Key; to: Key; members: Set<T> };
-
-/**
- * Finds the ranges that hold a key. The ranges are sorted by their start, each with the greatest end of all ranges before it, so that the
- * search goes back only while a range may still hold the key. Equal ranges share one place.
- */
-export class WatchIndex<T extends Ranged> {
-  #places: Place<T>[] = [];
-  /** The greatest `to` of places[0..i]. */
-  #greatestTo: Key[] = [];
-
-  add(member: T): void {
-    const at = this.#find(member);
-    const place = this.#places[at];
-    if (place !== undefined && place.from === member.from && place.to === member.to) {
-      place.members.add(member);
-      return;
-    }
-    this.#places.splice(at, 0, { from: member.from, to: member.to, members: new Set([member]) });
-    this.#greatestTo.splice(at, 0, '');
-    this.#correctFrom(at);
-  }
-
-  remove(member: T): void {
-    const at = this.#find(member);
-    const place = this.#places[at];
-    if (place === undefined || !place.members.delete(member) || place.members.size > 0) return;
-    this.#places.splice(at, 1);
-    this.#greatestTo.splice(at, 1);
-    this.#correctFrom(at);
-  }
-
-  /** Visit the members whose range holds `key`. A visit may remove the visited member. */
-  match(key: Key, visit: (member: T) => void): void {
-    const places = this.#places;
-    const ends = this.#greatestTo;
-    for (let at = this.#lastStartingAt(key); at >= 0 && ends[at]! > key; at--) {
-      const place = places[at]!;
-      if (key < place.to) for (const member of place.members) visit(member);
-    }
-  }
-
-  /** The last place with from <= key, or -1. */
-  #lastStartingAt(key: Key): number {
-    let low = 0;
-    let high = this.#places.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#places[middle]!.from <= key) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
-  }
-
-  /** The place of this range, or where it belongs. */
-  #find({ from, to }: Ranged): number {
-    let low = 0;
-    let high = this.#places.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const place = this.#places[middle]!;
-      if (place.from < from || (place.from === from && place.to < to)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-
-  /**
-   * Correct the greatest ends from this place on. Each follows from the one before, so the first that is right ends this: with thousands of
-   * watches, going through all of them would cost their square.
-   */
-  #correctFrom(at: number): void {
-    for (let place = at; place < this.#places.length; place++) {
-      const { to } = this.#places[place]!;
-      const before = place === 0 ? '' : this.#greatestTo[place - 1]!;
-      const greatest = to > before ? to : before;
-      if (this.#greatestTo[place] === greatest) return;
-      this.#greatestTo[place] = greatest;
-    }
-  }
 }

@@ -97,7 +97,8 @@ export class Relay {
     this.#server = server;
     const bound = (await this.#listenAt(server, port, host)) || (await listening(server, ANY_PORT, host));
     const address = server.address();
-    if (bound && typeof address === 'object' && address !== null) this.#sendToNode({ type: 'listening', port: address.port });
+    if (bound && typeof address === 'object' && address !== null)
+      this.#sendToNode({ type: 'listening', port: address.port });
     else this.#sendToNode({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
   }
 

@@ -1,5 +1,6 @@
 /** Runs the relay of a node while its cluster has a table for it. A relay that dies is started again. */
-import { keepCompanion, createLoop, type KeptCompanion, type Loop } from '#src/base/loop.ts';
+import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
+import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { messageOf } from '#src/base/fault.ts';

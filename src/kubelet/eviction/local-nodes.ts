@@ -2,7 +2,7 @@
  * Nodes of one machine run short together. They agree on the one Pod of the machine that goes, where each by itself would
  * evict one of its own.
  */
-import { askEach } from '#src/base/loop.ts';
+import { askEach } from '#src/base/ask-each.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isFlag, isOneOf, isShaped, isText, misfit } from '#src/base/shape.ts';
 import { compareRanks, type Rank, type Shortage, SHORTAGES } from './pressure.ts';

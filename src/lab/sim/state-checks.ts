@@ -5,7 +5,7 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Violation } from './history.ts';
 import type { SimNode } from './node.ts';
 import { REPLICA_MARKS } from '#src/consensus/replica/parts.ts';
-import { STORE_MARKS } from '#src/consensus/store/state.ts';
+import { STORE_MARKS } from '#src/consensus/store/marks.ts';
 import { WAL_MARKS } from '#src/consensus/wal/safeguards.ts';
 import { RAFT_MARKS } from '#src/consensus/raft/options.ts';
 

@@ -1,5 +1,5 @@
 /** Keeps the proxy of this node running while there is traffic for it. One that dies is started again with the whole table. */
-import { keepCompanion } from '#src/base/loop.ts';
+import { keepCompanion } from '#src/base/kept-companion.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';

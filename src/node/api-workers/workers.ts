@@ -3,7 +3,8 @@
  * consensus, writes and controllers. While none of them runs, the server answers by itself.
  * Owns: how many there are, who gets a connection, what a worker is told. Read next: feed.ts (the state), worker.ts (the other side).
  */
-import { createLoop, keepCompanion, type KeptCompanion } from '#src/base/loop.ts';
+import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
+import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Counted } from '#src/base/metrics.ts';
 import { messageOf } from '#src/base/fault.ts';

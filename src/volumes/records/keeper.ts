@@ -1,5 +1,5 @@
 /** A server's side of replicated volumes: answers the nodes' questions, and chooses which of them get copies. */
-import { askEach } from '#src/base/loop.ts';
+import { askEach } from '#src/base/ask-each.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';

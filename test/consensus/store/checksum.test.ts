@@ -1,6 +1,6 @@
 import test from 'ava';
+import { checksum } from '#src/consensus/store/checksum.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { checksum } from '#src/consensus/store/version.ts';
 
 test('a bit that changes is noticed, whatever the length and place of the value', (t) => {
   const prng = createPrng(3);

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { Command, Operation, Transaction } from '#src/base/store/command.ts';
-import { FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/snapshot-records.ts';
+import { FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
 import { createStore, REVISION_JUMP, type Store } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';

@@ -1,6 +1,7 @@
 import test from 'ava';
+import { SLAB_BYTES } from '#src/consensus/store/slabs.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { SLAB_BYTES, isIntact } from '#src/consensus/store/version.ts';
+import { isIntact } from '#src/consensus/store/version.ts';
 import { captureSnapshot, SnapshotReader } from '#src/consensus/store/snapshot.ts';
 import { emptyState, type StoreState } from '#src/consensus/store/state.ts';
 

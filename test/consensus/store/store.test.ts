@@ -7,7 +7,7 @@ import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, SnapshotReader } from '#src/consensus/store/store.ts';
 import type { Store, StoreMutation } from '#src/consensus/store/store.ts';
-import { WatchIndex } from '#src/consensus/store/watch.ts';
+import { WatchIndex } from '#src/consensus/store/watch-index.ts';
 import { Model } from './model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;

@@ -36,7 +36,8 @@ function story(
   return (seconds, reported, now = record) => {
     const input = { record: now, members: [member('a', { pods: 9 }), member('b', { pods: 5 })], previous: placement };
     placement =
-      planPlacement({ ...input, reported: new Map(Object.entries(reported)), nowMs: START + seconds * 1000 }) ?? placement;
+      planPlacement({ ...input, reported: new Map(Object.entries(reported)), nowMs: START + seconds * 1000 }) ??
+      placement;
     const kept = Object.entries(placement?.failed ?? {}).filter(([, one]) => one.isKept);
     return `${Object.keys(placement?.shares ?? {}).join()} kept ${kept.map(([name]) => name).join()}`.trim();
   };
@@ -73,7 +74,8 @@ test('directly: nothing begins before the old copy is gone, and its state goes a
   });
   const members = [member('a', { pods: 9 }), member('b', { pods: 5 })];
   const plan = (previous: PlacementRecord | undefined, reported: [string, ShareRecord][], seconds: number) =>
-    planPlacement({ record, members, previous, reported: new Map(reported), nowMs: START + seconds * 1000 }) ?? previous;
+    planPlacement({ record, members, previous, reported: new Map(reported), nowMs: START + seconds * 1000 }) ??
+    previous;
   const first = plan(undefined, [], 0);
   const left = plan(first, [['a', share('Unhealthy', { status: { jobs: [{ id: 7 }] } })]], 10);
   t.deepEqual(left?.shares, {});

@@ -98,7 +98,8 @@ test('replicas that people have added where they are answer there until others d
     const members = ['a', 'b'].map((name) => member(name, { pods: 20 }));
     const replicas = previous === undefined ? 2 : 6;
     return (
-      planPlacement({ record: deployment(replicas), members, previous, reported: new Map(reported), nowMs: 0 }) ?? previous!
+      planPlacement({ record: deployment(replicas), members, previous, reported: new Map(reported), nowMs: 0 }) ??
+      previous!
     );
   };
   const first = plan(undefined, {});

@@ -200,72 +200,75 @@ for (const [title, handling, fields, want] of GUARDED)
       t.notRegex(await say(strict, get('/', ...fields)), want, 'nobody else is believed');
   });
 
-needs('Chromium', CHROMIUM !== undefined)('a browser behind a balancer that ends TLS: no endless redirect, one Pod for each Service, streams that end with it', async (t) => {
-  const handling: Handling = { httpsOnly: true, affinity: { cookie: 'C' } };
-  const left = Promise.withResolvers<void>();
-  const podsOf = async (name: string): Promise<Pool> =>
-    poolOf(
-      await Promise.all(
-        [1, 2, 3].map((n) =>
-          pod(t, (request, response) => {
-            if (request.url === '/api/events') {
-              response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: hello\n\n');
-              response.on('close', () => left.resolve());
-            } else if (request.url === '/api/cut') response.write('half a page', () => response.destroy());
-            else response.end(`${name}${n} ${String(request.headers['x-forwarded-proto'])}`);
-          }),
+needs('Chromium', CHROMIUM !== undefined)(
+  'a browser behind a balancer that ends TLS: no endless redirect, one Pod for each Service, streams that end with it',
+  async (t) => {
+    const handling: Handling = { httpsOnly: true, affinity: { cookie: 'C' } };
+    const left = Promise.withResolvers<void>();
+    const podsOf = async (name: string): Promise<Pool> =>
+      poolOf(
+        await Promise.all(
+          [1, 2, 3].map((n) =>
+            pod(t, (request, response) => {
+              if (request.url === '/api/events') {
+                response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: hello\n\n');
+                response.on('close', () => left.resolve());
+              } else if (request.url === '/api/cut') response.write('half a page', () => response.destroy());
+              else response.end(`${name}${n} ${String(request.headers['x-forwarded-proto'])}`);
+            }),
+          ),
         ),
-      ),
+      );
+    const { http } = await behindBalancer(
+      t,
+      { forwardedFrom: [`${HOST}/32`] },
+      {
+        pools: { web: await podsOf('web'), api: await podsOf('api') },
+        routes: [routeOf('/api', 'api', { handling }), routeOf('/', 'web', { handling })],
+      },
     );
-  const { http } = await behindBalancer(
-    t,
-    { forwardedFrom: [`${HOST}/32`] },
-    {
-      pools: { web: await podsOf('web'), api: await podsOf('api') },
-      routes: [routeOf('/api', 'api', { handling }), routeOf('/', 'web', { handling })],
-    },
-  );
-  // The balancer: it opens TLS, and asks the proxy in clear text over HTTP/2 or HTTP/1.1, as its client asked.
-  const { certificatePem: cert, keyPem: key } = await signed('shop.example');
-  const balancer = createSecureServer({ cert, key }, (request, response) => {
-    const headers = { ...request.headers, 'x-forwarded-for': '192.0.2.7', 'x-forwarded-proto': 'https' };
-    const asked = requestPlainly({ host: HOST, port: http, path: request.url, method: request.method, headers });
-    asked.on('response', (answer) => {
-      response.writeHead(answer.statusCode ?? 0, answer.headers);
-      pipeline(answer, response, () => undefined);
+    // The balancer: it opens TLS, and asks the proxy in clear text over HTTP/2 or HTTP/1.1, as its client asked.
+    const { certificatePem: cert, keyPem: key } = await signed('shop.example');
+    const balancer = createSecureServer({ cert, key }, (request, response) => {
+      const headers = { ...request.headers, 'x-forwarded-for': '192.0.2.7', 'x-forwarded-proto': 'https' };
+      const asked = requestPlainly({ host: HOST, port: http, path: request.url, method: request.method, headers });
+      asked.on('response', (answer) => {
+        response.writeHead(answer.statusCode ?? 0, answer.headers);
+        pipeline(answer, response, () => undefined);
+      });
+      asked.on('error', () => response.destroy());
+      response.on('close', () => asked.destroy());
+      request.pipe(asked);
+    }).listen(0, HOST);
+    await once(balancer, 'listening');
+    t.teardown(() => {
+      balancer.close();
+      balancer.closeAllConnections();
     });
-    asked.on('error', () => response.destroy());
-    response.on('close', () => asked.destroy());
-    request.pipe(asked);
-  }).listen(0, HOST);
-  await once(balancer, 'listening');
-  t.teardown(() => {
-    balancer.close();
-    balancer.closeAllConnections();
-  });
-  const browser = await launchBrowser(`--host-resolver-rules=MAP shop.example:443 ${HOST}:${portOf(balancer)}`);
-  t.teardown(() => browser.close());
-  const page = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
-  const first = await page.goto('https://shop.example/');
-  t.regex((await first?.text()) ?? '', /^web\d https$/);
-  const texts = await page.evaluate(async () => {
-    const all: string[] = [];
-    for (let i = 0; i < 4; i += 1)
-      for (const path of ['/', '/api/x']) all.push(await (await fetch(path, { cache: 'no-store' })).text());
-    return all;
-  });
-  t.is(new Set(texts).size, 2, texts.join(', '));
-  t.is(
-    await page.evaluate(() =>
-      fetch('/api/cut')
-        .then((answer) => answer.text(), String)
-        .catch(String),
-    ),
-    'TypeError: Failed to fetch',
-  );
-  await page.evaluate(
-    () => new Promise((resolve) => new EventSource('/api/events').addEventListener('message', resolve)),
-  );
-  await page.close();
-  await left.promise;
-});
+    const browser = await launchBrowser(`--host-resolver-rules=MAP shop.example:443 ${HOST}:${portOf(balancer)}`);
+    t.teardown(() => browser.close());
+    const page = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
+    const first = await page.goto('https://shop.example/');
+    t.regex((await first?.text()) ?? '', /^web\d https$/);
+    const texts = await page.evaluate(async () => {
+      const all: string[] = [];
+      for (let i = 0; i < 4; i += 1)
+        for (const path of ['/', '/api/x']) all.push(await (await fetch(path, { cache: 'no-store' })).text());
+      return all;
+    });
+    t.is(new Set(texts).size, 2, texts.join(', '));
+    t.is(
+      await page.evaluate(() =>
+        fetch('/api/cut')
+          .then((answer) => answer.text(), String)
+          .catch(String),
+      ),
+      'TypeError: Failed to fetch',
+    );
+    await page.evaluate(
+      () => new Promise((resolve) => new EventSource('/api/events').addEventListener('message', resolve)),
+    );
+    await page.close();
+    await left.promise;
+  },
+);

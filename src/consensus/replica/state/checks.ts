@@ -8,7 +8,7 @@ import { pause } from '#src/base/loop.ts';
 import type { NodeId, Entry } from '#src/consensus/raft/types.ts';
 import { isFault, assert, type Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { DeepHash } from '#src/consensus/store/state.ts';
+import { DeepHash } from '#src/consensus/store/hash.ts';
 import type { Checkpoint, AppliedItem } from '#src/consensus/store/store.ts';
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { Shared } from '../parts.ts';

@@ -1,0 +1,33 @@
+/** Asks many nodes the same question, a few at a time. */
+
+/** So many answers are awaited at a time, and are in memory besides those that have come. */
+const AT_ONCE = 32;
+
+/** One question to many nodes. Those that do not answer delay the others no longer than the question's own time limit. */
+export interface Answered<T> {
+  answers: { node: string; answer: T }[];
+  /** Those without an answer, and the faults. */
+  away: { node: string; error: unknown }[];
+}
+
+/** Asks each of the nodes. `ask` has a limit of time. Both lists are in the order of `nodes`. It never rejects. */
+export async function askEach<T>(nodes: readonly string[], ask: (node: string) => Promise<T>): Promise<Answered<T>> {
+  const told = new Map<string, { answer: T } | { error: unknown }>();
+  const waiting = [...nodes];
+  const lane = async (): Promise<void> => {
+    for (let node = waiting.shift(); node !== undefined; node = waiting.shift())
+      try {
+        told.set(node, { answer: await ask(node) });
+      } catch (error) {
+        told.set(node, { error });
+      }
+  };
+  await Promise.all(Array.from({ length: Math.min(AT_ONCE, nodes.length) }, lane));
+  const result: Answered<T> = { answers: [], away: [] };
+  for (const node of nodes) {
+    const one = told.get(node)!;
+    if ('answer' in one) result.answers.push({ node, answer: one.answer });
+    else result.away.push({ node, error: one.error });
+  }
+  return result;
+}

@@ -1,0 +1,149 @@
+/**
+ * Knows how far back a watch of one kind may begin. History is given up for all keys at one revision, but a kind in which nothing was
+ * written up to there has lost nothing. So the newest revision that is given up is remembered for each kind: its own floor.
+ *
+ * The floors are counters, which every release replicates and has in its snapshots: data directories stay as they are, and members of an
+ * older release take part without knowing. The leader writes the floors before it compacts (replica/state/snapshots.ts). A leader that does
+ * not know of them leaves a gap between `through` and the compacted revision; below that gap nothing is promised.
+ */
+import type { Key, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreState } from './state.ts';
+
+const PREFIX = '/kontiki/floors/';
+/** Floors stand for everything written above `since` and up to `through`. */
+const SINCE: Key = `${PREFIX}since`;
+const THROUGH: Key = `${PREFIX}through`;
+const OF = `${PREFIX}of`;
+
+/** At most this many kinds have a floor of their own. Above it those that were quiet longest are forgotten, and count as written. */
+export const FLOORS_MAX = 4096;
+/** At most this many restores are told apart; above it everything before the last one is forgotten. */
+const LIVES_MAX = 64;
+
+const lifeKeys = (life: number): { known: Key; begins: Key } => ({
+  known: `${PREFIX}lives/${life}/known`,
+  begins: `${PREFIX}lives/${life}/begins`,
+});
+
+type Counters = ReadonlyMap<Key, number>;
+type Range = { from: Key; to: Key };
+
+/** `/registry/apps/deployments/` of every key below it; undefined for keys that belong to no kind. */
+export function kindPrefixOf(key: Key): string | undefined {
+  let at = 0;
+  for (let slashes = 1; slashes < 4; slashes++) {
+    at = key.indexOf('/', at + 1);
+    if (at < 0) return undefined;
+  }
+  return key[0] === '/' ? key.slice(0, at + 1) : undefined;
+}
+
+/** Returns true if nothing in the range was written after `revision` and up to the compacted revision. */
+export function isQuietSince(state: StoreState, { from, to }: Range, revision: number): boolean {
+  const { counters, compactedRevision } = state;
+  const prefix = kindPrefixOf(from);
+  // '0' is the code unit after '/'.
+  if (prefix === undefined || to > `${prefix.slice(0, -1)}0`) return false;
+  if ((counters.get(THROUGH) ?? 0) < compactedRevision) return false;
+  const floor = Math.max(counters.get(SINCE) ?? 0, counters.get(OF + prefix) ?? 0);
+  return revision >= floor && !isOfLostLife(counters, revision);
+}
+
+/** Returns true if a revision may have been given out after the backup with which a later life of the cluster began. */
+function isOfLostLife(counters: Counters, revision: number): boolean {
+  for (let life = 1; ; life++) {
+    const { known, begins } = lifeKeys(life);
+    const begun = counters.get(begins);
+    if (begun === undefined) return false;
+    if (revision > (counters.get(known) ?? 0) && revision < begun) return true;
+  }
+}
+
+/**
+ * The transaction that must be written before `through` becomes the compacted revision; undefined when the store knows all of it already.
+ */
+export function floorsThrough(state: StoreState, through: number): Transaction | undefined {
+  const raised = raisedFloors(state, through);
+  if (raised === undefined) return undefined;
+  const operations = [...raised].map(([key, revision]): Operation => {
+    const before = state.counters.get(key) ?? 0;
+    // Floors only rise. If another leader was faster, the sum is above the maximum and nothing happens.
+    return { type: 'addBounded', key, delta: revision - before, max: Math.max(revision, before) };
+  });
+  return { conditions: [], operations };
+}
+
+/** The counters that change, with their new values; 0 removes one. */
+function raisedFloors(
+  { counters, compactedRevision, history }: StoreState,
+  through: number,
+): Map<Key, number> | undefined {
+  const known = counters.get(THROUGH) ?? 0;
+  if (known >= through) return undefined;
+  const raised = new Map<Key, number>([[THROUGH, through]]);
+  if (known < compactedRevision) raised.set(SINCE, compactedRevision);
+  let prefix = '\0';
+  let newest = 0;
+  const note = (): void => {
+    if (newest > 0) raised.set(OF + prefix, newest);
+  };
+  for (let revision = Math.max(known, compactedRevision) + 1; revision <= through; revision++) {
+    const { key } = history.at(revision)!;
+    // Writes of one kind often come together, so the prefix of the last key is tried first.
+    if (!key.startsWith(prefix)) {
+      note();
+      newest = 0;
+      const next = kindPrefixOf(key);
+      if (next === undefined) {
+        prefix = '\0';
+        continue;
+      }
+      prefix = next;
+    }
+    newest = revision;
+  }
+  note();
+  forgetQuietest(counters, raised);
+  return raised;
+}
+
+function forgetQuietest(counters: Counters, raised: Map<Key, number>): void {
+  const floors = new Map<Key, number>();
+  for (const from of [counters, raised])
+    for (const [key, value] of from) if (key.startsWith(OF)) floors.set(key, value);
+  const tooMany = floors.size - FLOORS_MAX;
+  if (tooMany <= 0) return;
+  const quietest = [...floors].sort(([, a], [, b]) => a - b).slice(0, tooMany);
+  for (const [key, value] of quietest) {
+    if (counters.has(key)) raised.set(key, 0);
+    else raised.delete(key);
+    raised.set(SINCE, Math.max(raised.get(SINCE) ?? counters.get(SINCE) ?? 0, value));
+  }
+}
+
+/**
+ * The counters of a new life of the cluster, which begins at revision `begins` with this state. Up to `known` both lives have the same
+ * history; writes that clients saw after it may never have happened.
+ */
+export function countersOfNextLife(
+  state: StoreState,
+  { known, begins }: { known: number; begins: number },
+): [Key, number][] {
+  const counters = new Map(state.counters);
+  for (const [key, revision] of raisedFloors(state, state.revision) ?? []) {
+    if (revision === 0) counters.delete(key);
+    else counters.set(key, revision);
+  }
+  counters.set(THROUGH, begins);
+  let life = 1;
+  while (counters.has(lifeKeys(life).begins)) life++;
+  if (life > LIVES_MAX) {
+    for (let past = 1; past < life; past++) for (const key of Object.values(lifeKeys(past))) counters.delete(key);
+    counters.set(SINCE, begins);
+    return [...counters];
+  }
+  const keys = lifeKeys(life);
+  if (known > 0) counters.set(keys.known, known);
+  counters.set(keys.begins, begins);
+  return [...counters];
+}

@@ -1,0 +1,167 @@
+/**
+ * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
+ * a range costs one step a chunk. A Map beside it answers single keys.
+ */
+import { assert } from '#src/base/fault.ts';
+import type { Key } from '#src/base/store/command.ts';
+import type { KeyRecord } from './version.ts';
+
+/** A chunk is split in two above this; 100,000 keys make about 300 chunks. */
+const CHUNK_KEYS_MAX = 512;
+
+type Chunk = { records: KeyRecord[]; live: number };
+
+/**
+ * Keys in code-unit order: a list of sorted chunks, each counting its live keys, so that a count over
+ * a range costs one step a chunk. A Map beside it answers single keys.
+ */
+export class KeyIndex {
+  /**
+   * The keys that were written or looked up. Those of a snapshot are found by their place the first time: to hash them all takes a tenth of
+   * the time in which a snapshot is read, and most are not asked for soon.
+   */
+  readonly #known = new Map<Key, KeyRecord>();
+  readonly #chunks: Chunk[] = [{ records: [], live: 0 }];
+  /** The chunk in which a key was looked for last. */
+  #last = 0;
+  #size = 0;
+
+  /** The number of keys, also of those that have only a tombstone. */
+  get size(): number {
+    return this.#size;
+  }
+
+  get(key: Key): KeyRecord | undefined {
+    const known = this.#known.get(key);
+    if (known !== undefined || this.#known.size === this.#size) return known;
+    const { records } = this.#chunks[this.#chunkOf(key)]!;
+    const found = records[lowerBound(records, key)];
+    if (found?.key !== key) return undefined;
+    this.#known.set(key, found);
+    return found;
+  }
+
+  /** Add a key that is not there yet. It counts as live unless its latest version is a tombstone. */
+  insert(record: KeyRecord): void {
+    this.load(record);
+    this.#known.set(record.key, record);
+  }
+
+  /** The same for a key of a snapshot. */
+  load(record: KeyRecord): void {
+    // The keys of a snapshot come in order: then one comparison is enough.
+    const end = this.#chunks.length - 1;
+    const last = this.#chunks[end]!.records.at(-1);
+    const isLast = last === undefined || record.key > last.key;
+    const at = isLast ? end : this.#chunkOf(record.key);
+    const chunk = this.#chunks[at]!;
+    if (isLast) chunk.records.push(record);
+    else {
+      const place = lowerBound(chunk.records, record.key);
+      assert(chunk.records[place]?.key !== record.key, 'key % is in the index already', record.key);
+      chunk.records.splice(place, 0, record);
+    }
+    this.#size++;
+    if (!record.latest.deleted) chunk.live++;
+    if (chunk.records.length > CHUNK_KEYS_MAX) this.#split(at);
+  }
+
+  remove(key: Key): void {
+    const at = this.#chunkOf(key);
+    const chunk = this.#chunks[at]!;
+    const place = lowerBound(chunk.records, key);
+    const record = chunk.records[place];
+    assert(record?.key === key, 'key % is not in the index', key);
+    this.#known.delete(key);
+    this.#size--;
+    chunk.records.splice(place, 1);
+    if (!record.latest.deleted) chunk.live--;
+    if (chunk.records.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1);
+  }
+
+  /** The key became live (+1) or a tombstone (-1) by a change of its `latest`. */
+  adjustLive(key: Key, by: 1 | -1): void {
+    this.#chunks[this.#chunkOf(key)]!.live += by;
+  }
+
+  /** Live keys in [from, to). */
+  countLive(from: Key, to: Key): number {
+    let count = 0;
+    for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
+      const { records, live } = this.#chunks[at]!;
+      if (records.length === 0) continue;
+      const first = records[0]!.key;
+      if (first >= to) break;
+      if (first >= from && records.at(-1)!.key < to) {
+        count += live;
+        continue;
+      }
+      const end = lowerBound(records, to);
+      for (let place = lowerBound(records, from); place < end; place++) {
+        if (!records[place]!.latest.deleted) count++;
+      }
+    }
+    return count;
+  }
+
+  /** Visit keys in [from, to) in order, tombstones included, until `visit` returns false. It must not change the index. */
+  scan(from: Key, to: Key | undefined, visit: (record: KeyRecord) => boolean): void {
+    for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
+      const { records } = this.#chunks[at]!;
+      for (let place = lowerBound(records, from); place < records.length; place++) {
+        const record = records[place]!;
+        if (to !== undefined && record.key >= to) return;
+        if (!visit(record)) return;
+      }
+    }
+  }
+
+  /** The last chunk whose first key is at or below `key`; the first chunk when there is none. */
+  #chunkOf(key: Key): number {
+    // Writes of a kind come together, and a key is looked up before it is added.
+    if (this.#isIn(key, this.#last)) return this.#last;
+    this.#last = this.#search(key);
+    return this.#last;
+  }
+
+  #isIn(key: Key, at: number): boolean {
+    const first = this.#chunks[at]?.records[0];
+    if (first === undefined || first.key > key) return false;
+    const next = this.#chunks[at + 1]?.records[0];
+    return next === undefined || next.key > key;
+  }
+
+  #search(key: Key): number {
+    let low = 0;
+    let high = this.#chunks.length - 1;
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1;
+      if (this.#chunks[middle]!.records[0]!.key <= key) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+
+  #split(at: number): void {
+    const chunk = this.#chunks[at]!;
+    // Keys often come in order (restore, generated names): then leave the full chunk nearly full.
+    const ascending = at === this.#chunks.length - 1;
+    const upper = chunk.records.splice(ascending ? Math.floor(CHUNK_KEYS_MAX * 0.8) : CHUNK_KEYS_MAX >>> 1);
+    let live = 0;
+    for (const record of upper) if (!record.latest.deleted) live++;
+    chunk.live -= live;
+    this.#chunks.splice(at + 1, 0, { records: upper, live });
+  }
+}
+
+/** The place of the first record at or above `key`. */
+function lowerBound(records: readonly KeyRecord[], key: Key): number {
+  let low = 0;
+  let high = records.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (records[middle]!.key < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

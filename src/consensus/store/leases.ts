@@ -1,0 +1,92 @@
+/**
+ * Leases: keys are deleted when nobody keeps their lease alive (docs/developers/raft-traps.md A3.22). The store knows no time: it keeps the index of
+ * the entry that renewed a lease last. The leader watches its own clock and proposes the revoke, on condition of its term and of that
+ * index. So the order of the log decides everything here.
+ */
+import { assert } from '#src/base/fault.ts';
+import type { Key, LeaseId } from '#src/base/store/command.ts';
+
+/** The store has at most this many leases; a grant above fails. */
+export const LEASES_MAX = 10_000;
+/** A lease has at most this many keys; a put above fails. This bounds what one revoke deletes. */
+export const LEASE_KEYS_MAX = 10_000;
+export const LEASE_ID_LENGTH_MAX = 128;
+/** A leader looks at leases a few times a second, so less than this cannot be promised. */
+export const LEASE_TTL_MS_MIN = 1000;
+export const LEASE_TTL_MS_MAX = 7 * 24 * 3600 * 1000;
+
+export type Lease = {
+  readonly ttlMs: number;
+  /** The index of the entry that granted the lease or kept it alive last. */
+  renewedAt: number;
+  readonly keys: Set<Key>;
+};
+
+export class Leases {
+  readonly #leases = new Map<LeaseId, Lease>();
+  readonly #byKey = new Map<Key, LeaseId>();
+
+  get size(): number {
+    return this.#leases.size;
+  }
+
+  get(id: LeaseId): Lease | undefined {
+    return this.#leases.get(id);
+  }
+
+  /** The lease to which a key is attached. */
+  of(key: Key): LeaseId | undefined {
+    return this.#byKey.get(key);
+  }
+
+  [Symbol.iterator](): IterableIterator<[LeaseId, Lease]> {
+    return this.#leases.entries();
+  }
+
+  /** False when the lease exists already, or is out of bounds. */
+  grant(id: LeaseId, ttlMs: number, index: number): boolean {
+    const fits = id.length > 0 && id.length <= LEASE_ID_LENGTH_MAX;
+    if (!fits || ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) return false;
+    if (this.#leases.has(id) || this.#leases.size >= LEASES_MAX) return false;
+    this.#leases.set(id, { ttlMs, renewedAt: index, keys: new Set() });
+    return true;
+  }
+
+  /** Remove a lease that has no keys, or bring it back when a revoke is undone. */
+  remove(id: LeaseId): void {
+    const lease = this.#leases.get(id);
+    assert(lease !== undefined && lease.keys.size === 0, `lease ${id} is not there or has keys`);
+    this.#leases.delete(id);
+  }
+
+  restore(id: LeaseId, lease: Lease): void {
+    this.#leases.set(id, lease);
+    for (const key of lease.keys) this.#byKey.set(key, id);
+  }
+
+  /** Attach a key to a lease, or to none. The lease must exist and have room (`mayAttach`). */
+  attach(key: Key, id: LeaseId | undefined): void {
+    const before = this.#byKey.get(key);
+    if (before === id) return;
+    if (before !== undefined) this.#leases.get(before)!.keys.delete(key);
+    if (id === undefined) {
+      this.#byKey.delete(key);
+      return;
+    }
+    this.#leases.get(id)!.keys.add(key);
+    this.#byKey.set(key, id);
+  }
+
+  mayAttach(id: LeaseId): boolean {
+    const lease = this.#leases.get(id);
+    return lease !== undefined && lease.keys.size < LEASE_KEYS_MAX;
+  }
+
+  /** A copy in the order of ids, with keys in order: the same on all replicas, however they got their state. */
+  capture(): { id: LeaseId; ttlMs: number; renewedAt: number; keys: Key[] }[] {
+    const captured = [...this.#leases].map(([id, { ttlMs, renewedAt, keys }]) => {
+      return { id, ttlMs, renewedAt, keys: [...keys].sort() };
+    });
+    return captured.sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
+}

@@ -1,0 +1,73 @@
+/** Mistakes that tests and the simulator plant in the store (docs/developers/raft-traps.md). Each takes the place of a safeguard. */
+import type { Operation, Outcome, Transaction } from '#src/base/store/command.ts';
+import { isKnown } from './codec.ts';
+import { UNKNOWN } from './outcome.ts';
+import { type Safeguards, SAFEGUARDS } from './safeguards.ts';
+import type { VersionEvent } from './version.ts';
+import { type Watch, WatchHub } from './watch.ts';
+
+/** One event in this many is not delivered. */
+const LOST_EVENT_EVERY = 61;
+
+class LossyHub extends WatchHub {
+  #pushes = 0;
+
+  protected override deliver(watch: Watch, event: VersionEvent): void {
+    if (++this.#pushes % LOST_EVENT_EVERY !== 0) super.deliver(watch, event);
+  }
+}
+
+class HastyHub extends WatchHub {
+  override progressOf(_queued: VersionEvent | undefined, reached: number): number {
+    return reached;
+  }
+}
+
+/** The result of an entry depends on how often this node was read. */
+function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
+  let reads = 0;
+  const longer = (operation: Operation): Operation =>
+    operation.type === 'put' ? { ...operation, tail: Uint8Array.of(...operation.tail, 0x20) } : operation;
+  return {
+    latestOf(state, key) {
+      reads++;
+      return SAFEGUARDS.latestOf(state, key);
+    },
+    transactionsOf: (transactions: Transaction[]) =>
+      reads % 2 === 0 ? transactions : transactions.map((one) => ({ ...one, operations: one.operations.map(longer) })),
+  };
+}
+
+const MISTAKES = {
+  /** A repeated sequence is executed again. */
+  'no-dedup': () => ({ isAnswered: (known): known is Outcome => known === UNKNOWN }),
+  /** A watch misses an event now and then. */
+  'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
+  /** A bookmark names a revision whose event still waits for the reader (etcd #15220). */
+  'bookmark-overtakes-events': () => ({ openHub: (state, mark) => new HastyHub(state, mark) }),
+  /** Compaction removes keys that were not written for long. */
+  'compaction-drops-live-key': () => ({ isGone: () => true }),
+  /** After a snapshot was installed its last revision is given out again. */
+  'revision-reset-after-install': () => ({
+    restore(reader) {
+      const state = SAFEGUARDS.restore(reader);
+      if (state.history.next > state.history.first) state.undo();
+      return state;
+    },
+  }),
+  /** The result of an entry depends on the node. */
+  'non-deterministic-apply': swaying,
+  /** An entry of an unknown command version is skipped. */
+  'apply-skips-unknown-version': () => ({
+    readCommand: (data, commands) =>
+      isKnown(data, commands) ? SAFEGUARDS.readCommand(data, commands) : { version: 1, type: 'batch', items: [] },
+  }),
+} satisfies Record<string, () => Partial<Safeguards>>;
+
+export type StoreMutation = keyof typeof MISTAKES;
+export const STORE_MUTATIONS = Object.keys(MISTAKES) as readonly StoreMutation[];
+
+/** The safeguards of a store in which these mistakes are planted. */
+export function safeguardsWith(mutations: ReadonlySet<StoreMutation> = new Set()): Safeguards {
+  return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name]())) as Safeguards;
+}

@@ -1,0 +1,66 @@
+/**
+ * Outcomes as bytes, for sessions and snapshots. A thousand transactions of one item are five thousand objects, which V8 would copy, mark
+ * and free for an answer that is hardly ever asked for again.
+ */
+import type { Outcome, TransactionResult } from '#src/base/store/command.ts';
+import type { ByteReader, ByteWriter } from './bytes.ts';
+
+export const UNKNOWN: Outcome = { type: 'unknown' };
+
+export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
+  writer.byte(outcome.type === 'done' ? 1 : 0);
+  if (outcome.type !== 'done') return;
+  writer.varint(outcome.results.length);
+  for (const result of outcome.results) {
+    writer.byte(result.ok ? 1 : 0);
+    if (result.ok) {
+      writeNumbers(writer, result.revisions);
+      writeNumbers(writer, result.deleted);
+    } else {
+      writer.byte(result.failed.type === 'condition' ? 1 : 0);
+      writer.varint(result.failed.index);
+      writer.varint(result.actualRevision);
+    }
+  }
+}
+
+/** Pass over an outcome without decoding it. Returns the number of its results. */
+export function passOutcome(reader: ByteReader): number {
+  if (reader.byte() === 0) return 0;
+  const results = reader.varint();
+  for (let left = results; left > 0; left--) {
+    if (reader.byte() === 1) {
+      for (let numbers = reader.varint(); numbers > 0; numbers--) reader.varint();
+      for (let numbers = reader.varint(); numbers > 0; numbers--) reader.varint();
+    } else {
+      reader.byte();
+      reader.varint();
+      reader.varint();
+    }
+  }
+  return results;
+}
+
+export function readOutcome(reader: ByteReader): Outcome {
+  if (reader.byte() === 0) return UNKNOWN;
+  const results: TransactionResult[] = [];
+  for (let left = reader.varint(); left > 0; left--) results.push(readResult(reader));
+  return { type: 'done', results };
+}
+
+function readResult(reader: ByteReader): TransactionResult {
+  if (reader.byte() === 1) return { ok: true, revisions: readNumbers(reader), deleted: readNumbers(reader) };
+  const type = reader.byte() === 1 ? 'condition' : 'operation';
+  return { ok: false, failed: { type, index: reader.varint() }, actualRevision: reader.varint() };
+}
+
+function writeNumbers(writer: ByteWriter, numbers: readonly number[]): void {
+  writer.varint(numbers.length);
+  for (const number of numbers) writer.varint(number);
+}
+
+function readNumbers(reader: ByteReader): number[] {
+  const numbers: number[] = [];
+  for (let left = reader.varint(); left > 0; left--) numbers.push(reader.varint());
+  return numbers;
+}
