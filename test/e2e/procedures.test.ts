@@ -1,10 +1,11 @@
 /**
  * The procedures of docs/repair.md and docs/operations.md that remove or replace something, one after the other on three machines. A
  * program keeps files on a replicated and a local-path volume; after each procedure a new Pod must find all of them. It takes
- * minutes, so only `test:long` runs it. Upgrades replace only the program: package.test.ts has them.
+ * minutes, so only `test:long` runs it. The upgrade begins with an earlier release from the history of this repository.
  */
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { VolumesView } from '#src/node/volumes.ts';
@@ -13,6 +14,7 @@ import { canMakeNetns, eventually, PROJECT, type Lab } from '#test/support/lab.t
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
+const EARLIER = '6e15595e';
 const PORTS: Record<string, number> = { a: 6443, b: 6543, c: 6643 };
 const claim = (name: string, className: string): string =>
   `{ metadata: { name: ${name}, annotations: { kontiki/backup: files } }, spec: { storageClassName: ${className}, accessModes: [ReadWriteOnce], resources: { requests: { storage: 32Mi } } } }`;
@@ -37,6 +39,24 @@ spec:
         - { name: c, image: host, command: [sleep, '100000'], volumeMounts: [{ name: data, mountPath: /data }, { name: files, mountPath: /files }] }
   volumeClaimTemplates: [${claim('data', 'replicated')}, ${claim('files', 'local-path')}]
 `;
+/** Appends numbered lines to a file that Pods of several nodes share, and logs each when it is on the disks. */
+const adder = (node: string): string => `
+apiVersion: v1
+kind: Pod
+metadata: { name: adder-${node} }
+spec:
+  terminationGracePeriodSeconds: 1
+  restartPolicy: Never
+  nodeSelector: { kubernetes.io/hostname: ${node} }
+  containers:
+    - name: c
+      image: host
+      command: [sh, -ec, 'exec 3>>$KONTIKI_VOLUME_DATA/lines; while i=$((i+1)); do echo ${node} $i >&3; sync /dev/fd/3; echo $i; sleep 1; done']
+      volumeMounts: [{ name: data, mountPath: /data }]
+  volumes: [{ name: data, persistentVolumeClaim: { claimName: common } }]
+`;
+const COMMON = `{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: common }, spec: { accessModes: [ReadWriteMany], storageClassName: replicated, resources: { requests: { storage: 32Mi } } } }`;
+const SNAPSHOT = `{ apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshot, metadata: { name: before }, spec: { source: { persistentVolumeClaimName: data-db-0 } } }`;
 const VOLUMES = 'for volume in $KONTIKI_VOLUME_DATA $KONTIKI_VOLUME_FILES; do cd $volume';
 const pageOf = (name: string): string => readFileSync(join(PROJECT, 'docs', name), 'utf8');
 
@@ -47,6 +67,8 @@ class Site {
   files: string[] = [];
   /** The machine at which commands are typed. */
   here = 'a';
+  /** Machines that run the earlier release. */
+  readonly earlier = new Set<string>();
 
   constructor(t: ExecutionContext, lab: Lab) {
     this.t = t;
@@ -56,7 +78,10 @@ class Site {
   path = (...names: string[]): string => join(this.lab.data, '..', ...names);
 
   async tool(...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await this.lab.tool(...args);
+    const isEarlier = [...this.earlier].some((machine) => args.at(-1) === this.path(machine));
+    const { code, stdout, stderr } = await (isEarlier
+      ? this.lab.exec(process.execPath, this.path('earlier/src/main.ts'), ...args)
+      : this.lab.tool(...args));
     if (code !== 0) throw new Error(`kontiki ${args.join(' ')}: ${stdout}${stderr}`);
     return stdout;
   }
@@ -79,6 +104,30 @@ class Site {
   join = async (name: string): Promise<string> =>
     await this.on(name, 'join', await this.target(), ...this.flagsOf(name), '--runtime', 'process');
   joinAnew = async (name: string): Promise<string> => await this.on(name, 'join', await this.target(), '--anew');
+
+  /** As the manual says for a machine without systemd: its containers and its volume process go on. */
+  async switchOver(machine: string, release: 'earlier' | 'this'): Promise<void> {
+    await this.on(machine, 'down', '--keep');
+    this.earlier[release === 'earlier' ? 'add' : 'delete'](machine);
+    await this.on(machine, 'up');
+    await this.healthy();
+  }
+
+  /** Both Pods go on, without a restart or an error, and each finds the lines of the other. */
+  async compareLines(after: string): Promise<void> {
+    for (const [node, other] of [
+      ['a', 'c'],
+      ['c', 'a'],
+    ]) {
+      const added = async (): Promise<number> => Number(await this.kubectl('logs', `adder-${node}`, '--tail=1'));
+      const before = await eventually(`the log of adder-${node}`, 60_000, async () => (await added()) || undefined);
+      await eventually(`adder-${node} goes on after ${after}`, 30_000, async () => (await added()) > before);
+      const script = `grep '^${node} ' $KONTIKI_VOLUME_DATA/lines`;
+      const lines = (await this.kubectl('exec', `adder-${other}`, '--', 'sh', '-c', script)).trim().split('\n');
+      const wanted = Array.from({ length: Math.max(before + 1, lines.length) }, (_, index) => `${node} ${index + 1}`);
+      this.t.deepEqual(lines, wanted, `after ${after}`);
+    }
+  }
 
   async volumes(): Promise<VolumesView['volumes']> {
     return (JSON.parse(await this.kontiki('volume', '--json')) as VolumesView).volumes;
@@ -197,11 +246,32 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Certificates and kubeconfigs', what: "replace the cluster's key and the root of the links" },
+    ...{
+      section: 'Certificates and kubeconfigs',
+      what: "replace the cluster's key and all roots, withdraw a kubeconfig",
+    },
     async run(site) {
-      await site.kontiki('certs', 'rotate', 'clusterKey');
-      await site.kontiki('certs', 'rotate', 'peer');
+      await site.kontiki('certs', 'rotate', 'clusterKey', '--all');
       await site.kontiki('secrets', 'rotate');
+      await site.compare('the rotation');
+      await site.kontiki('certs', 'rotate', '--all', '--finish');
+      await site.kontiki('access', 'create', 'jane');
+      await site.kontiki('access', 'withdraw', 'jane');
+    },
+  },
+  {
+    ...{ section: 'Encrypted Secrets', what: 'remove older forms' },
+    run: (site) => site.kontiki('secrets', 'purge'),
+  },
+  {
+    ...{ section: 'New addresses', what: 'one machine, and back' },
+    async run(site) {
+      for (const host of ['127.0.0.2', '127.0.0.1']) {
+        await site.on('b', 'down', '--keep');
+        await site.on('b', 'up', '--host', host);
+        await site.healthy();
+        await site.write();
+      }
     },
   },
   {
@@ -265,10 +335,13 @@ test('each procedure has its section in the manual', (t) => {
   const headings = [...(pageOf('repair.md') + pageOf('operations.md')).matchAll(/^#+ (.*)$/gm)].map(
     ([, heading]) => heading,
   );
-  for (const { section } of PROCEDURES) t.true(headings.includes(section), section);
+  for (const section of [...PROCEDURES.map((one) => one.section), 'Upgrade', 'Go back'])
+    t.true(headings.includes(section), section);
 });
 
-needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined && canMakeNetns())(
+const canRun = missingHere() === undefined && canMakeNetns();
+
+needs(missingHere() ?? 'root, FUSE and loop devices', canRun, { serial: true })(
   'no procedure of the manual loses a file of a replicated or a local-path volume',
   async (t) => {
     t.timeout(1_800_000);
@@ -287,6 +360,53 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
         await site.compare(`${procedure.section}: ${procedure.what}`);
         t.log(`${procedure.section}: ${procedure.what}`);
       }
+    } finally {
+      for (const name of Object.keys(PORTS)) await site.lab.tool('down', '--data', site.path(name));
+      await site.lab.close();
+    }
+  },
+);
+
+const hasEarlier = spawnSync('git', ['cat-file', '-e', `${EARLIER}^{commit}`], { cwd: PROJECT }).status === 0;
+
+needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasEarlier, { serial: true })(
+  'an upgrade and the way back lose no file of a replicated, a shared or a local-path volume, and no snapshot',
+  async (t) => {
+    t.timeout(1_800_000);
+    const site = new Site(t, await createQuickLab({ runtime: 'process' }));
+    try {
+      mkdirSync(site.path('earlier'));
+      execFileSync('sh', ['-c', `git archive ${EARLIER} | tar -x -C "$0"`, site.path('earlier')], { cwd: PROJECT });
+      symlinkSync(join(PROJECT, 'node_modules'), site.path('earlier/node_modules'));
+      for (const name of Object.keys(PORTS)) site.earlier.add(name);
+      await site.on('a', 'up', ...site.flagsOf('a'), '--runtime', 'process');
+      for (const name of ['b', 'c']) await site.join(name);
+      await site.kubectlWith([SHOP, COMMON, adder('a'), adder('c')].join('\n---\n'), 'apply', '-f', '-');
+      await site.write();
+      await site.healthy();
+      await site.kubectlWith(`---\n${SNAPSHOT}`, 'apply', '-f', '-');
+      await site.kubectl('wait', 'vs/before', '--for=jsonpath={.status.readyToUse}=true', '--timeout=120s');
+      await site.compareLines('the start');
+      for (const release of ['this', 'earlier', 'this'] as const) {
+        for (const name of ['c', 'b', 'a']) {
+          await site.switchOver(name, release);
+          await site.compareLines(`${name} has ${release} release`);
+          await site.write();
+        }
+        await site.compare(`all have ${release} release`);
+        t.log(`all have ${release} release`);
+      }
+      // Neither of the copies that the earlier release has made stays.
+      const { copies } = (await site.volumes()).find((one) => one.claim === 'shop/data-db-0')!;
+      const [first, second] = copies.map(({ node }) => node) as [string, string];
+      const third = Object.keys(PORTS).find((name) => name !== first && name !== second)!;
+      await site.kontiki('volume', 'move', 'shop/data-db-0', first, third);
+      await site.kontiki('volume', 'remove', 'shop/data-db-0', second);
+      t.like(
+        (await site.volumes()).find((one) => one.claim === 'shop/data-db-0'),
+        { snapshots: 1, lostSnapshots: undefined },
+      );
+      await site.compare('the move');
     } finally {
       for (const name of Object.keys(PORTS)) await site.lab.tool('down', '--data', site.path(name));
       await site.lab.close();
