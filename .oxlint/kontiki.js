@@ -51,7 +51,10 @@ const MAY_IMPORT = {
   'dashboard/helm': ['base', 'telemetry', 'pkg:yaml'],
   // A program for browsers. Of the node it takes only types. The laboratory's figures are computed in the browser, from a file.
   page: ['dashboard', 'lab', 'pkg:*'],
+  // A restore reads the objects of a backup as the registry stores them.
+  backups: ['base', 'api', 'client', 'consensus', 'cluster', 'server', 'network', 'volumes'],
   node: [
+    'backups',
     'base',
     'api',
     'consensus',

@@ -25,8 +25,7 @@ import { createPast } from '#src/dashboard/past/past.ts';
 import { createSessions } from '#src/dashboard/sessions.ts';
 import { createStorage } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import { BACKUP_GAUGE } from './backups/backups.ts';
-import type { Restores } from './backups/restores.ts';
+import { BACKUP_GAUGE } from './backups.ts';
 import { createOverview } from './overview.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
@@ -48,7 +47,7 @@ interface RoutedParts {
   kubelet: Kubelet;
   rotator: Rotator;
   volumes: ServerVolumes;
-  restores: Restores;
+  backupRoutes: Route[];
   /** Runs the self-tests of this node. */
   testNow: (waitMs: number) => Promise<void>;
 }
@@ -71,7 +70,7 @@ export function routesOf(
 
 function clusterRoutesOf(
   ground: Allied<Ground>,
-  { duties, kubelet, rotator, volumes, restores, testNow, overview }: RoutedParts & { overview: Overviewer },
+  { duties, kubelet, rotator, volumes, backupRoutes, testNow, overview }: RoutedParts & { overview: Overviewer },
 ): Route[] {
   const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
   const { ports, config } = options;
@@ -121,7 +120,7 @@ function clusterRoutesOf(
     kinds: registry.kinds,
     rotator,
     volumes,
-    restores,
+    backupRoutes,
     rights: createAccessRights(ground.clientOf('system:apiserver', 'system:masters')),
     backedUp: () => metrics.gauge(...BACKUP_GAUGE).set({}, ports.clock.wallMs() / 1000),
     removeContainers: () => kubelet.removeContainers().then(() => ports.dataplane.removeAll()),

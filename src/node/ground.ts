@@ -26,7 +26,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { checkSettings } from '#src/telemetry/settings-object.ts';
-import { checkBackupSettings } from './backups/settings.ts';
+import { checkBackupSettings } from '#src/backups/settings.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import { createNodeCertificates, type NodeCertificates } from './certificates.ts';
 import type { PreparedNetwork } from './links.ts';

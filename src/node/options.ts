@@ -12,7 +12,7 @@ import type { RegistryLogins } from '#src/kubelet/config.ts';
 import type { PodFile } from '#src/kubelet/static-pods.ts';
 import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
 import type { OwnUsage } from '#src/kubelet/stats/usage.ts';
-import type { Compression } from './backups/volumes.ts';
+import type { Compression } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
 import type { ProcessFacts } from './metrics.ts';
 

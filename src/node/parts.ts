@@ -45,8 +45,8 @@ import { createRegistration, type Registration } from './registration.ts';
 import { versionInfo } from './version.ts';
 import { serverVolumesOf, type ServerVolumes } from './volumes.ts';
 import { routesOf } from './all-routes.ts';
-import { backupsOf } from './backups/backups.ts';
-import type { BackupSchedule } from './backups/schedule.ts';
+import { backupsOf } from './backups.ts';
+import type { BackupSchedule } from '#src/backups/schedule.ts';
 import { ingressOf, ownMetricApisOf, telemetryOf } from './companions.ts';
 import { createAgentDoor, type AgentDoor } from './agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
@@ -136,7 +136,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     telemetry,
     rotator,
     volumes,
-    restores: backups.restores,
+    backupRoutes: backups.routes,
     testNow: (waitMs) => health.runNow(waitMs),
     gate: () => apiServer.gate,
   });

@@ -25,7 +25,7 @@ import type { Configuration } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { OWN_KEY, type Operation } from '#src/base/store/command.ts';
-import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
+import type { Store } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { writeClusterAccess } from './bootstrap.ts';
 import { CONSENSUS_DIRECTORY } from './config.ts';
@@ -50,18 +50,6 @@ export interface RebuildOptions {
   term: number;
   /** The revision up to which the old cluster certainly had the same history; by default it had none of it. */
   knownRevision?: number;
-}
-
-/** Read a store's snapshot whole, or only some keys, to look at them. A broken stream is refused by its hash before. */
-export async function storeFrom(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  isWanted?: (key: string) => boolean,
-): Promise<Store> {
-  const reader = new SnapshotReader(isWanted === undefined ? {} : { isWanted });
-  for await (const chunk of chunks) reader.push(chunk);
-  const store = createStore();
-  store.install(reader);
-  return store;
 }
 
 /** Faults: REBUILD_NO_CLUSTER, SEAL_BROKEN, the disk's. The directory must be empty but for what is replaced. */

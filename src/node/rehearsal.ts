@@ -14,12 +14,11 @@ import { getRecord, putRecord, TRUST_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
-import { Keyring, isSealed, keyIdOf, openValue } from '#src/server/registry/sealing/keyring.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { applyAlone } from './rebuild.ts';
+import { type Open, openerOf } from '#src/backups/sealed-values.ts';
 
 /** More objects than any cluster has. */
 const OBJECTS_MAX = 10_000_000;
@@ -42,7 +41,6 @@ export interface StoredState {
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 
 /** A stored value in clear. Throws when it cannot be opened. */
-type Open = (key: Key, value: Value) => Value;
 
 /** `crypto` and the key are those of the real cluster. */
 export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
@@ -73,16 +71,6 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
     state.ready.set(workload, (state.ready.get(workload) ?? 0) + 1);
   }
   return state;
-}
-
-export function openerOf(store: Store, crypto: Crypto, clusterKey: string): Open {
-  const keyring = new Keyring(crypto, () => [unhex(clusterKey)]);
-  return (key, value) => {
-    if (!isSealed(value)) return value;
-    const by = keyring.find(store, keyIdOf(value));
-    if (by === undefined) throw new Error(`it is encrypted, and its key ${keyIdOf(value)} is not there`);
-    return openValue(crypto, by, key, value);
-  };
 }
 
 function* objectsIn(

@@ -1,6 +1,6 @@
 /**
  * /cluster/v1: what nodes and the command line ask of a node beside the Kubernetes API. `clusterRoutes` is the table.
- * Read next: cluster-route.ts (how a route is made), certificate-routes.ts, backups/restores.ts, why.ts, federation.ts.
+ * Read next: cluster-route.ts (how a route is made), certificate-routes.ts, backups.ts, why.ts, federation.ts.
  */
 import { issueClientFor, joinTokenOf, servingAuthorityOf, createJoinToken, admitNode } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
@@ -18,8 +18,7 @@ import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Rotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
-import { backupChunks, sendBackup } from './backup.ts';
-import type { Restores } from './backups/restores.ts';
+import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { Examiner } from './examination.ts';
 import { heardNow } from './hearing.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -58,7 +57,7 @@ interface RouteOptions {
   kinds: Registry['kinds'];
   rotator: Rotator;
   volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
-  restores: Restores;
+  backupRoutes: Route[];
   rights: AccessRights;
   name: string;
   clusterId: string;
@@ -125,7 +124,7 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     ...tokenRoutes(options),
     ...createSecretsRoutes({ ...options, clusterKey: () => keysAt(keys, options.store()).clusterKey }),
     ...createCertificateRoutes(options),
-    ...options.restores.routes,
+    ...options.backupRoutes,
     // The command line recognizes a node of an earlier release by these words.
     clusterRoute('* *', 'administrator', ({ method, path }) => {
       throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);

@@ -74,7 +74,7 @@ export interface VolumeCopy {
 export const isCarrier = ({ writer, copies }: VolumeRecord, node: string): boolean =>
   writer === node || copies.some((copy) => copy.node === node);
 
-/** Backups name their snapshots `backup-MS` (src/node/backups/volumes.ts). */
+/** Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */
 export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
 
 /** The snapshot from which a volume is cloned. It is deleted when the clone is filled. */

@@ -9,8 +9,8 @@ import { writeKeys, type Keys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { lockedKeys } from '#src/host/locked-keys.ts';
-import type { BackupHeader } from '#src/node/backup.ts';
-import { backupKeyId, backupKeyText } from '#src/node/backup-key.ts';
+import type { BackupHeader } from '#src/backups/backup.ts';
+import { backupKeyId, backupKeyText } from '#src/backups/backup-key.ts';
 
 const KEY = 'ab'.repeat(32);
 const header = { clusterId: 'c', keyId: backupKeyId(KEY) } as BackupHeader;

@@ -6,8 +6,8 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
 import { writeOutput } from '#src/host/output-file.ts';
-import { backupKeyId, readBackupKey } from '#src/node/backup-key.ts';
-import type { BackupHeader } from '#src/node/backup.ts';
+import { backupKeyId, readBackupKey } from '#src/backups/backup-key.ts';
+import type { BackupHeader } from '#src/backups/backup.ts';
 
 const SUFFIX = '.key';
 

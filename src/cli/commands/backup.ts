@@ -1,6 +1,6 @@
 /** `kontiki backup list|now`: what the schedule has written, and one more. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Listed } from '#src/node/backups/restores.ts';
+import type { Listed } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
 import { tableOf } from '../help.ts';
 import { askNewer, bestFirst } from '../local/admin.ts';

@@ -2,8 +2,8 @@
 import { freemem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { OpenBackup } from '#src/node/backup.ts';
-import { storeFrom } from '#src/node/rebuild.ts';
+import type { OpenBackup } from '#src/backups/backup.ts';
+import { storeFrom } from '#src/backups/read-store.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import { explanationText, type Explanation } from '#src/dashboard/why/finding.ts';

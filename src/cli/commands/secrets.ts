@@ -1,5 +1,5 @@
 /** `kontiki secrets`: how stored Secrets are encrypted; a new key, other resources, what is left of older forms. */
-import { backupKeyText } from '#src/node/backup-key.ts';
+import { backupKeyText } from '#src/backups/backup-key.ts';
 import type { SealingReport } from '#src/server/registry/sealing/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { isThere } from '#src/host/cluster-files.ts';

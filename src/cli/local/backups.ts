@@ -9,7 +9,7 @@ import {
   SETTINGS_NAMESPACE,
   whichCounts,
 } from '#src/client/cluster-settings.ts';
-import { type BackupRecord, STATUS_NAME } from '#src/node/backups/record.ts';
+import { type BackupRecord, STATUS_NAME } from '#src/backups/record.ts';
 import { asTyped } from '../self.ts';
 import { askNode, readCredentials } from './admin.ts';
 import type { Layout, Shape } from './layout.ts';

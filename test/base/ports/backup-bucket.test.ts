@@ -1,4 +1,4 @@
-/** Backups in a bucket, with a server that speaks S3, and the signatures of requests (src/node/backups/writer.ts). */
+/** Backups in a bucket, with a server that speaks S3, and the signatures of requests (src/backups/writer.ts). */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -8,11 +8,11 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { backupChunks } from '#src/node/backup.ts';
-import { keepBackup } from '#src/node/backups/keep.ts';
-import { encoded, signed } from '#src/node/backups/s3-signature.ts';
-import { s3Target } from '#src/node/backups/writer.ts';
-import type { BackupTarget } from '#src/node/backups/target.ts';
+import { backupChunks } from '#src/backups/backup.ts';
+import { keepBackup } from '#src/backups/keep.ts';
+import { encoded, signed } from '#src/backups/s3-signature.ts';
+import { s3Target } from '#src/backups/s3-target.ts';
+import type { BackupTarget } from '#src/backups/target.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
 interface Server {

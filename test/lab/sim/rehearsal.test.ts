@@ -1,7 +1,8 @@
 /** A rehearsal of a restore says PASS for a state that works, and names what is wrong with another one. */
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
-import { applyAlone, storeFrom } from '#src/node/rebuild.ts';
+import { applyAlone } from '#src/node/rebuild.ts';
+import { storeFrom } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { isSealed } from '#src/server/registry/sealing/keyring.ts';
 import { ApiClient } from '#src/lab/sim/http.ts';

@@ -3,16 +3,16 @@ import test, { type ExecutionContext } from 'ava';
 import { parseAllDocuments } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
 import { kindOf } from '#src/api/kinds.ts';
-import { backupChunks, openBackup } from '#src/node/backup.ts';
+import { backupChunks, openBackup } from '#src/backups/backup.ts';
 import {
   planRestore,
   readNamespace,
   type Plan,
   type RestoreOptions,
   type VolumeContents,
-} from '#src/node/backups/restore.ts';
-import { nextNamespace, rehearse } from '#src/node/backups/rehearsals.ts';
-import type { Restores } from '#src/node/backups/restores.ts';
+} from '#src/backups/restore.ts';
+import { nextNamespace, rehearse } from '#src/backups/rehearsals.ts';
+import type { Restores } from '#src/backups/restores.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
@@ -304,8 +304,7 @@ test('a rehearsal restores a quiet copy, sees its Pods ready, and removes it', a
   const crypto = createSimCrypto({ clock: plane.clock, prng: createPrng(1) });
   const { admin: client, clock } = plane;
   const seen = new Set<string>();
-  const restores: Restores = {
-    routes: [],
+  const restores: Pick<Restores, 'open'> = {
     async open({ namespace, to = namespace }, more) {
       const backup = await readNamespace(await openBackup(source), { name: namespace, crypto, clusterKey: KEY });
       const restore = await planRestore({ client, clock, uuid: () => 'id', backup, to, volumes: NO_VOLUMES, ...more });

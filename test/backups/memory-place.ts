@@ -2,8 +2,8 @@
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { BackupPlace } from '#src/node/backups/target.ts';
-import { volumeKey, type Compression, type VolumeStore } from '#src/node/backups/volumes.ts';
+import type { BackupPlace } from '#src/backups/target.ts';
+import { volumeKey, type Compression, type VolumeStore } from '#src/backups/volumes.ts';
 
 export const crypto = createCrypto();
 export const compression: Compression = {

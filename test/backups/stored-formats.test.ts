@@ -8,14 +8,14 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { ARCHIVES } from '#src/drivers/archives.ts';
-import { restoreFiles } from '#src/node/backups/claim-files.ts';
-import { planUndo } from '#src/node/backups/restore.ts';
-import { readIndex } from '#src/node/backups/volumes.ts';
+import { restoreFiles } from '#src/backups/claim-files.ts';
+import { planUndo } from '#src/backups/restore.ts';
+import { readIndex } from '#src/backups/volumes.ts';
 import { memoryStore } from './memory-place.ts';
 import { RestoreWorld } from './restore-world.ts';
 
 const fixture = (name: string): unknown =>
-  JSON.parse(readFileSync(new URL(`../../fixtures/${name}`, import.meta.url), 'utf8'));
+  JSON.parse(readFileSync(new URL(`../fixtures/${name}`, import.meta.url), 'utf8'));
 
 /** The Secrets of one saved state, and the PersistentVolume that its restore has set aside. */
 test('a state that a restore has saved comes back with its objects and its volume', async (t) => {

@@ -1,7 +1,8 @@
 /**
  * The leader's duty of scheduled backups: it reads the settings, asks one node to write when the time has come, and records what
  * became of it. A failed backup is tried again before the next time of the schedule.
- * Read next: settings.ts, writer.ts (how a node writes one), record.ts (what is known of the last one).
+ * Read next: settings.ts, writer.ts (how a node writes one), backup.ts and volumes.ts (the formats), record.ts (what is known of the last
+ * one), restores.ts (how a namespace comes back).
  */
 import { parseCron, nextCronTime } from '#src/api/cron.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';

@@ -9,8 +9,8 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { isFault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { planForget, planRestore, planUndo, type Plan, type Restore } from '#src/node/backups/restore.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
+import { planForget, planRestore, planUndo, type Plan, type Restore } from '#src/backups/restore.ts';
+import { isLong } from '#test/lab/sim/seeds.ts';
 import {
   claimText,
   dying,

@@ -70,7 +70,7 @@ export async function rehearse(
     clock,
     restores,
     dataplane,
-  }: { client: Client; clock: Clock; restores: Restores; dataplane: Pick<Dataplane, 'capabilities'> },
+  }: { client: Client; clock: Clock; restores: Pick<Restores, 'open'>; dataplane: Pick<Dataplane, 'capabilities'> },
 ): Promise<Rehearsal> {
   const beganMs = clock.monotonicMs();
   const told = (isGood: boolean, why?: string): Rehearsal => ({

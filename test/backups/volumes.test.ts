@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { isLong } from '../../lab/sim/seeds.ts';
-import type { BackupPlace } from '#src/node/backups/target.ts';
+import { isLong } from '#test/lab/sim/seeds.ts';
+import type { BackupPlace } from '#src/backups/target.ts';
 import {
   contentOf,
   indexAt,
@@ -13,11 +13,11 @@ import {
   saveVolume,
   type Piece,
   type VolumeIndex,
-} from '#src/node/backups/volumes.ts';
+} from '#src/backups/volumes.ts';
 import { compression, crypto, FOLDER, key, memoryPlace } from './memory-place.ts';
 
 const PAGES = isLong ? 6000 : 2000;
-const FIXTURE = new URL('../../fixtures/volume-backup.json', import.meta.url);
+const FIXTURE = new URL('../fixtures/volume-backup.json', import.meta.url);
 type Content = Map<number, Uint8Array>;
 
 /** A page that can be compressed to a few bytes, and tells which write it was. */

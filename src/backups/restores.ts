@@ -7,8 +7,6 @@
  *   POST restores/look  {id}: how far it is
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
-import { clusterRoute, jsonOf } from '../cluster-route.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
 import { presentMember, nodeOf } from '#src/cluster/record-data.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -18,8 +16,8 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { headerOf, openBackup, type BackupHeader } from '../backup.ts';
-import { backupKeyId } from '../backup-key.ts';
+import { headerOf, openBackup, type BackupHeader } from './backup.ts';
+import { backupKeyId } from './backup-key.ts';
 import { takenAt, timeText } from './keep.ts';
 import { readRecord } from './record.ts';
 import {
@@ -91,7 +89,11 @@ export interface Listed {
 }
 
 export interface Restores {
-  routes: Route[];
+  list(): Promise<unknown>;
+  takeNow(): Promise<object>;
+  /** `body`: of the request, as the header describes it. */
+  look(body: unknown): Promise<unknown>;
+  planOrRun(body: unknown): Promise<unknown>;
   /** For a rehearsal, which also removes what it has made. */
   open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
 }
@@ -308,20 +310,13 @@ export function createRestores(options: {
 
   return {
     open,
-    routes: [
-      clusterRoute('GET backups', 'administrator', () => ask({ list: true })),
-      clusterRoute('POST backups', 'administrator', () => takeNow()),
-      clusterRoute(
-        'POST restores/look',
-        'administrator',
-        async ({ request }) => await ask({ look: idIn(await jsonOf(request), 'id') }),
-      ),
-      clusterRoute('POST restores', 'administrator', async ({ request }) => {
-        const given = await jsonOf(request);
-        const isPlan = (given as { run?: unknown } | null)?.run === undefined;
-        return await (isPlan ? ask({ plan: checked(given) }) : ask({ run: idIn(given, 'run') }));
-      }),
-    ],
+    list: () => ask({ list: true }),
+    takeNow,
+    look: async (body) => await ask({ look: idIn(body, 'id') }),
+    async planOrRun(body) {
+      const isPlan = (body as { run?: unknown } | null)?.run === undefined;
+      return await (isPlan ? ask({ plan: checked(body) }) : ask({ run: idIn(body, 'run') }));
+    },
   };
 }
 

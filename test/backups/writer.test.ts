@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { unmountedIn } from '#src/host/backup-place.ts';
-import { serveBackups, WRITE_METHOD, type WriteRequest } from '#src/node/backups/writer.ts';
+import { serveBackups, WRITE_METHOD, type WriteRequest } from '#src/backups/writer.ts';
 
 const FSTAB = `# /etc/fstab
 UUID=1 / ext4 defaults 0 1

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { backupChunks, sendBackup } from '#src/node/backup.ts';
+import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';

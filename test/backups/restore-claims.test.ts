@@ -4,9 +4,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { wordsOf } from '#src/cli/commands/restore.ts';
-import { coverageOf } from '#src/node/backups/coverage.ts';
-import { storedKinds } from '#src/node/backups/namespace.ts';
-import { rehearse } from '#src/node/backups/rehearsals.ts';
+import { coverageOf } from '#src/backups/coverage.ts';
+import { storedKinds } from '#src/backups/namespace.ts';
+import { rehearse } from '#src/backups/rehearsals.ts';
 import {
   planForget,
   planRestore,
@@ -14,8 +14,8 @@ import {
   type Plan,
   type Restore,
   type RestoreOptions,
-} from '#src/node/backups/restore.ts';
-import type { Restores } from '#src/node/backups/restores.ts';
+} from '#src/backups/restore.ts';
+import type { Restores } from '#src/backups/restores.ts';
 import {
   claimText,
   dying,
@@ -218,7 +218,7 @@ test('a rehearsal writes nothing of the original, and its Pods have no way to it
 
   const client = dying(admin);
   const copy = { pods: [] as Pod[], claims: [] as PersistentVolumeClaim[] };
-  const open: Restores['open'] = async ({ to = '' }, more) => {
+  const open: Pick<Restores, 'open'>['open'] = async ({ to = '' }, more) => {
     const restore = await planned(world, saved, { client, to, ...more });
     const watched: Restore['run'] = async (say) => {
       const troubles = await restore.run(say);
@@ -232,7 +232,7 @@ test('a rehearsal writes nothing of the original, and its Pods have no way to it
     return { backup: 'it', restore: { plan: restore.plan, run: watched } };
   };
   const dataplane = { capabilities: () => Promise.resolve({ mode: 'sim' as const, limits: [], ipv6: false }) };
-  t.like(await run(rehearse('shop', { client, clock, dataplane, restores: { open, routes: [] } })), {
+  t.like(await run(rehearse('shop', { client, clock, dataplane, restores: { open } })), {
     isGood: true,
     why: undefined,
   });

@@ -1,6 +1,6 @@
 /**
- * Scheduled backups of a node: it writes them when it is asked, and while it leads it asks. One namespace comes back from them.
- * Owns: the files in this folder. Read next: schedule.ts (when), writer.ts (where to), volumes.ts (content of volumes), restores.ts.
+ * Wires backups and restores to a server: it writes a backup when it is asked, and asks for them while it leads.
+ * Read next: src/backups/schedule.ts.
  */
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
@@ -8,16 +8,19 @@ import { pause } from '#src/base/loop.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/records.ts';
-import { backupChunks } from '../backup.ts';
-import { backupKeyId } from '../backup-key.ts';
-import type { Ground } from '../ground.ts';
-import type { ServerVolumes } from '../volumes.ts';
-import { coverageOf, type Coverage } from './coverage.ts';
-import { rehearse, REHEARSAL_METHOD } from './rehearsals.ts';
-import { createRestores, type Restores } from './restores.ts';
-import { createBackupSchedule, type BackupSchedule } from './schedule.ts';
-import { createVolumeWork } from './volume-work.ts';
-import { s3Target, serveBackups } from './writer.ts';
+import { backupChunks } from '#src/backups/backup.ts';
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import type { Ground } from './ground.ts';
+import type { ServerVolumes } from './volumes.ts';
+import { coverageOf, type Coverage } from '#src/backups/coverage.ts';
+import { rehearse, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
+import { createRestores } from '#src/backups/restores.ts';
+import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
+import { createVolumeWork } from '#src/backups/volume-work.ts';
+import { serveBackups } from '#src/backups/writer.ts';
+import { s3Target } from '#src/backups/s3-target.ts';
+import type { Route } from '#src/server/apiserver/route.ts';
+import { clusterRoute, jsonOf } from './cluster-route.ts';
 
 const CONFIRM_MS = 5000;
 /** The pause between two chunks of 1 MiB, so that heartbeats are on time. */
@@ -34,7 +37,7 @@ const NEXT_GAUGE = [
 
 export interface Backups {
   schedule: BackupSchedule;
-  restores: Restores;
+  routes: Route[];
 }
 
 export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
@@ -95,5 +98,19 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
       gauge.set({}, Math.max(gauge.value({}), atMs / 1000));
     },
   });
-  return { schedule, restores };
+  const routes = [
+    clusterRoute('GET backups', 'administrator', () => restores.list()),
+    clusterRoute('POST backups', 'administrator', () => restores.takeNow()),
+    clusterRoute(
+      'POST restores/look',
+      'administrator',
+      async ({ request }) => await restores.look(await jsonOf(request)),
+    ),
+    clusterRoute(
+      'POST restores',
+      'administrator',
+      async ({ request }) => await restores.planOrRun(await jsonOf(request)),
+    ),
+  ];
+  return { schedule, routes };
 }

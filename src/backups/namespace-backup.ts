@@ -10,9 +10,9 @@ import { getRecord } from '#src/cluster/record-data.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { BackupHeader, OpenBackup } from '../backup.ts';
-import { storeFrom } from '../rebuild.ts';
-import { openerOf } from '../rehearsal.ts';
+import type { BackupHeader, OpenBackup } from './backup.ts';
+import { storeFrom } from './read-store.ts';
+import { openerOf } from './sealed-values.ts';
 import { storedKinds, type Item, type Stored } from './namespace.ts';
 
 const VOLUME_RECORDS = '/kontiki/volumes/';

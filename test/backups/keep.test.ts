@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { backupChunks } from '#src/node/backup.ts';
-import { directoryTarget } from '#src/node/backups/writer.ts';
-import { backupName, keepBackup, surplus } from '#src/node/backups/keep.ts';
+import { backupChunks } from '#src/backups/backup.ts';
+import { directoryTarget } from '#src/backups/directory-target.ts';
+import { backupName, keepBackup, surplus } from '#src/backups/keep.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
 const CLUSTER = '0123abcd-0000';

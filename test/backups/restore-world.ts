@@ -24,14 +24,14 @@ import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
-import { backupChunks, openBackup } from '#src/node/backup.ts';
-import { readNamespace, type NamespaceBackup } from '#src/node/backups/namespace-backup.ts';
-import type { VolumeContents } from '#src/node/backups/restore.ts';
+import { backupChunks, openBackup } from '#src/backups/backup.ts';
+import { readNamespace, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
+import type { VolumeContents } from '#src/backups/restore.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
 const KEY = 'ab'.repeat(32);
 const SNAPSHOTS = readFileSync(
-  new URL('../../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url),
+  new URL('../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url),
   'utf8',
 );
 const CLUSTER = `

@@ -1,5 +1,6 @@
 /** The places where backups are kept: a directory or a bucket (writer.ts). */
-import { openBackup, type BackupSource } from '../backup.ts';
+import { openBackup, type BackupSource } from './backup.ts';
+import { Fault } from '#src/base/fault.ts';
 
 /** Files of at most some megabytes, in folders. */
 export interface BackupPlace {
@@ -31,3 +32,6 @@ export interface BackupTarget extends BackupPlace {
 export async function readBack(source: BackupSource): Promise<void> {
   await openBackup(source);
 }
+
+export const absent = (place: string, name: string): Fault =>
+  new Fault('BACKUP_ABSENT', `there is no ${place.replace(/\/$/, '')}/${name}`, 'never');

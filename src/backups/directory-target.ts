@@ -1,0 +1,82 @@
+/** A directory as the place for backups. */
+import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
+import { Fault } from '#src/base/fault.ts';
+import { type BackupTarget, readBack, absent } from './target.ts';
+
+const PARTIAL = '.partial';
+
+/** Backups as files of a directory. A file has the ending `.partial` until it was read back. */
+export function directoryTarget(disk: Disk, path: string): BackupTarget {
+  return {
+    place: path,
+    async write(name, chunks) {
+      await disk.makeDirectory('');
+      const aside = name + PARTIAL;
+      try {
+        const file = await disk.open(aside, { create: true });
+        let size = 0;
+        try {
+          await file.truncate(0);
+          for await (const chunk of chunks) {
+            await file.write(size, [chunk]);
+            size += chunk.length;
+          }
+          await file.sync();
+          await readBack({ size: await file.size(), read: (offset, length) => file.read(offset, length) });
+        } finally {
+          await file.close();
+        }
+        await disk.rename(aside, name);
+        await disk.syncDirectory('');
+        return size;
+      } catch (error) {
+        // The first failure says more than one of the removal. The next backup removes what is left.
+        await disk.remove(aside).catch(() => undefined);
+        throw error;
+      }
+    },
+    list: async () => (await disk.list('')).filter((name) => !name.endsWith(PARTIAL)),
+    async put(name, bytes) {
+      const folder = name.slice(0, Math.max(0, name.lastIndexOf('/')));
+      await disk.makeDirectory(folder);
+      const aside = name + PARTIAL;
+      const file = await disk.open(aside, { create: true });
+      try {
+        await file.truncate(0);
+        await file.write(0, [bytes]);
+        await file.sync();
+        const written = await file.read(0, bytes.length);
+        if (Buffer.compare(written, bytes) !== 0)
+          throw new Fault('BACKUP_BROKEN', `${path}/${name} has other bytes than were written`, 'later');
+      } finally {
+        await file.close();
+      }
+      await disk.rename(aside, name);
+      await disk.syncDirectory(folder);
+    },
+    async open(name) {
+      if (!(await disk.exists(name))) throw absent(path, name);
+      const each = async <T>(work: (file: DiskFile) => Promise<T>): Promise<T> => {
+        const file = await disk.open(name);
+        try {
+          return await work(file);
+        } finally {
+          await file.close();
+        }
+      };
+      return {
+        size: await each((file) => file.size()),
+        read: async (offset, length) => await each((file) => file.read(offset, length)),
+      };
+    },
+    names: async (folder) => await disk.list(folder),
+    async remove(name) {
+      await disk.remove(name);
+      await disk.syncDirectory(name.slice(0, Math.max(0, name.lastIndexOf('/'))));
+    },
+    async sweep(isOurs) {
+      for (const name of await disk.list(''))
+        if (name.endsWith(PARTIAL) && isOurs(name.slice(0, -PARTIAL.length))) await disk.remove(name);
+    },
+  };
+}

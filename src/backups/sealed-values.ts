@@ -1,0 +1,17 @@
+/** Decrypts the values of a backup's store with the key of its cluster. */
+import { unhex } from '#src/cluster/join.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import { Keyring, isSealed, keyIdOf, openValue } from '#src/server/registry/sealing/keyring.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
+import type { Store } from '#src/consensus/store/store.ts';
+
+export type Open = (key: Key, value: Value) => Value;
+export function openerOf(store: Store, crypto: Crypto, clusterKey: string): Open {
+  const keyring = new Keyring(crypto, () => [unhex(clusterKey)]);
+  return (key, value) => {
+    if (!isSealed(value)) return value;
+    const by = keyring.find(store, keyIdOf(value));
+    if (by === undefined) throw new Error(`it is encrypted, and its key ${keyIdOf(value)} is not there`);
+    return openValue(crypto, by, key, value);
+  };
+}
