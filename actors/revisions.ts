@@ -8,7 +8,7 @@ import { controllerOf, controllerReference, deepCopy, type KubeObject } from '#s
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { templateHash } from './deployment/sizes.ts';
+import { nameWithHash, templateHash } from './deployment/sizes.ts';
 
 /** Names of revisions become values of labels. */
 const NAME_LENGTH_MAX = 63;
@@ -134,7 +134,7 @@ function revisionOf(
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
     metadata: {
-      name: `${name.slice(0, NAME_LENGTH_MAX - hash.length - 1)}-${hash}`,
+      name: nameWithHash(name, hash, NAME_LENGTH_MAX),
       namespace,
       labels: { ...template?.metadata?.labels, [made.hashLabel]: hash },
       ...(annotations === undefined ? {} : { annotations: deepCopy(annotations) }),

@@ -100,7 +100,7 @@ function statusOf(
 ): HorizontalPodAutoscalerStatus {
   return {
     ...(lastScaleTime === undefined ? {} : { lastScaleTime }),
-    currentReplicas: now.current,
+    ...(now.current === 0 ? {} : { currentReplicas: now.current }),
     desiredReplicas: now.desired,
     ...(now.metrics === undefined ? {} : { currentMetrics: [...now.metrics] }),
     conditions: [...now.conditions],

@@ -14,7 +14,7 @@ import { controllerOf, deepEqual, formatTime, withCondition, type KubeObject } f
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
-import { labelSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
+import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { keyedLoop, type ControlLoop } from './control-loop.ts';
@@ -24,6 +24,7 @@ import {
   DISRUPTION_BUDGETS,
   REPLICA_SETS,
   REPLICATION_CONTROLLERS,
+  resourceName,
   STATEFUL_SETS,
 } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -66,6 +67,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
     const others = isByScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
     const custom = await customScales(client, namespace, others);
     const counted = countDisruptions(budget, pods, (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''));
+    if (counted.failure !== undefined) counted.failure = withoutScale(client, others) ?? counted.failure;
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
     // A Pod that was not deleted by then will not be.
     if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_MS_MAX);
@@ -75,6 +77,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
     };
     if (equalAsWritten('io.k8s.api.policy.v1.PodDisruptionBudgetStatus', status, budget.status)) return;
     tell(budget, pods.length, counted);
+    warnOfOverlap(budget, pods);
     await client.update(DISRUPTION_BUDGETS, { ...budget, status }, { term, subresource: 'status' });
   };
 
@@ -92,6 +95,19 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
         'UnmanagedPods',
         `Nobody says how many Pods there should be of: ${unmanaged.join(', ')}. Set spec.minAvailable to a number for them.`,
       );
+  };
+
+  /** One Event is enough to find the budgets. */
+  const warnOfOverlap = (budget: PodDisruptionBudget, pods: readonly Pod[]): void => {
+    for (const other of budgets.byIndex(NAMESPACE, budget.metadata.namespace ?? '')) {
+      if (other.metadata.uid === budget.metadata.uid) continue;
+      const pod = pods.find(({ metadata }) => matcherOf(other).matches(metadata.labels));
+      if (pod === undefined) continue;
+      const names = [budget, other].map(({ metadata }) => `"${metadata.name ?? ''}"`).toSorted();
+      const message = `The Pod matches the PodDisruptionBudgets ${names.join(' and ')}, so it cannot be evicted`;
+      const note = { type: 'Warning', reason: 'MultiplePodDisruptionBudgets', message } as const;
+      return context.recorder('controllermanager').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
+    }
   };
 
   const loop = keyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectKey), handle });
@@ -119,7 +135,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
 const matchers = new WeakMap<PodDisruptionBudget, LabelMatcher>();
 
 function matcherOf(budget: PodDisruptionBudget): LabelMatcher {
-  const matcher = matchers.get(budget) ?? labelSelectorMatcher(budget.spec?.selector);
+  const matcher = matchers.get(budget) ?? storedSelectorMatcher(budget.spec?.selector);
   matchers.set(budget, matcher);
   return matcher;
 }
@@ -139,6 +155,17 @@ function countsTheSame(pod: Pod, previous: Pod): boolean {
 /** The size of a workload with a controller is that of the controller. */
 function sizeOf(owner: Scaled): string | number | undefined {
   return controllerOf(owner)?.uid ?? owner.spec?.replicas;
+}
+
+/** Names the kind of an owner that has no number of replicas, such as a DaemonSet or a Job. */
+function withoutScale(client: Client, pods: readonly Pod[]): string | undefined {
+  for (const { apiVersion, kind } of pods.flatMap((pod) => controllerOf(pod) ?? [])) {
+    if (SCALED[kind] === apiVersion) continue;
+    const found = client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
+    if (found !== undefined && found.custom?.scale === undefined)
+      return `${resourceName(found)} does not implement the scale subresource`;
+  }
+  return undefined;
 }
 
 /** The scales of custom resources that own these Pods, by uid. No copy of them is kept here. */

@@ -18,6 +18,9 @@ import type { ControlLoop } from './control-loop.ts';
 import { keepApiServices, aggregateClusterRoles, cleanUpDefinitions, flowSchemas } from './definitions.ts';
 import { autoscalers } from '#actors/autoscaler/autoscalers.ts';
 import { keepBudgets } from './budgets.ts';
+import { reportAttachedVolumes } from './csi/attached-volumes.ts';
+import { keepBetaLabels } from '#actors/node/beta-labels.ts';
+import { deleteLeftEndpoints } from '#actors/service/left-endpoints.ts';
 import { keepAttachments } from './csi/attachments.ts';
 import { keepSnapshots } from './csi/snapshots.ts';
 import { volumeAttachments } from './csi/calls.ts';
@@ -94,6 +97,9 @@ const LOOPS: readonly ((context: ControllerContext) => ControlLoop)[] = [
   releaseJobPods,
   makeDeviceClaims,
   keepAttachments,
+  reportAttachedVolumes,
+  deleteLeftEndpoints,
+  keepBetaLabels,
   keepSnapshots,
   makeEphemeralClaims,
 ];

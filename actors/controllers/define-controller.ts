@@ -23,7 +23,7 @@ import { STATUS_HERE_ANNOTATION } from '#src/api/well-known.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { labelSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
+import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Change } from './transitions.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -279,8 +279,8 @@ type Selecting = KubeObject & { spec?: { selector?: LabelSelector | Record<strin
 
 /** The selector of a ReplicationController is a map of labels. */
 function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
-  if (kind !== 'ReplicationController') return labelSelectorMatcher(spec?.selector);
-  return labelSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
+  if (kind !== 'ReplicationController') return storedSelectorMatcher(spec?.selector);
+  return storedSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
 }
 
 /** A change of these wakes the object that has their key, or the key that `keyOf` answers. */

@@ -2,7 +2,7 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Write, Client } from '#src/client/client.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { hasEnded, observedGenerationOf } from '#src/api/pod-state.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Act } from './define-controller.ts';
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
@@ -68,7 +68,13 @@ export function deletionOf({ metadata }: Pick<Pod, 'metadata'>, gracePeriodSecon
 
 /** The condition that a Pod gets before the control plane deletes it, so that a Job need not count it as a failure. */
 export function disruptionOf(pod: Pod, why: { reason: string; message: string }, nowMs: number): Write {
-  const condition = { type: 'DisruptionTarget', status: 'True', lastTransitionTime: formatTime(nowMs), ...why };
+  const condition = {
+    type: 'DisruptionTarget',
+    status: 'True',
+    lastTransitionTime: formatTime(nowMs),
+    ...why,
+    ...observedGenerationOf(pod),
+  };
   return statusPatch(pod, { conditions: [condition] });
 }
 

@@ -3,6 +3,7 @@
  * of the cluster, and deleted with it. The token is bound to the Secret: deleting that is how it is taken back.
  */
 import { isApiError } from '#src/api/api-error.ts';
+import { deepEqual } from '#src/api/object.ts';
 import type { Secret, ServiceAccount, ConfigMap } from '#src/api/objects/namespace.ts';
 import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
 import type { ControllerContext } from './context.ts';
@@ -130,8 +131,8 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
     async handle(namespace, term) {
       const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
       const before = configMaps.get(namespace, CA_MAP);
-      if (isEnding || config.rootCa === '' || before?.data?.['ca.crt'] === config.rootCa) return;
       const data = { 'ca.crt': config.rootCa };
+      if (isEnding || config.rootCa === '' || deepEqual(before?.data, data)) return;
       if (before !== undefined) {
         await client.update<ConfigMap>(CONFIG_MAPS, { ...before, data }, { term });
         return;

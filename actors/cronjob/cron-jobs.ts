@@ -1,7 +1,7 @@
 /** CronJobs: a Job at each time of a schedule. actors/cronjob/cron-jobs.ts decides which Jobs are due. */
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { defineController, owned } from '#actors/controllers/define-controller.ts';
+import { defineController, owned, type Controller } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
@@ -29,6 +29,8 @@ interface CronJobFacts {
   readonly jobs: readonly Job[];
   /** Returns true if any Job in the namespace has this name, whoever owns it. */
   readonly isTaken: (name: string) => boolean;
+  /** The time at which this node saw the schedule change. Times of the new schedule before it were not missed. */
+  readonly rescheduledMs?: number | undefined;
 }
 
 type CronJobIntent =
@@ -54,7 +56,7 @@ const CRON_JOB_STATES = {
 
 type CronJobPlan = Plan<CronJobIntent, keyof typeof CRON_JOB_STATES> & Runs;
 
-export function planCronJob({ cronJob, jobs, isTaken }: CronJobFacts, { nowMs }: Now): CronJobPlan {
+export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJobFacts, { nowMs }: Now): CronJobPlan {
   const { spec } = cronJob;
   const running = jobs.filter((job) => endOf(job) === undefined && scheduledMsOf(job) !== undefined);
   const idle = {
@@ -76,7 +78,7 @@ export function planCronJob({ cronJob, jobs, isTaken }: CronJobFacts, { nowMs }:
   const state = running.length > 0 ? 'running' : nextMs === undefined ? 'idle' : 'waiting';
   const later = { ...idle, state, nextMs, ...(nextMs === undefined ? {} : { wakeAfterMs: nextMs - nowMs }) } as const;
   const due = dueOf(cronJob, schedule, nowMs);
-  if (due === undefined) return later;
+  if (due === undefined || due.atMs < rescheduledMs) return later;
   const job = jobFor(cronJob, due.atMs, schedule.zone);
   // A Job that was made by others with this name counts, too.
   if (isTaken(job.metadata.name ?? '')) return later;
@@ -218,46 +220,62 @@ function surplusOf({ spec }: CronJob, jobs: readonly Job[]): Job[] {
   ];
 }
 
-export const cronJobs = defineController<CronJob, CronJobFacts, CronJobPlan, CronJobIntent>({
-  kind: 'CronJob',
-  apiVersion: 'batch/v1',
-  resource: CRON_JOBS,
-  component: 'cronjob-controller',
-  reads: [JOBS],
-  wakes: [owned(JOBS)],
-  observe(cronJob, informers) {
-    const jobs = informers.whole<Job>(JOBS);
-    return {
-      cronJob,
-      jobs: jobs.byIndex(CONTROLLER, cronJob.metadata.uid ?? ''),
-      isTaken: (name) => jobs.get(cronJob.metadata.namespace, name) !== undefined,
-    };
+export const cronJobs: Controller = {
+  reads: [CRON_JOBS, JOBS],
+  host(context) {
+    const rescheduled = new Map<string | undefined, number>();
+    context.informers.whole<CronJob>(CRON_JOBS).onChange((type, { metadata, spec }, previous) => {
+      const isSame = spec?.schedule === previous?.spec?.schedule && spec?.timeZone === previous?.spec?.timeZone;
+      if (type === 'DELETED') rescheduled.delete(metadata.uid);
+      else if (previous !== undefined && !isSame) rescheduled.set(metadata.uid, context.clock.wallMs());
+    });
+    return controllerOf(rescheduled).host(context);
   },
-  plan: planCronJob,
-  life: CRON_JOB_STATES,
-  perform: {
-    async createJob({ job }, { note, write }) {
-      const { name = '', namespace = '' } = job.metadata;
-      try {
-        await write([{ verb: 'create', resource: JOBS, namespace, object: job }]);
-        note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${name}` });
-      } catch (error) {
-        // The last leader made this Job, and the copies lack it yet.
-        if (isApiError(error, 'AlreadyExists')) return;
-        const why = error instanceof Error ? error.message : '';
-        note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating job: ${why}` });
-        throw error;
-      }
+};
+
+/** `rescheduled`: by uid. */
+const controllerOf = (rescheduled: ReadonlyMap<string | undefined, number>) =>
+  defineController<CronJob, CronJobFacts, CronJobPlan, CronJobIntent>({
+    kind: 'CronJob',
+    apiVersion: 'batch/v1',
+    resource: CRON_JOBS,
+    component: 'cronjob-controller',
+    reads: [JOBS],
+    wakes: [owned(JOBS)],
+    observe(cronJob, informers) {
+      const jobs = informers.whole<Job>(JOBS);
+      return {
+        cronJob,
+        jobs: jobs.byIndex(CONTROLLER, cronJob.metadata.uid ?? ''),
+        isTaken: (name) => jobs.get(cronJob.metadata.namespace, name) !== undefined,
+        rescheduledMs: rescheduled.get(cronJob.metadata.uid),
+      };
     },
-    async deleteJobs({ jobs }, { note, write }) {
-      await write(
-        jobs.map(({ metadata: { name = '', namespace = '', uid = '' } }) => {
-          const options = { propagationPolicy: 'Background' as const, preconditions: { uid } };
-          return { verb: 'delete', resource: JOBS, namespace, name, options };
-        }),
-      );
-      for (const { metadata } of jobs)
-        note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted job ${metadata.name ?? ''}` });
+    plan: planCronJob,
+    life: CRON_JOB_STATES,
+    perform: {
+      async createJob({ job }, { note, write }) {
+        const { name = '', namespace = '' } = job.metadata;
+        try {
+          await write([{ verb: 'create', resource: JOBS, namespace, object: job }]);
+          note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${name}` });
+        } catch (error) {
+          // The last leader made this Job, and the copies lack it yet.
+          if (isApiError(error, 'AlreadyExists')) return;
+          const why = error instanceof Error ? error.message : '';
+          note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating job: ${why}` });
+          throw error;
+        }
+      },
+      async deleteJobs({ jobs }, { note, write }) {
+        await write(
+          jobs.map(({ metadata: { name = '', namespace = '', uid = '' } }) => {
+            const options = { propagationPolicy: 'Background' as const, preconditions: { uid } };
+            return { verb: 'delete', resource: JOBS, namespace, name, options };
+          }),
+        );
+        for (const { metadata } of jobs)
+          note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted job ${metadata.name ?? ''}` });
+      },
     },
-  },
-});
+  });

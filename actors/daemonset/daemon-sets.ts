@@ -223,6 +223,8 @@ function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
       if (isAvailable(work, current)) remove.push(old);
       else surging += 1;
     } else if (spot.isWanted) (isAvailable(work, old) ? candidates : unavailable).push(place);
+    // No successor comes to a node that the new template does not suit.
+    else remove.push(old);
   }
   return { remove, create: [...unavailable, ...candidates.slice(0, Math.max(0, maxSurge - surging))] };
 }

@@ -281,7 +281,7 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
     metadata: {
-      name: `${metadata.name ?? ''}-${hash}`,
+      name: nameWithHash(metadata.name ?? '', hash),
       namespace: metadata.namespace ?? '',
       labels,
       annotations: {
@@ -301,6 +301,13 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
       template: { ...spec?.template, metadata: { ...spec?.template.metadata, labels } },
     },
   };
+}
+
+const NAME_LENGTH_MAX = 253;
+
+/** A long name is cut, so that the result is still a valid name. */
+export function nameWithHash(name: string, hash: string, lengthMax = NAME_LENGTH_MAX): string {
+  return `${name.slice(0, lengthMax - hash.length - 1).replace(/\.$/, '')}-${hash}`;
 }
 
 const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';

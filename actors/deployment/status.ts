@@ -141,7 +141,9 @@ function progressing(input: StatusInput, counts: Counts, complete: boolean): Pro
   if (deadline === NO_DEADLINE) return undefined;
   const before = findCondition(deployment.status?.conditions, 'Progressing');
   const fresh = newReplicaSet(deployment, replicaSets);
-  const name = `"${fresh?.metadata.name ?? ''}"`;
+  const name = `"${(fresh ?? deployment).metadata.name ?? ''}"`;
+  // A Recreate has no new ReplicaSet while the old Pods end.
+  const subject = `${fresh === undefined ? 'Deployment' : 'ReplicaSet'} ${name}`;
   const say = (status: 'True' | 'False' | 'Unknown', reason: string, message: string): Progress => ({
     condition: { type: 'Progressing', status, reason, message },
     updated: true,
@@ -163,14 +165,14 @@ function progressing(input: StatusInput, counts: Counts, complete: boolean): Pro
   const isNew = fresh !== undefined && isNews(fresh, before);
   // The numbers that are stored are those of the last template.
   if (isNew ? (counts.updatedReplicas ?? 0) > 0 : madeProgress(deployment, counts))
-    return say('True', 'ReplicaSetUpdated', `ReplicaSet ${name} is progressing.`);
+    return say('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
   if (isNew) {
     // A ReplicaSet that is older than its Deployment was adopted.
     return (fresh.metadata.creationTimestamp ?? '') < (deployment.metadata.creationTimestamp ?? '')
       ? say('True', 'FoundNewReplicaSet', `Found new replica set ${name}`)
       : say('True', 'NewReplicaSetCreated', `Created new replica set ${name}`);
   }
-  return waiting(input, before, { deadline, name });
+  return waiting(input, before, { deadline, subject });
 }
 
 function keep(before: DeploymentCondition | undefined, deadlineInMs?: number): Progress | undefined {
@@ -191,13 +193,13 @@ function isNews({ metadata }: ReplicaSet, before: DeploymentCondition | undefine
 function waiting(
   { nowMs }: StatusInput,
   before: DeploymentCondition | undefined,
-  { deadline, name }: { deadline: number; name: string },
+  { deadline, subject }: { deadline: number; subject: string },
 ): Progress | undefined {
   const isTimed = before !== undefined && !UNTIMED.has(before.reason ?? '');
   if (!isTimed) return keep(before);
   const leftMs = (Date.parse(before.lastUpdateTime ?? '') || nowMs) + deadline * 1000 - nowMs;
   if (leftMs > 0) return keep(before, leftMs);
-  const message = `ReplicaSet ${name} has timed out progressing.`;
+  const message = `${subject} has timed out progressing.`;
   const condition = { type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded', message } as const;
   return { condition, updated: true, deadlineInMs: undefined };
 }

@@ -5,6 +5,7 @@
 import {
   nodeMachine,
   planNode,
+  sparedPods,
   type NodeInput,
   type NodeIntent,
   type NodePlan,
@@ -17,6 +18,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
+import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { defineController, type Controller, type Wake } from '#actors/controllers/define-controller.ts';
 import { LEASE_NAMESPACE, NODE, type Informers } from '#actors/controllers/informers.ts';
@@ -49,6 +51,14 @@ export const nodes: Controller = {
       isLeading = false;
       stop();
     };
+    informers.nodes.onChange((type, node, previous) => {
+      if (!isLeading || type !== 'MODIFIED' || previous === undefined) return;
+      for (const pod of sparedPods(previous, node, () => informers.pods.byIndex(NODE, node.metadata.name ?? ''))) {
+        const message = `Cancelling deletion of Pod ${objectKey(pod)}`;
+        const note = { type: 'Normal', reason: 'TaintManagerEviction', message } as const;
+        context.recorder(EVICTOR).record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
+      }
+    });
     informers.nodes.onChange((type, node) => {
       if (!isLeading || type === 'MODIFIED') return;
       const name = node.metadata.name ?? '';
@@ -84,7 +94,6 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
     return (pod: Pod) =>
       recorder.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type, reason, message: textOf(pod) });
   };
-  const fullName = ({ metadata }: Pod): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 
   return defineController<Node, NodeInput, NodePlan, NodeIntent>({
     ...HEAD,
@@ -109,11 +118,9 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
     plan: planNode,
     life: nodeMachine,
     perform: {
-      async writeTaints({ taints, spared }, act) {
+      async writeTaints({ taints }, act) {
         const spec = { ...act.object.spec, taints: [...taints] };
         await act.write([{ verb: 'update', resource: NODES, object: { ...act.object, spec } as Node }]);
-        const text = (pod: Pod): string => `Cancelling deletion of Pod ${fullName(pod)}`;
-        onPods(spared).forEach(tell(EVICTOR, 'Normal', 'TaintManagerEviction', text));
       },
       async markPodsNotReady({ pods: names }, act) {
         const pods = onPods(names);
@@ -142,7 +149,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
             await act.write([deletionOf(pod)]);
           }),
         );
-        const text = (pod: Pod): string => `Marking for deletion Pod ${fullName(pod)}`;
+        const text = (pod: Pod): string => `Marking for deletion Pod ${objectKey(pod)}`;
         pods
           .filter((_, at) => evicted[at]?.status === 'fulfilled')
           .forEach(tell(EVICTOR, 'Normal', 'TaintManagerEviction', text));
@@ -150,7 +157,9 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         if (refused !== undefined) throw refused.reason;
       },
       async removePods({ pods }, act) {
-        await removePods(onPods(pods), act.write);
+        // Each by itself, as above.
+        const removed = await Promise.allSettled(onPods(pods).map((pod) => removePods([pod], act.write)));
+        for (const result of removed) if (result.status === 'rejected') throw result.reason;
       },
     },
   });

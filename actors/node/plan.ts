@@ -48,8 +48,7 @@ export interface PodName {
 }
 
 export type NodeIntent =
-  /** `spared`: whose eviction is called off by that. */
-  | { readonly kind: 'writeTaints'; readonly taints: readonly Taint[]; readonly spared: readonly PodName[] }
+  | { readonly kind: 'writeTaints'; readonly taints: readonly Taint[] }
   | { readonly kind: 'markPodsNotReady'; readonly pods: readonly PodName[] }
   | { readonly kind: 'evictPods'; readonly pods: readonly PodName[] }
   /** Removes Pods that were told to end, since no kubelet is there to end them. */
@@ -93,21 +92,20 @@ export function planNode(input: NodeInput, { nowMs, failure }: Now): NodePlan {
   const held = !suspended && turn.waitMs !== 0 && (turn.isAloneSilent || !isExecuted(node));
   const taints = taintsOf(node, nowMs, { ready, mayExecute: isComing ? isExecuted(node) : !suspended && !held });
   const pods = input.pods.filter((pod) => !hasEnded(pod));
-  const eviction = suspended ? { due: [], pending: [], nextMs: undefined } : evictions(input, pods, nowMs);
+  const eviction = suspended ? { due: [], nextMs: undefined } : evictions(input, pods, nowMs);
   const intent = ((): NodeIntent | undefined => {
-    if (!sameTaints(taints, node.spec?.taints ?? [])) {
-      const spared = taints.some(({ effect }) => effect === 'NoExecute') ? [] : eviction.pending.map(nameOf);
-      return { kind: 'writeTaints', taints, spared };
-    }
+    if (!sameTaints(taints, node.spec?.taints ?? [])) return { kind: 'writeTaints', taints };
     // While no node is heard, the Pods are assumed to serve on.
     const marked = ready !== 'True' && stale && !suspended ? pods.filter(isMarkedReady) : [];
-    // A Pod whose status update is refused must not delay the eviction of the others.
-    const isRefused = failure?.intent === 'markPodsNotReady' && eviction.due.length > 0;
-    if (marked.length > 0 && !isRefused)
-      return { kind: 'markPodsNotReady', pods: marked.slice(0, PODS_MAX).map(nameOf) };
-    if (eviction.due.length > 0) return { kind: 'evictPods', pods: eviction.due.slice(0, PODS_MAX).map(nameOf) };
-    const lost = lostPods(input, { ready, stale });
-    return lost.length === 0 ? undefined : { kind: 'removePods', pods: lost.slice(0, PODS_MAX).map(nameOf) };
+    const steps = [
+      { kind: 'markPodsNotReady', pods: marked },
+      { kind: 'evictPods', pods: eviction.due },
+      { kind: 'removePods', pods: lostPods(input, { ready, stale }) },
+    ] as const;
+    // The steps take turns after a refusal: a Pod whose update is always refused must not hold up the others.
+    const first = steps.findIndex(({ kind }) => kind === failure?.intent) + 1;
+    const step = [...steps.slice(first), ...steps.slice(0, first)].find((one) => one.pods.length > 0);
+    return step && { kind: step.kind, pods: step.pods.slice(0, PODS_MAX).map(nameOf) };
   })();
   const state = ((): NodeState => {
     if (conditions !== undefined) return 'marking';
@@ -231,8 +229,6 @@ const isGiven = ({ key, tolerationSeconds }: Toleration, podEvictionMs: number):
 
 interface Evictions {
   readonly due: Pod[];
-  /** The Pods whose toleration ends later. */
-  readonly pending: Pod[];
   readonly nextMs: number | undefined;
 }
 
@@ -244,9 +240,8 @@ function evictions(
   // Only stored taints count, so that people see the taint before the eviction.
   const taints = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const due: Pod[] = [];
-  const pending: Pod[] = [];
   let nextMs: number | undefined;
-  if (taints.length === 0) return { due, pending, nextMs };
+  if (taints.length === 0) return { due, nextMs };
   const aged = taints.map((taint) => ({ taint, ageMs: taintedMs(taint) }));
   for (const pod of pods) {
     if (isEnding(pod) || pod.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined) continue;
@@ -262,12 +257,18 @@ function evictions(
     );
     if (leftMs === undefined) continue;
     if (leftMs <= 0) due.push(pod);
-    else {
-      pending.push(pod);
-      nextMs = Math.min(nextMs ?? leftMs, leftMs);
-    }
+    else nextMs = Math.min(nextMs ?? leftMs, leftMs);
   }
-  return { due, pending, nextMs };
+  return { due, nextMs };
+}
+
+/** The Pods that were to be evicted later, and are not now that the node has lost its last NoExecute taint. */
+export function sparedPods(before: Node, after: Node, pods: () => readonly Pod[]): Pod[] {
+  const expelling = ({ spec }: Node) => (spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
+  const taints = expelling(before);
+  if (taints.length === 0 || expelling(after).length > 0) return [];
+  const wasTimed = ({ spec }: Pod) => toleratedMs(spec?.tolerations ?? [], taints, 0) !== undefined;
+  return pods().filter((pod) => !isEnding(pod) && !hasEnded(pod) && wasTimed(pod));
 }
 
 /**

@@ -9,6 +9,7 @@ import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { writeSurely, type Errand } from './sure-writes.ts';
 import { formatTime } from '#src/api/object.ts';
+import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTED } from './preemption.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -167,6 +168,7 @@ export function evictionWrites(victim: Pod, nowMs: number, scheduler: string): [
     reason: PREEMPTED,
     message: `${scheduler}: preempting to accommodate a higher priority pod`,
     lastTransitionTime: formatTime(nowMs),
+    ...observedGenerationOf(victim),
   };
   const { namespace, name } = idOf(victim);
   const preconditions = { uid: victim.metadata.uid ?? '' };

@@ -19,6 +19,7 @@ import type { Write } from '#src/client/client.ts';
 import { CLAIM_ELSEWHERE } from './plugins/volume-binding.ts';
 import { volumeNeeds } from './storage.ts';
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
+import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
@@ -355,9 +356,25 @@ class Outcomes {
       const victim = snapshot.podAt(key);
       if (victim !== undefined) evictions.push({ victim: victim.info, by: info, node: victim.node });
     }
-    if (nominated !== undefined && nominated !== '') snapshot.nominate(info, nominated);
-    else if (nominated !== undefined && snapshot.denominate(info.key) !== undefined)
+    if (nominated !== undefined && nominated !== '') {
+      snapshot.nominate(info, nominated);
+      this.#displaceNominated(info, nominated);
+    } else if (nominated !== undefined && snapshot.denominate(info.key) !== undefined)
       queue.changed({ type: 'anything' });
+  }
+
+  /** Less important Pods lose their nomination for this node, and look for room again: it may no longer be enough for them. */
+  #displaceNominated(info: PodInfo, node: string): void {
+    const { watch, queue } = this.#setup;
+    for (const other of watch.snapshot.nominatedOn(node)) {
+      const pod = watch.pod(other.key);
+      const { nominatedNodeName, ...status } = pod?.status ?? {};
+      if (pod === undefined || other.priority >= info.priority || nominatedNodeName !== node) continue;
+      watch.snapshot.denominate(other.key);
+      const object: Pod = { ...pod, status };
+      this.decisions.notes.push({ verb: 'update', resource: PODS, subresource: 'status', object });
+      queue.backOff(other, 0);
+    }
   }
 
   /** Drops a Pod whose decision no longer holds: it is gone, or this node no longer leads. */
@@ -398,8 +415,16 @@ function waitingWrite(pod: Pod, message: string, nominated: string | undefined, 
   const before = findCondition(pod.status?.conditions, 'PodScheduled');
   const { nominatedNodeName: nominatedBefore, ...others } = pod.status ?? {};
   const node = nominated === '' ? undefined : (nominated ?? nominatedBefore);
-  if (before?.status === 'False' && before.message === message && node === nominatedBefore) return undefined;
-  const condition: PodCondition = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message };
+  const observed = observedGenerationOf(pod);
+  const isSame = before?.message === message && before.observedGeneration === observed.observedGeneration;
+  if (before?.status === 'False' && isSame && node === nominatedBefore) return undefined;
+  const condition: PodCondition = {
+    type: 'PodScheduled',
+    status: 'False',
+    reason: 'Unschedulable',
+    message,
+    ...observed,
+  };
   const conditions = withCondition(pod.status?.conditions, condition, formatTime(nowMs));
   const status = { ...others, conditions, ...(node === undefined ? {} : { nominatedNodeName: node }) };
   const object: Pod = { ...pod, status };

@@ -47,7 +47,9 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
     refusalOf: (node) => refused.get(node) ?? (only === undefined ? answers.refusalAt(node.slot) : undefined),
   });
   if (obstacle !== undefined) return { unfit: unfit(new Map()) };
-  const expected = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
+  // Its volumes were made for this node, even if other nodes can reach them too.
+  const forVolumes = pod.claims.length > 0 ? snapshot.nominationOf(pod.key) : undefined;
+  const expected = snapshot.node(pod.pod.status?.nominatedNodeName ?? forVolumes ?? '');
   if (expected !== undefined && (only === undefined || only.includes(expected.name))) {
     // Room was made on this node for the Pod, or the node was made for it.
     const refusal = checks.refuse(expected) ?? refuseForNominated(expected, pod, snapshot, checks);

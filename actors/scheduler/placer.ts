@@ -2,6 +2,7 @@
  * Decides about a batch: by the policy of the settings, or by the built-in rules where there is none, where it fails, and
  * where its answer cannot be carried out. The shadow policy is asked the same.
  */
+import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
@@ -114,10 +115,14 @@ export function createPlacer(setup: {
         if (pause !== undefined) await pause;
         const isAlone = group.pods.length === 1;
         // A promise for each of thousands of Pods would cost as much as its placement.
-        const decisions = isAlone
-          ? decide(group, group.profile, current())
-          : await byDefault(group, current(), between);
-        decided.set(group, decisions);
+        try {
+          decided.set(
+            group,
+            isAlone ? decide(group, group.profile, current()) : await byDefault(group, current(), between),
+          );
+        } catch (error) {
+          decided.set(group, refuseAfterError(group, error, setup));
+        }
       }
       const all = groups.map((group) => decided.get(group) ?? []);
       compare?.(all.filter((_one, index) => shadowSlot?.isFor(groups[index]?.profile.name ?? '')));
@@ -141,6 +146,17 @@ export function createPlacer(setup: {
         ...(slot === shadowSlot && shadow !== undefined ? { comparison: shadow.comparison } : {}),
       })),
   };
+}
+
+/** An error about one group must not fail its batch: the same Pods would meet in the next one. */
+function refuseAfterError(
+  { pods }: PlacedGroup,
+  error: unknown,
+  { watch, log }: { watch: ClusterWatch; log: Log },
+): Decision[] {
+  log.warn('a Pod could not be placed', { pod: pods[0]?.key ?? '', error: messageOf(error) });
+  for (const { key } of pods) watch.restore(key);
+  return pods.map(() => ({ refused: { message: `the scheduler failed on this Pod: ${messageOf(error)}`, by: [] } }));
 }
 
 async function byDefault(group: PlacedGroup, deciding: Deciding, between: Pause): Promise<Decision[]> {

@@ -6,7 +6,7 @@ import { deviceClaimsOf } from '#src/api/csi.ts';
 import { hostPortsOf } from '#src/api/node-fit.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import { podRequests, type Amounts } from '#src/api/pod-requests.ts';
-import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { Container } from '#src/api/objects/container.ts';
 
@@ -165,8 +165,8 @@ export function affinityTerm(term: PodAffinityTerm, namespace: string): Affinity
   const key = JSON.stringify([topologyKey, namespaces, namespaceSelector, labelSelector]);
   const known = compiled.get(key);
   if (known !== undefined) return known;
-  const pods = labelSelectorMatcher(labelSelector);
-  const places = namespaceSelector === undefined ? undefined : labelSelectorMatcher(namespaceSelector);
+  const pods = storedSelectorMatcher(labelSelector);
+  const places = namespaceSelector === undefined ? undefined : storedSelectorMatcher(namespaceSelector);
   const isHere = (name: string, labelsOf: NamespaceLabels): boolean =>
     namespaces.includes(name) || (places !== undefined && (places.everything || places.matches(labelsOf(name) ?? {})));
   const made: AffinityTerm = {

@@ -39,6 +39,8 @@ export class SchedulingQueue {
   /** The ready Pods by priority, in the order of their arrival. */
   readonly #ready = new Map<number, Map<string, Waiter>>();
   readonly #parked = new Map<string, Parked>();
+  /** By priority: the parked Pods that a change may have helped, and that wait only for the end of their back-off. */
+  readonly #backingOff = new Map<number, Set<Parked>>();
   #changes: Change[] = [];
   /** The changes since the last `take`: a Pod that was being decided about may have missed them. */
   #missed: Change[] = [];
@@ -71,6 +73,8 @@ export class SchedulingQueue {
     const parked = this.#parked.get(key);
     parked?.timer?.cancel();
     this.#parked.delete(key);
+    const others = parked && this.#backingOff.get(parked.priority);
+    if (parked && others?.delete(parked) && others.size === 0) this.#backingOff.delete(parked.priority);
     for (const [priority, waiters] of this.#ready) {
       if (waiters.delete(key) && waiters.size === 0) this.#ready.delete(priority);
     }
@@ -125,6 +129,7 @@ export class SchedulingQueue {
   clear(): void {
     for (const { timer } of this.#parked.values()) timer?.cancel();
     this.#parked.clear();
+    this.#backingOff.clear();
     this.#ready.clear();
     this.#changes = [];
     this.#missed = [];
@@ -139,7 +144,7 @@ export class SchedulingQueue {
       if (parked.isWanted || !changes.some((change) => mayHelp(parked, change))) continue;
       parked.isWanted = true;
       parked.timer?.cancel();
-      if (parked.notBeforeMs <= nowMs) this.add(parked.key, parked.priority, parked.attempts);
+      if (parked.notBeforeMs <= nowMs) this.#release(parked);
       else this.#after(parked, parked.notBeforeMs - nowMs);
     }
   }
@@ -165,7 +170,18 @@ export class SchedulingQueue {
   }
 
   #after(parked: Parked, delayMs: number): void {
-    parked.timer = this.#clock.after(delayMs, () => this.add(parked.key, parked.priority, parked.attempts));
+    parked.timer = this.#clock.after(delayMs, () => this.#release(parked));
+    if (!parked.isWanted || parked.by.length === 0) return;
+    const waiters = this.#backingOff.get(parked.priority) ?? new Set<Parked>();
+    this.#backingOff.set(parked.priority, waiters.add(parked));
+  }
+
+  /** More important Pods end their back-off with it. Otherwise it would take their room, only to be preempted a moment later. */
+  #release(parked: Parked): void {
+    const before = [...this.#backingOff].flatMap(([priority, waiters]) =>
+      priority > parked.priority ? [...waiters] : [],
+    );
+    for (const { key, priority, attempts } of [...before, parked]) this.add(key, priority, attempts);
   }
 }
 

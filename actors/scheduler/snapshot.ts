@@ -295,6 +295,11 @@ export class Snapshot {
     return this.#nominated.size > 0;
   }
 
+  nominationOf(podKey: string): string | undefined {
+    for (const [node, pods] of this.#nominated) if (pods.has(podKey)) return node;
+    return undefined;
+  }
+
   isNominated(node: string): boolean {
     return this.#nominated.has(node);
   }

@@ -3,7 +3,10 @@
  * possible. Pure. After kubernetes/staging/src/k8s.io/endpointslice (reconciler.go, utils.go), 1.36.
  */
 import { labelMapMatcher } from '#src/api/selectors.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Note } from '../plan.ts';
 import { planEndpoints } from './endpoints.ts';
+import { wantsZoneHints, zoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding, isReady } from '#src/api/pod-state.ts';
@@ -30,6 +33,7 @@ export interface SlicesPlan {
   readonly remove: readonly EndpointSlice[];
   /** The older form of the same, to be created or, with a resourceVersion, updated. */
   readonly endpoints: Endpoints | undefined;
+  readonly notes?: readonly Note[];
 }
 
 export interface ServiceInput {
@@ -41,6 +45,8 @@ export interface ServiceInput {
   endpoints?: Endpoints | undefined;
   /** The zone of a node, by its label. */
   zoneOf?: ((node: string) => string | undefined) | undefined;
+  /** All nodes; needed for Topology Aware Routing only. */
+  nodes?: readonly Node[];
 }
 
 export function planSlices(input: ServiceInput): SlicesPlan {
@@ -57,7 +63,7 @@ export function planSlices(input: ServiceInput): SlicesPlan {
   return { create: [], update: plan.update.filter(isUpdate), remove: plan.remove.filter(isOwn), endpoints };
 }
 
-function planWanted({ service, pods, slices, endpoints, zoneOf }: ServiceInput): SlicesPlan {
+function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: ServiceInput): SlicesPlan {
   const owned = slices.filter((slice) => slice.metadata.labels?.[MANAGED_BY] === MANAGER);
   const existing = owned.filter((slice) => slice.metadata.deletionTimestamp === undefined);
   if (!hasEndpoints(service)) return { ...NOTHING, remove: existing };
@@ -66,6 +72,7 @@ function planWanted({ service, pods, slices, endpoints, zoneOf }: ServiceInput):
   const update: EndpointSlice[] = [];
   const remove: EndpointSlice[] = [];
   const groups = groupByPorts(service, pods, zoneOf);
+  const notes = wantsZoneHints(service) ? familiesOf(service).map((family) => addZoneHints(groups, family, nodes)) : [];
   const isOwn = (slice: EndpointSlice): boolean => controllerOf(slice)?.uid === (service.metadata.uid ?? '');
   for (const slice of existing) {
     // No group has the family and ports of this slice any more. A Service without Pods keeps one empty slice a family. A slice
@@ -83,7 +90,29 @@ function planWanted({ service, pods, slices, endpoints, zoneOf }: ServiceInput):
   // The older form knows one family.
   const [primary] = familiesOf(service);
   const first = wanted.filter(({ addressType }) => addressType === primary);
-  return { create, update, remove, endpoints: planEndpoints(service, first, endpoints) };
+  return {
+    create,
+    update,
+    remove,
+    endpoints: planEndpoints(service, first, endpoints),
+    ...(notes.length > 0 && { notes }),
+  };
+}
+
+/** Replaces the hints of the endpoints of one family, and says whether there are any. */
+function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes: readonly Node[]): Note {
+  const all = [...groups.values()].flatMap(({ addressType, endpoints }) => (addressType === family ? endpoints : []));
+  for (const endpoint of all) delete endpoint.hints;
+  // In a fixed order, so that the same endpoints always get the same hints.
+  const hints = zoneHints(
+    all.toSorted((a, b) => (endpointKey(a) < endpointKey(b) ? -1 : 1)),
+    nodes,
+  );
+  if (typeof hints === 'string')
+    return { type: 'Warning', reason: 'TopologyAwareHintsDisabled', message: `${hints}, addressType: ${family}` };
+  for (const [endpoint, name] of hints) endpoint.hints = { forZones: [{ name }] };
+  const message = `Topology Aware Hints has been enabled, addressType: ${family}`;
+  return { type: 'Normal', reason: 'TopologyAwareHintsEnabled', message };
 }
 
 const NOTHING: SlicesPlan = { create: [], update: [], remove: [], endpoints: undefined };

@@ -2,7 +2,8 @@
 import { hasEndpoints, type ServiceInput, planSlices, type SlicesPlan } from '#actors/service/plan.ts';
 import { serviceMachine, type ServiceState } from '#actors/service/life.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
-import type { KubeObject } from '#src/api/object.ts';
+import { capacityOf, wantsZoneHints } from '#actors/service/zone-hints.ts';
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -20,10 +21,10 @@ type ServicePlan = Plan<WriteSlicesIntent, ServiceState>;
 
 /** Plans a Service: the EndpointSlices that list its Pods. Pure. */
 export function planService(input: ServiceInput): ServicePlan {
-  const plan = planSlices(input);
+  const { notes = [], ...plan } = planSlices(input);
   const slices = plan.create.length + plan.update.length + plan.remove.length;
-  if (slices === 0 && plan.endpoints === undefined) return { state: 'settled', intents: [] };
-  return { state: 'writing', intents: [{ kind: 'writeSlices', ...plan }] };
+  if (slices === 0 && plan.endpoints === undefined) return { state: 'settled', intents: [], notes };
+  return { state: 'writing', intents: [{ kind: 'writeSlices', ...plan }], notes };
 }
 
 export const services = defineController<Service, ServiceInput, ServicePlan, WriteSlicesIntent>({
@@ -31,7 +32,7 @@ export const services = defineController<Service, ServiceInput, ServicePlan, Wri
   apiVersion: 'v1',
   resource: SERVICES,
   component: 'endpoint-slice-controller',
-  wakes: [named(ENDPOINT_SLICES, serviceOf), named(ENDPOINTS), selectedPods(), movedNodes()],
+  wakes: [named(ENDPOINT_SLICES, serviceOf), named(ENDPOINTS), selectedPods(), movedNodes(), zoneCapacities()],
   observe(service, informers) {
     const { namespace = '', name = '' } = service.metadata;
     return {
@@ -39,6 +40,7 @@ export const services = defineController<Service, ServiceInput, ServicePlan, Wri
       pods: hasEndpoints(service) ? informers.pods.withLabels(namespace, service.spec?.selector ?? {}) : [],
       slices: informers.endpointSlices.byIndex(SERVICE, objectKey(service)),
       endpoints: informers.endpoints.get(namespace, name),
+      nodes: wantsZoneHints(service) ? informers.nodes.list() : [],
       zoneOf: (node) => zoneOf(informers.nodes.get(undefined, node)),
     };
   },
@@ -107,6 +109,22 @@ function movedNodes(): Wake {
         const isOld = slice.endpoints?.some((endpoint) => endpoint.nodeName === name && endpoint.zone !== zone);
         if (service !== undefined && isOld === true) wake(service, { resource: NODES, type, object: node, previous });
       }
+    });
+  };
+}
+
+/** A change of the CPU in a zone wakes the Services whose hints depend on it. */
+function zoneCapacities(): Wake {
+  return ({ nodes, services: all }, wake) => {
+    const hinted = new Set<string>();
+    all.onChange((type, service) => {
+      if (type !== 'DELETED' && wantsZoneHints(service)) hinted.add(objectKey(service));
+      else hinted.delete(objectKey(service));
+    });
+    nodes.onChange((type, node, previous) => {
+      if (hinted.size === 0) return;
+      if (type === 'MODIFIED' && deepEqual(capacityOf(node), previous && capacityOf(previous))) return;
+      for (const key of hinted) wake(key, { resource: NODES, type, object: node, previous });
     });
   };
 }

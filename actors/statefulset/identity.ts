@@ -33,7 +33,7 @@ export function podAt(
 ): Pod {
   const pod = podFromTemplate(ownerOf(set), template);
   const name = `${set.metadata.name ?? ''}-${ordinal}`;
-  const { generateName: _, ...metadata } = pod.metadata;
+  const { metadata } = pod;
   pod.metadata = {
     ...metadata,
     name,
@@ -42,6 +42,7 @@ export function podAt(
   if (pod.spec === undefined) return pod;
   pod.spec.hostname = name;
   if (set.spec?.serviceName) pod.spec.subdomain = set.spec.serviceName;
+  else delete pod.spec.subdomain;
   const claims = (set.spec?.volumeClaimTemplates ?? []).map(({ metadata: { name: volume = '' } }) => volume);
   if (claims.length === 0) return pod;
   pod.spec.volumes = [
@@ -66,7 +67,7 @@ export function claimNames(set: StatefulSet, ordinal: number): string[] {
 export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
   return (set.spec?.volumeClaimTemplates ?? []).map((template) => {
     const { status: _, ...claim } = deepCopy(template);
-    const { name = '', labels, annotations } = claim.metadata;
+    const { name = '', labels, annotations, finalizers } = claim.metadata;
     const isOwned = set.spec?.persistentVolumeClaimRetentionPolicy?.whenDeleted === 'Delete';
     return {
       ...claim,
@@ -77,6 +78,7 @@ export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeCla
         namespace: set.metadata.namespace ?? '',
         labels: { ...labels, ...set.spec?.selector.matchLabels },
         ...(annotations === undefined ? {} : { annotations }),
+        ...(finalizers === undefined ? {} : { finalizers }),
         ...(isOwned ? { ownerReferences: [controllerReference(ownerOf(set))] } : {}),
       },
     };
@@ -94,10 +96,8 @@ export function claimOwners(
 ): OwnerReference[] | undefined {
   const { whenDeleted, whenScaled } = set.spec?.persistentVolumeClaimRetentionPolicy ?? {};
   const before = claim.metadata.ownerReferences ?? [];
-  const isOurs = ({ kind, name, uid }: OwnerReference): boolean =>
-    uid === set.metadata.uid || (kind === 'Pod' && name === pod.metadata.name);
-  const others = before.filter((one) => !isOurs(one));
-  if (controllerOf({ metadata: { ownerReferences: others } }) !== undefined) return undefined;
+  if (hasOtherController(set, claim, pod)) return undefined;
+  const others = before.filter((one) => !isOfSet(one, set, pod));
   const withPod = isSurplus && whenScaled === 'Delete';
   const owner = withPod
     ? { ...pod, apiVersion: 'v1', kind: 'Pod' }
@@ -107,6 +107,14 @@ export function claimOwners(
   const after = owner === undefined ? others : [...others, controllerReference(owner)];
   const isSame = after.length === before.length && after.every(({ uid }) => before.some((one) => one.uid === uid));
   return isSame ? undefined : after;
+}
+
+const isOfSet = ({ kind, name, uid }: OwnerReference, set: StatefulSet, pod: Pod): boolean =>
+  uid === set.metadata.uid || (kind === 'Pod' && name === pod.metadata.name);
+
+export function hasOtherController(set: StatefulSet, claim: PersistentVolumeClaim, pod: Pod): boolean {
+  const controller = controllerOf(claim);
+  return controller !== undefined && !isOfSet(controller, set, pod);
 }
 
 /** Returns true if the claim is being deleted, alone or with a surplus Pod: the Pod's successor must not use it. */

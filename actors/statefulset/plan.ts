@@ -7,11 +7,21 @@ import { controllerOf, deepEqual, type OwnerReference } from '#src/api/object.ts
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, StatefulSet, StatefulSetStatus } from '#src/api/objects/workloads.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Now, Plan } from '../plan.ts';
+import type { Note, Now, Plan } from '../plan.ts';
 import { availability, isReady, hasEnded, isAvailable as isAvailableFor, isEnding } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { planRevisions, surplusRevisions, templateOf, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
-import { ordinalOf, ownerOf, claimNames, claimOwners, claimsAt, identityLabels, isLeaving, podAt } from './identity.ts';
+import {
+  ordinalOf,
+  ownerOf,
+  claimNames,
+  claimOwners,
+  claimsAt,
+  hasOtherController,
+  identityLabels,
+  isLeaving,
+  podAt,
+} from './identity.ts';
 import { ordinalStateOf, type OrdinalState, type StatefulSetState } from './life.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { resolvePercent } from '#src/api/disruptions.ts';
@@ -50,6 +60,7 @@ function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
     status: deepEqual(set.status, next) ? undefined : next,
     wakeAfterMs,
     parts: ordinalStatesOf(set, owned),
+    notes: conflictsOf(facts, owned),
   };
   if (isDeleting) return { ...rest, state: 'ending', intents: [] };
   const steps = nextSteps({ set, pods: owned, current, newest, claimOf, nowMs });
@@ -58,6 +69,20 @@ function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
   for (const { metadata } of owned) live.add(metadata.labels?.[REVISION_HASH_LABEL]);
   const old = surplusRevisions(history, ({ metadata }) => live.has(metadata.name), set.spec?.revisionHistoryLimit);
   return { ...rest, state: 'idle', intents: old.length > 0 ? [{ kind: 'deleteRevisions', revisions: old }] : [] };
+}
+
+/** Warnings about claims that the retention policy should delete, and cannot. */
+function conflictsOf({ set, claimOf }: StatefulSetFacts, pods: readonly Pod[]): Note[] {
+  const { whenDeleted, whenScaled } = set.spec?.persistentVolumeClaimRetentionPolicy ?? {};
+  if (whenDeleted !== 'Delete' && whenScaled !== 'Delete') return [];
+  return pods.flatMap((pod) =>
+    claimNames(set, ordinalOf(set, pod) ?? -1).flatMap((name): Note[] => {
+      const claim = claimOf(name);
+      if (claim === undefined || !hasOtherController(set, claim, pod)) return [];
+      const message = `PersistentVolumeClaim ${name} has another controller, so the retention policy is ignored for it`;
+      return [{ type: 'Warning', reason: 'ConflictingController', message }];
+    }),
+  );
 }
 
 function ordinalStatesOf(set: StatefulSet, pods: readonly Pod[]): ReadonlyMap<number, OrdinalState> {
@@ -327,7 +352,10 @@ function shrink(scene: Scene, { surplus }: Ranks): Steps {
   return { state: 'scaling', intents: [{ kind: 'deletePods', pods: [highest], ended: false }] };
 }
 
-/** Updates Pods from the highest ordinal down to the partition. Pods that are not ready anyway do not count as a loss. */
+/**
+ * Updates Pods from the highest ordinal down to the partition. Pods that are not ready anyway do not count as a loss, but they too wait
+ * until the Pods that were replaced before them are available: the new template may be worse.
+ */
 function update(scene: Scene, { first, end, kept }: Ranks): Steps {
   const { updateStrategy, replicas = 1 } = scene.set.spec ?? {};
   if (updateStrategy?.type === 'OnDelete') return IDLE;
@@ -335,19 +363,21 @@ function update(scene: Scene, { first, end, kept }: Ranks): Steps {
   const most = Math.max(1, resolvePercent(maxUnavailable, replicas, 'down') ?? 1);
   const unavailable = [...kept.values()].filter((pod) => !isAvailable(scene, pod));
   let lost = unavailable.length;
+  const isUpdated = ({ metadata }: Pod) => metadata.labels?.[REVISION_HASH_LABEL] === scene.newest.metadata.name;
+  const underWay = unavailable.filter((pod) => isUpdated(pod) || isEnding(pod)).length;
   const pods: Pod[] = [];
   let isBehind = false;
   for (let ordinal = end - 1; ordinal >= first + partition; ordinal -= 1) {
     const pod = kept.get(ordinal);
     // All Pods are there, or `fill` waits for a claim.
     if (pod === undefined) break;
-    if (pod.metadata.labels?.[REVISION_HASH_LABEL] === scene.newest.metadata.name) continue;
+    if (isUpdated(pod)) continue;
     isBehind = true;
     if (isEnding(pod)) continue;
     if (isRunningAndReady(pod)) {
       if (lost >= most) continue;
       lost += 1;
-    } else if (isBeforeRollout(scene, ordinal)) continue;
+    } else if (underWay + pods.length >= most || isBeforeRollout(scene, ordinal)) continue;
     pods.push(pod);
   }
   if (pods.length > 0) return { state: 'updating', intents: [{ kind: 'deletePods', pods, ended: false }] };

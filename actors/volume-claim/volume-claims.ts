@@ -19,7 +19,7 @@ import {
   mismatch,
   waitsForPod,
 } from '#src/api/volume-binding.ts';
-import { formatTime, withCondition, deepEqual } from '#src/api/object.ts';
+import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
 import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity.ts';
 import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
@@ -31,6 +31,7 @@ import { defineController, type Wake } from '#actors/controllers/define-controll
 import { NAMESPACE, VOLUME_SOURCE, type Informers } from '#actors/controllers/informers.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 import type { Note, Plan } from '../plan.ts';
 import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
 import { keyOf, objectKey } from '#src/client/object-copy.ts';
@@ -60,6 +61,8 @@ export interface ClaimFacts {
   maker?: { readonly create?: string | undefined; readonly expand?: string | undefined };
   /** Scheduled Pods use the claim. This matters when the claim is being deleted. */
   isUsed: boolean;
+  /** The name of a Pod that uses the claim and has no node yet. */
+  waitingPod?: (() => string | undefined) | undefined;
 }
 
 type ClaimIntent =
@@ -114,16 +117,24 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
   const { expand } = facts.maker ?? {};
   if (expand !== undefined && wantsMore(claim, volume) && facts.storageClass?.allowVolumeExpansion === true)
     return { state: 'growing', intents: [{ kind: 'growVolume', node: expand, volume }] };
-  return { state: 'bound', intents: [], status: deepEqual(status, claim.status) ? undefined : status };
+  const isForResizer = expand === undefined && wantsMore(claim, volume) && volume.spec?.csi?.driver !== LOCAL_PATH;
+  const notes = isForResizer
+    ? [normal('ExternalExpanding', 'waiting for an external controller to expand this PVC')]
+    : [];
+  return { state: 'bound', intents: [], notes, status: deepEqual(status, claim.status) ? undefined : status };
 }
 
-function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker }: ClaimFacts): ClaimPlan {
+function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker, waitingPod }: ClaimFacts): ClaimPlan {
   const kept = volumes.find((one) => isKeptFor(one, claim));
   if (kept !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume: kept }] };
   const chosen = claim.metadata.annotations?.[SELECTED_NODE];
   if (waitsForPod(storageClass) && chosen === undefined) {
-    const message = 'waiting for first consumer to be created before binding';
-    return { state: 'waitingForPod', intents: [], notes: [normal('WaitForFirstConsumer', message)] };
+    const pod = waitingPod?.();
+    const note =
+      pod === undefined
+        ? normal('WaitForFirstConsumer', 'waiting for first consumer to be created before binding')
+        : normal('WaitForPodScheduled', `waiting for pod ${pod} to be scheduled`);
+    return { state: 'waitingForPod', intents: [], notes: [note] };
   }
   // The node that the scheduler chose has left the cluster.
   if (chosen !== undefined && node === undefined) return { state: 'pending', intents: [{ kind: 'forgetNode' }] };
@@ -205,6 +216,10 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       defaultClass: namesNoClass(claim) ? defaultClassOf(informers.whole(STORAGE_CLASSES).list()) : undefined,
       node: informers.nodes.get(undefined, metadata.annotations?.[SELECTED_NODE] ?? ''),
       maker: makersFor(claim, informers),
+      waitingPod: () =>
+        informers.pods
+          .byIndex(NAMESPACE, metadata.namespace ?? '')
+          .find((pod) => (pod.spec?.nodeName ?? '') === '' && claimsOf(pod).includes(name))?.metadata.name,
       isUsed:
         isEnding &&
         (copies.length > 0 ||
@@ -383,11 +398,14 @@ function bySources(): Wake {
   };
 }
 
-/** The last Pod that goes frees a claim that is being deleted. */
+/** The last Pod that goes frees a claim that is being deleted. A claim that waits for its Pod says which one that is. */
 function byPods(): Wake {
+  const isUnschedulable = ({ status }: Pod) => findCondition(status?.conditions, 'PodScheduled')?.status === 'False';
   return (informers, wake) => {
-    informers.pods.onChange((type, pod) => {
-      if (type === 'DELETED') for (const name of claimsOf(pod)) wake(keyOf(pod.metadata.namespace, name));
+    informers.pods.onChange((type, pod, previous) => {
+      // Only once the scheduler has found no node: most Pods get one at once.
+      const isRefused = isUnschedulable(pod) && (previous === undefined || !isUnschedulable(previous));
+      if (type === 'DELETED' || isRefused) for (const name of claimsOf(pod)) wake(keyOf(pod.metadata.namespace, name));
     });
   };
 }

@@ -6,7 +6,7 @@ import { controllerOf } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import type { PodDisruptionBudget } from './objects/policy.ts';
 import { isEnding, isReady } from './pod-state.ts';
-import { labelSelectorMatcher } from './selectors.ts';
+import { storedSelectorMatcher } from './selectors.ts';
 
 /** Kinds that own Pods and say how many there should be: kind → apiVersion. */
 export const SCALED: Readonly<Record<string, string>> = {
@@ -38,7 +38,7 @@ export interface Disruptions {
 
 /** An absent selector matches no Pod, an empty one every Pod. */
 export function selectsPod({ spec }: PodDisruptionBudget, pod: Pod): boolean {
-  return spec?.selector !== undefined && labelSelectorMatcher(spec.selector).matches(pod.metadata.labels);
+  return spec?.selector !== undefined && storedSelectorMatcher(spec.selector).matches(pod.metadata.labels);
 }
 
 /** Returns true if the budget counts the wanted replicas, not the present Pods. */

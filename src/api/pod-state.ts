@@ -51,6 +51,8 @@ export function availability(
   return { available, wakeAfterMs };
 }
 
+const NAME_LENGTH_MAX = 253;
+
 // Creates a Pod from a template, in the same way for all workloads.
 
 /** The name starts with that of the owner; the registry adds a suffix. */
@@ -64,7 +66,8 @@ export function podFromTemplate(
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      generateName: prefix,
+      // With its dash the prefix may be longer than a name can be.
+      generateName: prefix.slice(0, NAME_LENGTH_MAX),
       namespace: owner.metadata?.namespace ?? '',
       ...(labels === undefined ? {} : { labels: { ...labels } }),
       ...(annotations === undefined ? {} : { annotations: { ...annotations } }),
@@ -73,4 +76,9 @@ export function podFromTemplate(
     },
     ...(template?.spec === undefined ? {} : { spec: deepCopy(template.spec) }),
   };
+}
+
+/** For a condition that is written about the Pod as it is now. Pods that earlier releases stored may have no generation. */
+export function observedGenerationOf({ metadata: { generation } }: Pod): { observedGeneration?: number } {
+  return generation === undefined ? {} : { observedGeneration: generation };
 }

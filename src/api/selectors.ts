@@ -322,3 +322,16 @@ const ZERO_TEXTS: Record<string, string> = {
   'status.replicas': '0',
   'status.successful': '0',
 };
+
+/**
+ * As `labelSelectorMatcher`, but an invalid selector matches nothing. For code that goes through many stored objects: earlier releases
+ * did not validate all selectors, and one such object must not stop the work on the others.
+ */
+export function storedSelectorMatcher(selector: LabelSelector | undefined): LabelMatcher {
+  try {
+    return labelSelectorMatcher(selector);
+  } catch (error) {
+    if (error instanceof ApiError) return labelSelectorMatcher(undefined);
+    throw error;
+  }
+}

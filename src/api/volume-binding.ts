@@ -100,20 +100,25 @@ export function isAllowed(terms: readonly TopologySelectorTerm[] = [], { metadat
   );
 }
 
-/** The smallest free volume that fits the claim; with `node`, one that this node can reach. */
+/**
+ * The smallest free volume that fits the claim; with `node`, one that this node can reach. Without `node`, volumes with fewer access
+ * modes come first, so that those with more remain for the claims that need them.
+ */
 export function findVolume(
   claim: PersistentVolumeClaim,
   volumes: readonly PersistentVolume[],
   { node, except }: { node?: Node | undefined; except?: ReadonlySet<PersistentVolume> } = {},
 ): PersistentVolume | undefined {
   const selector = claim.spec?.selector === undefined ? undefined : labelSelectorMatcher(claim.spec.selector);
+  const modesOf = ({ spec }: PersistentVolume): number => (node === undefined ? (spec?.accessModes?.length ?? 0) : 0);
   let best: PersistentVolume | undefined;
   for (const volume of volumes) {
     if (volume.spec?.claimRef !== undefined || volume.metadata.deletionTimestamp !== undefined) continue;
     if (except?.has(volume) === true || mismatch(claim, volume) !== undefined) continue;
     if (selector?.matches(volume.metadata.labels) === false) continue;
     if (node !== undefined && !reaches(volume, node)) continue;
-    if (best === undefined || compareQuantity(sizeOf(volume), sizeOf(best)) < 0) best = volume;
+    if (best === undefined || (modesOf(volume) - modesOf(best) || compareQuantity(sizeOf(volume), sizeOf(best))) < 0)
+      best = volume;
   }
   return best;
 }

@@ -178,7 +178,9 @@ export function referenceTo(subject: Subject, fieldPath?: string): ObjectReferen
 function newEntry(setup: EventRecorderSetup, subject: Subject, note: EventNote, stamp: bigint): Remembered {
   const now = formatTime(setup.clock.wallMs());
   const namespace = subject.metadata?.namespace ?? 'default';
-  const name = `${subject.metadata?.name ?? 'unknown'}.${stamp.toString(16)}`;
+  // A name has at most 253 characters, and no dash before a dot.
+  const prefix = (subject.metadata?.name ?? 'unknown').slice(0, 230).replace(/[.-]+$/, '');
+  const name = `${prefix}.${stamp.toString(16)}`;
   const event: Event = {
     apiVersion: 'v1',
     kind: 'Event',

@@ -68,7 +68,9 @@ export const volumeZone: Plugin = {
 };
 
 const TAKEN = {
-  reasons: ['node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode'],
+  reasons: [
+    'node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod',
+  ],
   unresolvable: false,
 };
 

@@ -75,6 +75,13 @@ export function defaultDaemonSet(object: DaemonSet): void {
   defaultTemplate(spec.template);
 }
 
+const defaultedLabels = new WeakSet<object>();
+
+/** Returns true if the Job has no labels, or only those that `defaultJob` has just copied from its template. */
+export function hasNoOwnLabels({ metadata: { labels = {} } }: Job): boolean {
+  return Object.keys(labels).length === 0 || defaultedLabels.has(labels);
+}
+
 export function defaultJob(object: Job): void {
   const spec = object.spec;
   if (spec === undefined) return;
@@ -83,7 +90,9 @@ export function defaultJob(object: Job): void {
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : BACKOFF_LIMIT_NONE;
   const labels = spec.template?.metadata?.labels;
   if (labels !== undefined && Object.keys(object.metadata?.labels ?? {}).length === 0) {
-    object.metadata = { ...object.metadata, labels: { ...labels } };
+    const copy = { ...labels };
+    defaultedLabels.add(copy);
+    object.metadata = { ...object.metadata, labels: copy };
   }
   spec.completionMode ??= 'NonIndexed';
   spec.suspend ??= false;

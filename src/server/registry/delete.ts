@@ -145,7 +145,7 @@ function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject):
   if (changedFinalizers) meta.finalizers = finalizers;
   if (meta.deletionTimestamp === undefined) {
     meta.deletionTimestamp = formatTime(core.clock.wallMs() + graceSeconds * 1000);
-    meta.deletionGracePeriodSeconds = graceSeconds;
+    if (!isNamespaceKind(kind)) meta.deletionGracePeriodSeconds = graceSeconds;
     if (meta.generation !== undefined) meta.generation += 1;
     if (isNamespaceKind(kind)) setTerminating(object);
     markTerminating(kind, object, core.clock.wallMs());

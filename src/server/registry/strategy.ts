@@ -3,6 +3,7 @@
  * mutating admission and before validation (write.ts). Pure.
  */
 import { decodeObject } from '#src/api/decode.ts';
+import { hasNoOwnLabels } from '#src/api/defaults/workloads.ts';
 import { fieldsOf, findType } from '#src/api/facts/facts.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { mergeMatchLabelKeys } from '#src/api/pod-defaults.ts';
@@ -128,7 +129,7 @@ function generateSelector(job: Job): void {
     matchLabels: { [JOB_UID_LABEL]: uid, ...spec.selector?.matchLabels },
   };
   // Kubernetes sets these labels whenever it reads the Job, so that clients see them from the first moment.
-  if (Object.keys(job.metadata.labels ?? {}).length === 0) job.metadata = { ...job.metadata, labels: { ...labels } };
+  if (hasNoOwnLabels(job)) job.metadata = { ...job.metadata, labels: { ...job.metadata.labels, ...labels } };
 }
 
 const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';

@@ -95,6 +95,13 @@ test('one Pod whose status is refused does not keep the others of a dead node', 
   await c.pass(GRACE_MS + EVICTION_MS + 60_000);
   for (const name of ['a', 'b']) t.truthy((await getPod(c, name)).metadata.deletionTimestamp, name);
   t.is((await getPod(c, 'stuck')).metadata.deletionTimestamp, undefined);
+
+  const outOfService = { key: 'node.kubernetes.io/out-of-service', effect: 'NoExecute' };
+  await c.run(
+    c.admin.patch(NODES, 'n1', { type: 'json', body: [{ op: 'add', path: '/spec/taints/-', value: outOfService }] }),
+  );
+  await c.pass(240_000);
+  for (const name of ['a', 'b']) await t.throwsAsync(getPod(c, name), { message: /not found/ });
 });
 
 test('a silent node becomes Unknown, its Pods not ready, then evicted; when it speaks again all is as before', async (t) => {

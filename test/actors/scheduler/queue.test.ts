@@ -23,3 +23,19 @@ test('what happens while a Pod is being decided about brings it back, if it may 
     t.is(queue.hasReady, isBack);
   }
 });
+
+test('a more important Pod ends its back-off when a less important one does', (t) => {
+  const podOf = (name: string, priority: number) =>
+    podInfo({ metadata: { name, namespace: 'default' }, spec: { containers: [], priority } });
+  const { clock, move } = byHand();
+  const queue = new SchedulingQueue(clock, () => undefined);
+  queue.changed({ type: 'anything' });
+  queue.park(podOf('low', 1), 0, [{ name: 'Any' }]);
+  queue.park(podOf('high', 2), 3, [{ name: 'Any' }]);
+  queue.park(podOf('lowest', 0), 3, [{ name: 'Any' }]);
+  move(BACKOFF_MIN_MS);
+  t.deepEqual(
+    queue.take(9).map(({ key }) => key),
+    ['default/high', 'default/low'],
+  );
+});

@@ -1,6 +1,7 @@
 /** The scheduler's loop against the real registry, in virtual time. */
 import test from 'ava';
-import { findCondition } from '#src/api/object.ts';
+import type { Client } from '#src/client/client.ts';
+import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -85,6 +86,38 @@ test('a mistake about one Pod loses no other of its batch, and takes no room', a
   await f.pass(5_000);
   t.is((await f.pods()).filter((pod) => pod.spec?.nodeName === 'n1').length, 4);
 });
+
+const BAD_SELECTOR = { matchExpressions: [{ key: 'app', operator: 'Near' }] };
+const term = { labelSelector: BAD_SELECTOR, topologyKey: 'kubernetes.io/hostname' };
+for (const [where, spec] of Object.entries({
+  affinity: { affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } },
+  'spread constraint': { topologySpreadConstraints: [{ ...term, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }] },
+})) {
+  test(`a stored Pod with an invalid selector in its ${where} says so, and the others are placed`, async (t) => {
+    // The API refuses such a Pod today, so it is changed on its way to the scheduler.
+    const spoil = <T>(object: T): T => {
+      const pod = object as Pod;
+      return pod.metadata.name === 'bad' ? ({ ...pod, spec: { ...pod.spec, ...spec } } as T) : object;
+    };
+    const lab = await schedulerLab({
+      through: (client) => ({
+        ...client,
+        async list<T extends KubeObject>(...given: Parameters<Client['list']>) {
+          const list = await client.list<T>(...given);
+          return { ...list, items: list.items.map(spoil) };
+        },
+      }),
+    });
+    await lab.addNode('n1');
+    for (const name of ['a', 'bad', 'c']) await lab.addPod(name);
+    await lab.begin();
+    t.deepEqual([await lab.nodeOf('a'), await lab.nodeOf('c')], ['n1', 'n1']);
+    t.regex(
+      (await lab.events('bad')).find(({ reason }) => reason === 'FailedScheduling')?.message ?? '',
+      /pod affinity|"Near"/,
+    );
+  });
+}
 
 test('a Pod without a place says why, in a condition and an event, and goes when room appears', async (t) => {
   const f = await fixture();

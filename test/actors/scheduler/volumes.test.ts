@@ -253,7 +253,7 @@ test('a claim that is not there, or is for one Pod at a time, holds the Pod back
   await l.addPod('rival', ['late']);
   t.is(
     reason(await l.pod('rival')),
-    '3 node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode',
+    '3 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod',
   );
   await l.run(l.admin.delete(PODS, 'early', { ...place, gracePeriodSeconds: 0 }));
   await l.pass(10_000);

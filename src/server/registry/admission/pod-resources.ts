@@ -157,7 +157,12 @@ export function unitsOf(resource: string, quantity: Quantity): number {
 /** A quantity as people write it in a quota: `500m`, `1Gi`. */
 export function textOf(resource: string, units: number, like: string): string {
   const { format } = parseQuantity(like);
-  return formatQuantity({ nano: BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n), format });
+  const nano = BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n);
+  const text = formatQuantity({ nano, format });
+  if (!/memory|storage|hugepages-/.test(resource) || resource.endsWith('claims')) return text;
+  // Pods may ask for `1G` under a limit of `4Gi`, or the other way round.
+  const other = formatQuantity({ nano, format: format === 'BinarySI' ? 'DecimalSI' : 'BinarySI' });
+  return other.length < text.length - 1 ? other : text;
 }
 
 export function countName({ group, resource }: Pick<Kind, 'group' | 'resource'>): string {

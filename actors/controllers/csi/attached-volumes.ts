@@ -1,0 +1,62 @@
+/** Reports attached volumes: in `status.volumesAttached` of their Node, which tools wait on during a drain, and as Events of their Pods. */
+import { deepEqual } from '#src/api/object.ts';
+import type { PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
+import { claimsOf, volumeInUse } from '#src/api/volume-binding.ts';
+import type { ControllerContext } from '../context.ts';
+import { keyedLoop, type ControlLoop } from '../control-loop.ts';
+import { NODE } from '../informers.ts';
+
+export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
+  const { informers } = context;
+  const { nodes, pods } = informers;
+  const attachments = informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS);
+  const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
+
+  /** The volumes that are attached to a node, by their names in its status. */
+  const attachedTo = (node: string): Map<string, PersistentVolume> => {
+    const attached = new Map<string, PersistentVolume>();
+    for (const { spec, status } of attachments.list()) {
+      if (spec.nodeName !== node || status?.attached !== true) continue;
+      const volume = volumes.get(undefined, spec.source.persistentVolumeName ?? '');
+      const csi = volume?.spec?.csi;
+      if (volume !== undefined && csi !== undefined) attached.set(volumeInUse(csi.driver, csi.volumeHandle), volume);
+    }
+    return attached;
+  };
+
+  const tellUsers = (node: string, { metadata, spec }: PersistentVolume): void => {
+    const message = `AttachVolume.Attach succeeded for volume "${metadata.name ?? ''}"`;
+    const note = { type: 'Normal', reason: 'SuccessfulAttachVolume', message } as const;
+    const { namespace, name = '' } = spec?.claimRef ?? {};
+    for (const pod of pods.byIndex(NODE, node)) {
+      if (pod.metadata.namespace === namespace && !hasEnded(pod) && claimsOf(pod).includes(name))
+        context.recorder('attachdetach-controller').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
+    }
+  };
+
+  const loop = keyedLoop(context, {
+    name: 'attached-volumes',
+    *keys() {
+      for (const { spec } of attachments.list()) yield spec.nodeName;
+      for (const { metadata, status } of nodes.list()) if (status?.volumesAttached?.length) yield metadata.name ?? '';
+    },
+    async handle(name, term) {
+      const node = nodes.get(undefined, name);
+      const before = (node?.status?.volumesAttached ?? []).map((one) => one.name).toSorted();
+      const attached = attachedTo(name);
+      const names = [...attached.keys()].toSorted();
+      if (node === undefined || deepEqual(before, names)) return;
+      const volumesAttached = names.length === 0 ? null : names.map((one) => ({ name: one, devicePath: '' }));
+      const patch = { type: 'merge' as const, body: { status: { volumesAttached } } };
+      await context.write(term, { verb: 'patch', resource: NODES, subresource: 'status', name, patch });
+      for (const [key, volume] of attached) if (!before.includes(key)) tellUsers(name, volume);
+    },
+  });
+  attachments.onChange((_type, { spec }) => loop.look(spec.nodeName));
+  nodes.onChange((_type, { metadata, status }, previous) => {
+    if (!deepEqual(status?.volumesAttached, previous?.status?.volumesAttached)) loop.look(metadata.name ?? '');
+  });
+  return loop;
+}

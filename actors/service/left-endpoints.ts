@@ -1,0 +1,29 @@
+/** Deletes the Endpoints of a deleted Service that have no owner, such as those that a user wrote. The garbage collector has the others. */
+import { ENDPOINTS } from '#src/api/resources.ts';
+import type { ControllerContext } from '#actors/controllers/context.ts';
+import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+
+export function deleteLeftEndpoints(context: ControllerContext): ControlLoop {
+  const { services, endpoints } = context.informers;
+  const loop = keyedLoop(context, {
+    name: 'left-endpoints',
+    // Endpoints without a Service may be waiting for it, so only a deletion that was seen counts.
+    keys: () => [],
+    async handle(key, term) {
+      const [namespace = '', name = '', uid = ''] = key.split('/');
+      if (services.get(namespace, name) !== undefined) return;
+      await context.write(term, {
+        verb: 'delete',
+        resource: ENDPOINTS,
+        namespace,
+        name,
+        options: { preconditions: { uid } },
+      });
+    },
+  });
+  services.onChange((type, { metadata: { namespace = '', name = '' } }) => {
+    const left = type === 'DELETED' ? endpoints.get(namespace, name)?.metadata : undefined;
+    if (left !== undefined && (left.ownerReferences ?? []).length === 0) loop.look(`${namespace}/${name}/${left.uid}`);
+  });
+  return loop;
+}
