@@ -1,6 +1,6 @@
 /**
  * After `npm test`: runs each file that failed once more, alone, and ends with the line 'N passed, N failed'.
- *   TEST_RESULTS=FILE npm test; node .ci/summary.ts FILE $?
+ *   TEST_RESULTS=FILE npm test; node .ci/summary.ts FILE $? [RESULTS OF test/kubernetes/run.ts]
  * A file that passes alone counts as passed and is named under 'flaky:'. That is help against chance, no licence for it.
  */
 import { spawnSync } from 'node:child_process';
@@ -79,7 +79,16 @@ export function joined({ file, again, skipped }: FileResult, results: FileResult
   };
 }
 
-function main(results: string, status: number): void {
+/** The parts of the comparison with Kubernetes count as one test each, and do not run again. */
+function readComparison(path: string): FileResult[] {
+  const parts = read(path);
+  const failure = 'it wrote no results: see above';
+  return parts.length > 0
+    ? parts
+    : [{ file: 'test/kubernetes/run.ts', passed: 0, failed: 1, skipped: 0, seconds: 0, failure }];
+}
+
+function main(results: string, status: number, comparison: string | undefined): void {
   const first = read(results);
   const slowest = first.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_FILES);
   console.log(['slowest:', ...slowest.map(({ file, seconds }) => `  ${seconds.toFixed(0)} s  ${file}`)].join('\n'));
@@ -87,9 +96,13 @@ function main(results: string, status: number): void {
     .filter((result) => !isGood(result))
     .slice(0, REPEATED_FILES_MAX)
     .map((result, at) => repeat(result, `${results}.${at}`));
-  const { lines, ok } = summarize(first, again, status);
+  const { lines, ok } = summarize(
+    [...first, ...(comparison === undefined ? [] : readComparison(comparison))],
+    again,
+    status,
+  );
   console.log(`\n${lines.join('\n')}`);
   process.exitCode = ok ? 0 : 1;
 }
 
-if (import.meta.main) main(process.argv[2] ?? '', Number(process.argv[3]));
+if (import.meta.main) main(process.argv[2] ?? '', Number(process.argv[3]), process.argv[4]);

@@ -18,7 +18,7 @@ import { findPrograms, startControlPlane, type RunningCluster } from './control-
 const PARTS: Record<string, string> = {
   stories: 'stories/play.ts',
 };
-const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [-- FLAGS OF THE PART]`;
+const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
 /** The defaults of Kubernetes, which a local cluster shortens. */
 const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
 
@@ -32,6 +32,7 @@ const { values: options, positionals: chosen } = parseArgs({
     only: { type: 'string' },
     port: { type: 'string', default: '16443' },
     results: { type: 'string' },
+    install: { type: 'boolean' },
   },
 });
 
@@ -89,6 +90,7 @@ async function main(): Promise<number> {
   }
   if (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG']) return await runParts();
   const programs = findPrograms();
+  if (options.install) return 0;
   if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
     // As root, Kontiki makes links and firewall rules. They go with the namespace.
     const script = 'ip link set lo up && KONTIKI_OWN_NETWORK=1 exec "$@"';

@@ -194,6 +194,7 @@ export class Side {
     if (this.#options.anyNode) text = text.replace(/^~[a-z]$/, '<node>');
     return text
       .replace(/^0 \d+ \* \* \*$/, '<daily>')
+      .replace(/csi-[0-9a-f]{64}/g, 'csi-<hash>')
       .replace(/w{20,}/g, 'w…w')
       .replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)/g, (_, zone: string) =>
         zone === 'Z' ? '<time>' : `<time>${zone}`,

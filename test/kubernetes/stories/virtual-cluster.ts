@@ -25,7 +25,7 @@ export async function virtualCluster(): Promise<VirtualCluster> {
     ...{ clock, log, random: createSimRandom(createPrng(seed)) },
     client: registry.clientFor({ user, groups: ['system:authenticated'] }),
   });
-  const config = { rootCa: '-----BEGIN CERTIFICATE-----' };
+  const config = { rootCa: '-----BEGIN CERTIFICATE-----', isHeard: () => false };
   createControllers({ ...setupOf('system:kube-controller-manager', 7), config }).start(1);
   createScheduler(setupOf('system:kube-scheduler', 3)).start(1);
   registry.quotas.start(1);

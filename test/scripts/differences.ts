@@ -1,0 +1,5 @@
+/** Writes the differences from Kubernetes into docs/LIMITS.md and the README: `npx node test/scripts/differences.ts`. */
+import { writeFileSync } from 'node:fs';
+import { pagesWithDifferences } from '#test/support/differences-list.ts';
+
+for (const [path, text] of pagesWithDifferences()) writeFileSync(path, text);

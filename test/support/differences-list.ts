@@ -1,0 +1,41 @@
+/** The differences from Kubernetes in docs/LIMITS.md, and their number in the README, from the accepted ones of test/kubernetes. */
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const ROOT = fileURLToPath(new URL('../../', import.meta.url));
+const HEADING = '## Differences from Kubernetes';
+const COUNT = /\[\d+ known differences\]/;
+
+interface Accepted {
+  reason: string;
+  /** False: it only concerns the comparison. */
+  listed?: boolean;
+  /** It is tolerated, but no improvement. */
+  open?: boolean;
+}
+
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+/** The text that each of the two pages should have, by its absolute path. */
+export function pagesWithDifferences(): Map<string, string> {
+  const listed = globSync('test/kubernetes/*/accepted.json', { cwd: ROOT })
+    .toSorted()
+    .flatMap((path) => JSON.parse(read(path)) as Accepted[])
+    .filter((one) => one.listed !== false);
+  const itemsOf = (isOpen: boolean) => [
+    ...new Set(listed.filter(({ open = false }) => open === isOpen).map(({ reason }) => `- ${reason}`)),
+  ];
+  const [meant, open] = [itemsOf(false), itemsOf(true)];
+  const section = [
+    HEADING,
+    '`npm run test:kubernetes` compares answers, permissions, controllers and the scheduler with a real control plane. This list is generated from its accepted differences. These are intended:',
+    meant.join('\n'),
+    ...(open.length === 0 ? [] : ['These are not fixed yet:', open.join('\n')]),
+  ];
+  const [before = ''] = read('docs/LIMITS.md').split(`\n${HEADING}\n`);
+  return new Map([
+    [join(ROOT, 'docs/LIMITS.md'), `${before}\n${section.join('\n\n')}\n`],
+    [join(ROOT, 'README.md'), read('README.md').replace(COUNT, `[${meant.length + open.length} known differences]`)],
+  ]);
+}
