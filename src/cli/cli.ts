@@ -415,7 +415,7 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
   } catch (error) {
     if (error instanceof UsageError) {
       const usage = (await formsOf(command)).map((form) => usageLine(name, form));
-      const lines = [`kontiki ${name}: ${error.message}`, ...usage, `'kontiki ${name} --help' tells more`];
+      const lines = [`kontiki ${name}: ${error.message}`, ...usage, `'kontiki ${name} --help' shows the flags`];
       console.error(asTyped(lines.join('\n')));
       return 2;
     }

@@ -437,17 +437,17 @@ $ kontiki agent --data /var/lib/kontiki --name w --host 192.0.2.4 --join-server 
   'api-worker': {
     text: `
 $ kontiki api-worker
-kontiki api-worker: a server starts this by itself; its setting api.workers says how many`,
+kontiki api-worker: servers start this command themselves; set api.workers instead`,
   },
   ingress: {
     text: `
 $ kontiki ingress
-kontiki ingress: a node starts this by itself, when there is an Ingress for it`,
+kontiki ingress: nodes start this command themselves, when there is an Ingress for it`,
   },
   'federation-relay': {
     text: `
 $ kontiki federation-relay
-kontiki federation-relay: a node starts this by itself, when its cluster belongs to a federation`,
+kontiki federation-relay: nodes start this command themselves, when its cluster belongs to a federation`,
   },
   logs: {
     about: 'Restarts and Events are shown between the lines ([more](../metrics.md#logs-and-traces)).',
@@ -460,7 +460,7 @@ $ kontiki logs --search timeout -l app=web --since 2h
   telemetry: {
     text: `
 $ kontiki telemetry
-kontiki telemetry: a node starts this by itself`,
+kontiki telemetry: nodes start this command themselves`,
   },
   config: {
     about:

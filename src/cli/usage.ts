@@ -76,7 +76,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
 export function taskOf<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
   const task = tasks.find((one) => one === given);
   if (task !== undefined) return task;
-  const why = given === undefined ? 'a task is missing' : `'${given}' is no task`;
+  const why = given === undefined ? 'a task is missing' : `'${given}' is not a task`;
   throw new UsageError(`${why}; it must be ${tasks.length === 1 ? '' : 'one of '}${tasks.join(', ')}`);
 }
 
@@ -90,7 +90,7 @@ function refuseDoubtful(tokens: readonly Token[]): void {
   const seen = new Map<string, string | undefined>();
   for (const token of tokens) {
     if (token.kind === 'positional' && token.value === '')
-      throw new UsageError("'' is no name; is a variable of the shell not set?");
+      throw new UsageError('a name is empty; is a shell variable not set?');
     if (token.kind !== 'option') continue;
     const { name, value } = token;
     if (value === '') throw new UsageError(`--${name} is ''; give it a value, or leave it out`);

@@ -41,7 +41,7 @@ needs('kubectl', binary !== undefined, { serial: true })('what somebody may do, 
       t.is(await ask(args), code, args.join(' '));
       t.regex(told.join('\n'), says, args.join(' '));
     }
-    await t.throwsAsync(ask(['get', 'pods', '--as', 'a\nb']), { message: /names of one line/ });
+    await t.throwsAsync(ask(['get', 'pods', '--as', 'a\nb']), { message: /must not contain line breaks/ });
     // The advice gives exactly what was missing.
     for (const args of [
       ['impersonate', 'users', 'eve', ...JANE],

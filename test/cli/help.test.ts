@@ -80,7 +80,7 @@ test.serial('what is looked for here and is elsewhere, and a task that there is 
     [['backup'], /^kontiki backup: a task is missing; it must be one of list, now\n/],
     [
       ['wal', 'frob'],
-      /^kontiki wal: 'frob' is no task; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,
+      /^kontiki wal: 'frob' is not a task; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,
     ],
     [['config'], /^kontiki config: a task is missing; it must be check\n/],
     [['up', '--colour'], /^kontiki up: Unknown option '--colour'\nusage: /],

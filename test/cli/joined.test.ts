@@ -54,7 +54,7 @@ for (const args of [
   test(`kontiki ${args.join(' ')}: a usage line and exit code 2, joined or not`, (t) => {
     const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'src/main.ts'), ...args], { encoding: 'utf8' });
     t.is(status, 2, stderr);
-    t.regex(stderr, new RegExp(`kontiki -- ${args[0]} --help' tells more`));
+    t.regex(stderr, new RegExp(`kontiki -- ${args[0]} --help' shows the flags`));
   });
 
 test('frequent commands load neither the client of Docker nor gRPC, which take longer than all else of them', (t) => {

@@ -14,7 +14,7 @@ const read = (...args: string[]): ReturnType<typeof readFlags> => readFlags(args
 const refusals: [title: string, args: string[], message: RegExp][] = [
   ['an empty value', ['--data', ''], /^--data is ''; give it a value, or leave it out$/],
   ['an empty value behind =', ['--data='], /^--data is ''/],
-  ['an empty name', ['n1', ''], /^'' is no name/],
+  ['an empty name', ['n1', ''], /^a name is empty/],
   ['two values', ['--data', 'a', '--data', 'b'], /^--data is given twice, as 'a' and 'b'; leave one of them out$/],
   ['too many names', ['n1', 'n2', 'n3'], /^too many names: 'n2 n3' is not expected$/],
 ];

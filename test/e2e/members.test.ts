@@ -165,7 +165,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     const [stray, port] = [join(lab.data, 'stray'), new URL(address).port];
     const own = ['--data', stray, '--name', other, '--port', port, '--runtime', 'process'];
     background(lab, process.execPath, MAIN, 'server', ...own);
-    const strange = new RegExp(`\\n${other} is not ready: what answers there belongs to another cluster`);
+    const strange = new RegExp(`\\n${other} is not ready: the node there belongs to another cluster`);
     await eventually('the others say what it is', 20_000, async () =>
       strange.test((await lab.tool('status', '--data', join(lab.data, standby))).stdout),
     );
@@ -201,7 +201,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     refused(t, await lab.kontiki('join-token'), outage);
     const saving = await lab.kontiki('snapshot', 'save', join(lab.data, 'backup'));
     refused(t, saving, outage);
-    t.regex(saving.stderr, /'--from DIR' saves/);
+    t.regex(saving.stderr, /stopped node's state, use '--from DIR'/);
 
     // Removed nodes are no hindrance to the others.
     t.is((await lab.kontiki('down')).code, 0);

@@ -78,7 +78,7 @@ async function startWithoutOne(t: ExecutionContext, lab: Lab): Promise<void> {
   for (let i = 0; i < 2; i += 1) {
     const without = await lab.up();
     t.is(without.code, 0, without.stderr);
-    t.regex(without.stdout, /✔ 2 nodes +n1 n2 .*\n +! n3 +ended while starting.*identity\.json .* is no JSON/);
+    t.regex(without.stdout, /✔ 2 nodes +n1 n2 .*\n +! n3 +exited while starting.*identity\.json .* is no JSON/);
     pids.push((await lab.status()).nodes.map(({ pid }) => pid));
   }
   t.deepEqual(pids[1], pids[0]);
@@ -224,7 +224,7 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     refused(t, await tool('wal', 'verify', join(lab.data, 'n1')), /in use by a running node/);
     refused(t, await tool('recover', join(lab.data, 'n1'), '--yes'), /in use by a running node/);
     refused(t, await tool('snapshot', 'restore', backup, '--to', join(lab.data, 'n1'), '--name', 'n1'), /is not empty/);
-    refused(t, await tool('wal', 'verify', join(lab.data, '..')), /is no data directory/);
+    refused(t, await tool('wal', 'verify', join(lab.data, '..')), /is not a node's data directory/);
     t.is((await tool('wal', 'frob')).code, 2);
     refused(t, await tool('snapshot', 'verify', lab.data), /is a directory; name the file that snapshot save made/);
     refused(t, await lab.kontiki('snapshot', 'save', `${backup}-2`, '--from', lab.data), /leave one of them out/, 2);
@@ -269,7 +269,7 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     const damaged = join(lab.data, 'n1-damaged');
     cpSync(join(lab.data, 'n1'), damaged, { recursive: true });
     flipInLog(damaged);
-    refused(t, await tool('recover', damaged, join(lab.data, 'n2'), '--use', 'n3'), /one of the directories/, 2);
+    refused(t, await tool('recover', damaged, join(lab.data, 'n2'), '--use', 'n3'), /one of the given directories/, 2);
 
     // Two disks are lost for good. What containers left is no hindrance.
     symlinkSync('nowhere', join(lab.data, 'n1/runtime/volumes/broken'));
@@ -327,7 +327,11 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     // And from the backup, beside it all, as a cluster of its own.
     const restored = join(lab.data, '..', 'restored');
     const other = ['--to', `${backup}-dir`, '--name', 'n1', '--key', `${backup}-none`];
-    refused(t, await tool('snapshot', 'restore', backup, ...other), /the backup is encrypted, and .*-none is no file/);
+    refused(
+      t,
+      await tool('snapshot', 'restore', backup, ...other),
+      /the backup is encrypted, and its key is not in .*-none/,
+    );
     const done = await tool(
       'snapshot',
       'restore',

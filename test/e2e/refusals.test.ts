@@ -40,7 +40,7 @@ test.serial('the command line refuses what it cannot do, and leaves nothing behi
     );
     const file = join(dirname(lab.data), 'mine.yaml');
     for (const [text, message] of [
-      ['node: 1', /mine.yaml: 'node' is no setting; there are nodes, port, runtime, times, telemetry/],
+      ['node: 1', /mine.yaml: 'node' is not a setting; the settings are nodes, port, runtime, times, telemetry/],
       ['nodes: 0', /mine.yaml: nodes is '0'; it must be a whole number from 1 to 9/],
       ['telemetry: yes', /mine.yaml: setting 'telemetry' is "yes"; it must be false, or a mapping of/],
       ['- nodes', /mine.yaml: it must be a mapping/],

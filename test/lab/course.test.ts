@@ -44,8 +44,10 @@ test('a folder of hand-ins is graded, whatever is in it', async (t) => {
   t.is(await courseCommand(['programs', '--grade', path, '--seed', '4', '--csv', csv]), 0);
   const rows = readFileSync(csv, 'utf8').match(/^"\w+",\d+,\d+,4/gm);
   t.deepEqual(rows, ['"ada",5,5,4', '"bob",4,5,4', '"cy",0,5,4', '"dan",0,5,4']);
-  await t.throwsAsync(courseCommand(['paxos']), { message: /'paxos' is no exercise; there are elections, programs/ });
-  await t.throwsAsync(courseCommand(['programs', '--grade', join(path, 'dan')]), { message: /has no hand-ins/ });
+  await t.throwsAsync(courseCommand(['paxos']), {
+    message: /'paxos' is not an exercise; the exercises are elections, programs/,
+  });
+  await t.throwsAsync(courseCommand(['programs', '--grade', join(path, 'dan')]), { message: /has no submissions/ });
 });
 
 test.serial('a protocol that decides nothing fails the first trial, and is told so', async (t) => {
@@ -77,7 +79,7 @@ test.serial('an archive plays elsewhere, and a run that differs is told', async 
   // The reviewer has nothing but the archive.
   for (const name of ['few.yaml', 'rules.ts', 'wait.ts']) rmSync(join(path, name));
   t.is(await labCommand(['verify', archive!, ...one]), 0);
-  await t.throwsAsync(labCommand(['pack', json!]), { message: /few\.yaml is not what it was/ });
+  await t.throwsAsync(labCommand(['pack', json!]), { message: /few\.yaml has changed since/ });
   writeFileSync(archive!, 'x');
   await t.throwsAsync(labCommand(['verify', archive!]), { message: /few\.tar\.gz cannot be read/ });
 });

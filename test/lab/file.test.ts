@@ -174,6 +174,6 @@ test('all mistakes are told at once', (t) => {
 });
 
 test('real processes refuse reads under a lease: their clocks may stand still', (t) => {
-  t.throws(() => requireLocal(read('settings: { reads: lease }')), { message: /knows no 'reads: lease'/ });
+  t.throws(() => requireLocal(read('settings: { reads: lease }')), { message: /does not support 'reads: lease'/ });
   t.notThrows(() => requireLocal(read('settings: { reads: index }')));
 });

@@ -33,7 +33,7 @@ export async function accessCommand(args: string[]): Promise<number> {
   const flags = readFlags(rest, task === 'create' ? CREATE_FLAGS : FLAGS, task === 'list' ? 0 : 1);
   const lifeSeconds = task === 'create' ? secondsOf(textFlag(flags, 'for', CREATE_FLAGS.for.default)) : 0;
   if (task === 'create' && lifeSeconds === 0)
-    throw new UsageError("--for is '0'; every kubeconfig has an end, after 3650d at the latest");
+    throw new UsageError("--for is '0'; a kubeconfig must expire, after at most 3650d");
   const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readCluster(layout);
   const ask = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
@@ -95,7 +95,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
 function scopeIn(flags: Flags): { role?: string; namespace?: string } {
   const [role, namespace] = ['role', 'namespace'].map((name) => textFlag(flags, name, ''));
   if (namespace && !role)
-    throw new UsageError(`--role is missing: what may be done in ${namespace}, as in --role view, edit or admin`);
+    throw new UsageError(`--role is missing: give the role for ${namespace}, such as view, edit or admin`);
   return { ...(role ? { role } : {}), ...(namespace ? { namespace } : {}) };
 }
 

@@ -12,7 +12,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 export async function apiWorkerCommand(): Promise<number> {
-  if (!process.connected) throw new UsageError('a server starts this by itself; its setting api.workers says how many');
+  if (!process.connected) throw new UsageError('servers start this command themselves; set api.workers instead');
   const finished = Promise.withResolvers<number>();
   const worker = createApiWorker({
     ports: {

@@ -18,7 +18,11 @@ export async function saveBackupKey(backup: string, key: string): Promise<string
   // The key of an earlier backup is the same, also of a cluster from which this one was restored.
   else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
     const next = "move it away, then 'kontiki secrets key FILE' writes that of this backup";
-    throw new Fault('CLI_FILE_EXISTS', `the backup is saved, but ${path} is there with another key; ${next}`, 'never');
+    throw new Fault(
+      'CLI_FILE_EXISTS',
+      `the backup is saved, but ${path} already exists and holds another key; ${next}`,
+      'never',
+    );
   }
   return path;
 }
@@ -43,10 +47,10 @@ export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader,
     `name it with --key FILE: 'snapshot save' wrote it to a file that ends with ${SUFFIX}, 'kontiki secrets key FILE' writes it ` +
     `while the cluster runs, and pki.json in the data directory of each member of cluster ${clusterId} has it, too`;
   if (!isThere(path) || statSync(path).isDirectory())
-    throw new Fault('BACKUP_KEY', `the backup is encrypted, and ${path} is no file with its key; ${where}`, 'never');
+    throw new Fault('BACKUP_KEY', `the backup is encrypted, and its key is not in ${path}; ${where}`, 'never');
   const key = keyIn(path, keyId);
   if (backupKeyId(key) !== keyId) {
-    const why = 'has another key than this backup: that of another cluster, or of another time';
+    const why = "does not hold this backup's key; it is from another cluster, or from before or after a key rotation";
     throw new Fault('BACKUP_KEY', `${path} ${why}; ${where}`, 'never');
   }
   return key;

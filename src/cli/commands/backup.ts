@@ -66,7 +66,7 @@ async function now(layout: Layout, isJson: boolean): Promise<number> {
     if (performance.now() - beganMs > WAIT_MS)
       throw new Fault(
         'BACKUP_FAILED',
-        `the backup has not ended after ${WAIT_MS / 3_600_000} hours; see 'kontiki status'`,
+        `the backup has not finished after ${WAIT_MS / 3_600_000} hours; see 'kontiki status'`,
         'later',
       );
     if (after?.triedAt === undefined || (isRecorded ? after.asked !== undefined : after.triedAt === before)) continue;

@@ -126,7 +126,7 @@ function specOf(asked: Asked): SelfSubjectAccessReview['spec'] {
 function standInHeaders(user: string, groups: string): Record<string, string | string[]> {
   if (user === '' && groups !== '') throw new UsageError('--as-group names the groups of a user; add --as USER');
   if ([...user, ...groups].some((character) => character < ' '))
-    throw new UsageError('--as and --as-group take names of one line');
+    throw new UsageError('--as and --as-group must not contain line breaks');
   return {
     ...(user === '' ? {} : { 'impersonate-user': headerOf(user) }),
     ...(groups === '' ? {} : { 'impersonate-group': groups.split(',').map((group) => headerOf(group.trim())) }),

@@ -62,10 +62,10 @@ function rootsOf({ values, positionals }: Flags): Rotated[] {
   const unknown = positionals.find((name) => !ROTATED.includes(name as Rotated));
   if (unknown !== undefined)
     throw new UsageError(
-      `'${unknown}' is no trust root; the roots are ${TRUST_NAMES.join(', ')}, and ${OWN_KEY_NAME} is the cluster's own key`,
+      `'${unknown}' is not a trust root; the roots are ${TRUST_NAMES.join(', ')}, and ${OWN_KEY_NAME} is the cluster's own key`,
     );
   if (values['finish'] === true && positionals.includes(OWN_KEY_NAME))
-    throw new UsageError(`${OWN_KEY_NAME} needs no --finish: the former one seals nothing any more`);
+    throw new UsageError(`${OWN_KEY_NAME} needs no --finish: the old key no longer encrypts anything`);
   const isAll = values['all'] === true;
   if (isAll && positionals.some((name) => name !== OWN_KEY_NAME))
     throw new UsageError(`give either names or --all; only ${OWN_KEY_NAME} goes with it`);

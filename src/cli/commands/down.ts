@@ -69,7 +69,7 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
       tellKilled(name);
       signal(pid, 'SIGKILL');
       if (!(await hasEnded(pid, started, KILLED_MS)))
-        throw new Fault('CLI_TIMEOUT', `process ${pid} does not end; it may wait for a disk that hangs`, 'later');
+        throw new Fault('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');
     }
   }
   const isClean = keep || (await removeRemains([{ directory, runtime: 'auto' }]));
@@ -108,7 +108,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
     process.kill(pid, name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return; // The process has ended meanwhile.
-    const message = `the node (process ${pid}) cannot be stopped: ${messageOf(error)}; use the user who started it`;
+    const message = `the node (process ${pid}) cannot be stopped: ${messageOf(error)}; run this as the user who started it`;
     throw new Fault('CLI_FORBIDDEN', message, 'never', error);
   }
 }

@@ -72,12 +72,12 @@ export const FORMS = [
 
 /** What who joins agrees to, in one sentence. */
 const AGREEMENT =
-  "the other clusters may run ordinary workloads here, in namespaces that they begin and in 'default' while it is empty; " +
-  "rights, webhooks, definitions and your other namespaces stay yours alone, until 'kontiki federation accept' says more";
+  "the other clusters may run ordinary workloads here, in namespaces that they create and in 'default' while it is empty; " +
+  "permissions, webhooks, CRDs and your other namespaces stay closed to them until you run 'kontiki federation accept'";
 
 const LOOPBACK =
   "this cluster answers at 127.0.0.1, so only clusters on this machine can join it; one that 'kontiki up --host ADDRESS' makes can be joined " +
-  "by others. What is here moves there with 'kontiki snapshot save' and 'restore', and 'kontiki server --host ADDRESS'";
+  "by others. Move this cluster there with 'kontiki snapshot save' and 'restore', and 'kontiki server --host ADDRESS'";
 
 const isOnLoopback = ({ nodes }: Shape): boolean =>
   nodes.every(({ host = '127.0.0.1' }) => host === 'localhost' || host === '::1' || host.startsWith('127.'));
@@ -234,7 +234,7 @@ function survival({ mayFail, members }: Extract<FederationStatus, { isMember: tr
 /** `kontiki federation-relay`: connections to Services of other clusters. Its node starts it and speaks with it over a socket of their own. */
 export async function federationRelayCommand(): Promise<number> {
   if (!process.connected)
-    throw new UsageError('a node starts this by itself, when its cluster belongs to a federation');
+    throw new UsageError('nodes start this command themselves, when its cluster belongs to a federation');
   const finished = Promise.withResolvers<number>();
   const relay = new Relay((message) => {
     if (process.connected) process.send?.(message);

@@ -80,7 +80,7 @@ async function load(args: string[]): Promise<number> {
   // A node that refuses the file may stop reading; its answer says why.
   await pipeline(createReadStream(file), sent).catch(() => undefined);
   const { status, body } = await answered.catch((error: unknown) => {
-    throw new Fault('CLI_NO_ANSWER', `${node?.name ?? 'the node'} did not take the file: ${messageOf(error)}`, 'later');
+    throw new Fault('CLI_NO_ANSWER', `${node?.name ?? 'the node'} refused the file: ${messageOf(error)}`, 'later');
   });
   const answer = JSON.parse(body) as { message?: string; images?: string[]; deliveries?: Delivery[] };
   if (status !== 200) throw new Fault('CLI_REFUSED', answer.message ?? `status ${status}`, 'never');

@@ -9,7 +9,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 export async function ingressCommand(): Promise<number> {
-  if (!process.connected) throw new UsageError('a node starts this by itself, when there is an Ingress for it');
+  if (!process.connected) throw new UsageError('nodes start this command themselves, when there is an Ingress for it');
   const finished = Promise.withResolvers<number>();
   const tell = (message: object): void => {
     // The node may end at this moment. Without a function for the error it would end this process, and the requests under way.

@@ -47,12 +47,12 @@ export async function joinCommand(args: string[]): Promise<number> {
   const { token, host, port } = targetIn(await targetFrom(flags.positionals[0] ?? '', process.stdin));
   if (flags.values['anew'] === true) {
     const other = ['name', 'host', 'port', 'peer-port', 'runtime'].find((name) => flags.values[name] !== undefined);
-    if (other !== undefined) throw new UsageError(`--${other} stays as it was with --anew; leave it out`);
+    if (other !== undefined) throw new UsageError(`--${other} cannot be changed with --anew; leave it out`);
     const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
     return await joinAnew(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
   }
   const own = flags.values['host'] === undefined ? await addressTowards(host) : hostFlag(flags);
-  if (own === undefined) throw new UsageError(`no route leads to ${host}; correct the address behind the @`);
+  if (own === undefined) throw new UsageError(`no route leads to ${host}; correct the address after the @`);
   const settings = settingsFor({
     name: nameFlag(flags),
     host: own,
@@ -62,14 +62,14 @@ export async function joinCommand(args: string[]): Promise<number> {
     isAgent: flags.values['agent'] === true,
   });
   if (isLoopbackAddress(settings.peer.advertise) !== isLoopbackAddress(`${host}:${port}`))
-    throw new UsageError(`--host is ${own}, where ${host} finds itself; give the address of this machine`);
+    throw new UsageError(`--host is ${own}, which ${host} cannot reach; give the address of this machine`);
   return await startMachine(textFlag(flags, 'data', DATA_FLAG.default), settings);
 }
 
 /** Faults: UsageError. */
 export function nameFlag(flags: Flags): string {
   const name = textFlag(flags, 'name', ownName());
-  if (name === '') throw new UsageError('the name of this machine is no name for a node; give one with --name');
+  if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
   return name;
 }
 

@@ -53,7 +53,7 @@ export async function startCommand(args: string[]): Promise<number> {
   if (isAnew && before !== undefined && !isOutside)
     throw new Fault(
       'CLI_MEMBER',
-      `${node.name} is a member; end that first ('kontiki member remove ${node.name}'), or leave out --anew`,
+      `${node.name} is still a member; remove it first ('kontiki member remove ${node.name}'), or leave out --anew`,
       'never',
     );
   if (isAnew && isOutside) {
@@ -69,7 +69,7 @@ export async function startCommand(args: string[]): Promise<number> {
     if (runningPid(layout, node.name) === undefined) {
       throw new Fault(
         'CLI_NODE_DIED',
-        `${node.name} ended while starting; its last lines (${layout.log(node.name)}):\n${logTail(layout, node.name)}`,
+        `${node.name} exited while starting; last log lines (${layout.log(node.name)}):\n${logTail(layout, node.name)}`,
         'never',
       );
     }
@@ -81,7 +81,7 @@ export async function startCommand(args: string[]): Promise<number> {
   await waitFor(`${node.name} catching up`, START_DEADLINE_MS, caughtUp).catch((error: unknown) => {
     if (!isFault(error, 'CLI_TIMEOUT')) throw error;
     const after = `within ${START_DEADLINE_MS / 1000} s: ${unready}`;
-    const message = `${node.name} runs (pid ${pid}) and goes on trying, but was not ready ${after}`;
+    const message = `${node.name} runs (pid ${pid}) and keeps trying, but was not ready ${after}`;
     throw new Fault('CLI_TIMEOUT', `${message}; see ${layout.log(node.name)} and 'kontiki status'`, 'later', error);
   });
   console.log(`${node.name} is ready (pid ${pid})   ${((performance.now() - started) / 1000).toFixed(1)} s`);

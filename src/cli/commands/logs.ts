@@ -57,7 +57,7 @@ export async function logsCommand(args: string[]): Promise<number> {
   const layout = (): ReturnType<typeof layoutOf> => layoutOf(textFlag(flags, 'data', '.kontiki'));
   if (flags.values['follow'] === true) {
     if (flags.values['all-clusters'] === true)
-      throw new UsageError('--follow goes on in one cluster: name it by --cluster, or leave --all-clusters out');
+      throw new UsageError('--follow works on one cluster only: use --cluster instead of --all-clusters');
     const answer = user ? await user.open(path) : await openAny(layout(), readCluster(layout()), path, TIMEOUT_MS);
     await follow(answer, print);
     return 0;
@@ -162,7 +162,8 @@ async function follow(answer: HttpAnswer, print: (entry: LogEntry) => void): Pro
     if (answer.status === 200) for (const line of lines) print(JSON.parse(line) as LogEntry);
     else rest = [...lines, rest].join('\n');
   }
-  if (answer.status === 200) throw new Fault('CLI_NO_ANSWER', 'the node ended the answer; start again', 'later');
+  if (answer.status === 200)
+    throw new Fault('CLI_NO_ANSWER', 'the node closed the stream; run the command again', 'later');
   const { message } = JSON.parse(rest) as { message?: string };
   throw new Fault('CLI_REFUSED', message ?? `status ${answer.status}`, 'never');
 }

@@ -62,7 +62,7 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
   const isOutside = from !== undefined && isUrl(from);
   if (from === undefined || (to === undefined) !== isOutside || more.length > 0)
     throw new UsageError(
-      'two are needed: POD, and SERVICE:PORT, POD:PORT or NAME.NAMESPACE.svc.clusterset.local:PORT; or one URL: https://shop.example/cart',
+      'give POD and one of SERVICE:PORT, POD:PORT or NAME.NAMESPACE.svc.clusterset.local:PORT; or one URL: https://shop.example/cart',
     );
   const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
   const { user, namespace } = askerOf(flags);

@@ -127,7 +127,7 @@ export function peersOf(given: string): Record<string, string> {
       const [name = '', address, ...rest] = pair.trim().split('=');
       if (name === '' || !address || rest.length > 0)
         throw new UsageError(
-          `--peers has '${pair}'; it must be NAME=HOST:PORT of each other node, with commas between`,
+          `--peers has '${pair}'; it must be NAME=HOST:PORT for each other node, separated by commas`,
         );
       return [name, address];
     }),
@@ -139,7 +139,7 @@ function joinOf(flags: Flags): object | undefined {
     textFlag(flags, name, ''),
   ) as [string, string, string];
   if (token !== '' && tokenFile !== '')
-    throw new UsageError('--join-token and --join-token-file are the same in two ways; leave the first one out');
+    throw new UsageError('--join-token and --join-token-file both give the token; leave out --join-token');
   // With only one of the two flags the node would begin a cluster of its own, or fail later with a less helpful error.
   if ((server === '') !== (token === '' && tokenFile === ''))
     throw new UsageError(

@@ -53,7 +53,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
   const given = textFlag(flags, 'use', '');
   const use = given === '' ? undefined : realPathOf(given);
   if (use !== undefined && !directories.includes(use))
-    throw new UsageError(`--use is '${given}'; it must be one of the directories that are looked at`);
+    throw new UsageError(`--use is '${given}'; it must be one of the given directories`);
   const opened: OpenDirectory[] = [];
   try {
     for (const directory of directories) opened.push(await openDirectory(directory));
@@ -83,7 +83,7 @@ async function recover(opened: OpenDirectory[], choice: Choice): Promise<number>
   const best = use === undefined ? mostComplete(held) : held.find((one) => one.opened.path === use);
   if (best === undefined) {
     const message = `${use === undefined ? 'no directory can' : `${use} cannot`} be read: ${unread.join('; ')}`;
-    throw new Fault('CLI_NOTHING_LEFT', `${message}. What is left is a backup ('kontiki snapshot restore')`, 'never');
+    throw new Fault('CLI_NOTHING_LEFT', `${message}. Restore a backup instead ('kontiki snapshot restore')`, 'never');
   }
   const report = reportOf(held, unread, best);
   const notes: string[] = [];
@@ -112,14 +112,13 @@ async function isWanted(
 ): Promise<boolean> {
   const { best, held, unread, isQuorum } = found;
   if (isQuorum && !force) {
-    if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_LEFT}; to begin anew nevertheless, add --force`, 'never');
+    if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_LEFT}; to recover anyway, add --force`, 'never');
     return false;
   }
   const leader = force ? undefined : await leaderOf(best.opened.path, best.opened.identity);
   if (leader !== undefined) {
     const lives = `this cluster goes on without these directories, and ${leader} leads it: start the node again, or let it join anew (see 'A lost disk' in docs/repair.md)`;
-    if (yes)
-      throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to begin another cluster nevertheless, add --force`, 'never');
+    if (yes) throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
     say(`\n${lives}`);
     return false;
   }

@@ -255,7 +255,7 @@ async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planne
   if (end === undefined) {
     const isSaved = steps.some((step) => step.startsWith('has saved'));
     const next = `start the same command again${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
-    throw new Fault('RESTORE_FAILED', `${error ?? 'it has ended early'}; ${next}`, 'later');
+    throw new Fault('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
   }
   const { troubles, unready, ms } = end;
   if (!isJson && plan.forgets !== undefined) console.log(`${plan.to} has no saved state any more`);

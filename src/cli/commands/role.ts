@@ -77,7 +77,7 @@ function joiningOf(target: string): Joining {
 async function ownToken(layout: Layout, role: Role): Promise<Joining> {
   if (role === 'server')
     throw new UsageError(
-      "an agent has no key of the cluster: add TOKEN@HOST:PORT, as 'kontiki token create --once' on a server prints it",
+      "an agent needs a join token to become a server: add TOKEN@HOST:PORT, as 'kontiki token create --once' on a server prints it",
     );
   const shape = readCluster(layout);
   const { answers } = await askAll(layout, shape);

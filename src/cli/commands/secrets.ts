@@ -42,7 +42,8 @@ async function ask(layout: Layout, method: string, path: string, body: unknown =
     return await askAny(layout, readCluster(layout), { method, path, body, timeoutMs: TIMEOUT_MS });
   } catch (error) {
     if (!isFault(error, 'CLI_REFUSED') || !error.message.startsWith('there is no ')) throw error;
-    const message = 'the node that answered has an older program, which encrypts no Secrets; upgrade all nodes first';
+    const message =
+      'the node that answered runs an earlier release, which cannot encrypt Secrets; upgrade all nodes first';
     throw new Fault('CLI_REFUSED', message, 'never', error);
   }
 }

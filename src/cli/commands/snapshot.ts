@@ -167,7 +167,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
     if (done) return;
   }
   const why = (await leaderlessIn(layout, shape)) ?? `no node gave a snapshot: ${failures.join('; ')}`;
-  throw new Fault('CLI_NO_ANSWER', `${why}. What a stopped node has, '--from DIR' saves`, 'later');
+  throw new Fault('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
 }
 
 /** Returns the text of its key file. */
@@ -211,7 +211,7 @@ function checkWhole(path: string, log: ReadLog): void {
 
 function notWhole(path: string, why: string): Fault {
   const next = `take the backup from another node; if this is all that is left, 'kontiki recover ${path}' shows what can be begun anew`;
-  return new Fault('CLI_NOT_WHOLE', `${path} is not whole: ${why}; ${next}`, 'elsewhere');
+  return new Fault('CLI_NOT_WHOLE', `${path} is damaged or incomplete: ${why}; ${next}`, 'elsewhere');
 }
 
 async function opening<T>(file: string, use: (backup: OpenBackup, bytes: number) => Promise<T>): Promise<T> {

@@ -10,7 +10,7 @@ import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { UsageError } from '../usage.ts';
 
 export async function telemetryCommand(): Promise<number> {
-  if (!process.connected) throw new UsageError('a node starts this by itself');
+  if (!process.connected) throw new UsageError('nodes start this command themselves');
   const finished = Promise.withResolvers<number>();
   const telemetry = createTelemetryProcess({
     clock: createClock(),

@@ -77,7 +77,9 @@ export function secondsOf(text: string): number {
   const [, count = '', unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   if (text === '0') return 0;
   if (count === '' || Number(count) === 0)
-    throw new UsageError(`--for is '${text}'; it must be a time as in 30m, 24h or 7d, or 0 for a token without an end`);
+    throw new UsageError(
+      `--for is '${text}'; it must be a time as in 30m, 24h or 7d, or 0 for a token that never expires`,
+    );
   return Number(count) * SECONDS[unit as keyof typeof SECONDS];
 }
 

@@ -77,7 +77,7 @@ function defaultsIn(path: string): LocalDefaults {
     const { nodes, port, runtime, times, telemetry, ...others } = { ...local, ...own };
     const [unknown] = Object.keys(others);
     if (unknown !== undefined)
-      throw new UsageError(`'${unknown}' is no setting; there are nodes, port, runtime, times, telemetry`);
+      throw new UsageError(`'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry`);
     const isPart = typeof times === 'object' && !Array.isArray(times);
     const given: Flags = {
       values: { nodes: String(nodes), port: String(port), runtime: String(runtime) },
@@ -207,7 +207,7 @@ function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { s
   ].filter((conflict) => conflict !== false);
   if (conflicts.length > 0) {
     throw new UsageError(
-      `the cluster in ${layout.directory} has another shape: ${conflicts.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and makes a new one`,
+      `the cluster in ${layout.directory} was created with other flags: ${conflicts.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and makes a new one`,
     );
   }
   return { shape, isNew: false };
@@ -246,7 +246,7 @@ async function startAll(
     const missing = new Map(
       ended.map((name) => [
         name,
-        `ended while starting; its last line (${layout.log(name)}): ${logTail(layout, name, 1)}`,
+        `exited while starting; last log line (${layout.log(name)}): ${logTail(layout, name, 1)}`,
       ]),
     );
     for (const { name, removed } of status.nodes)
@@ -414,7 +414,7 @@ async function writeShape(layout: Layout, shape: Shape): Promise<void> {
   // An empty file is left from a power cut, not from another command that has just begun.
   if (isThere(layout.shapeFile) && !isWritten(layout.shapeFile)) await writeClusterFile(layout.shapeFile, text);
   else if (!(await writeNewClusterFile(layout.shapeFile, text))) {
-    const message = `another 'kontiki up' has just begun a cluster in ${layout.directory}; wait for that one`;
+    const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
     throw new Fault('CLI_STARTING', message, 'later');
   }
 }
@@ -423,7 +423,7 @@ async function removeData(layout: Layout): Promise<void> {
   if (!existsSync(layout.directory)) return;
   if (!existsSync(layout.shapeFile) && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
     throw new UsageError(
-      `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if that is meant`,
+      `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
   if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false });

@@ -150,7 +150,7 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
   const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
-  const remedy = `${wayDown(used, release.commandVersionMax)} first, as 'Go back' in docs/repair.md tells`;
+  const remedy = `${wayDown(used, release.commandVersionMax)} first; see 'Go back' in docs/repair.md`;
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 
@@ -160,7 +160,7 @@ async function restarterOf({ directory }: Layout, program: string): Promise<() =
   const unit: Unit | undefined = pid === undefined ? undefined : await unitOf(pid);
   if (unit !== undefined) return async () => await restartUnit(unit);
   if (!isMachine(directory)) {
-    const message = `the node in ${directory} was started by hand, or does not run: no unit of systemd can start it again`;
+    const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
     throw new Fault('CLI_NO_RESTART', `${message}; replace the program and start it as before`, 'never');
   }
   // Started from here, neither release could read its keys without that of the operator.

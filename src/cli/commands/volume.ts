@@ -71,7 +71,7 @@ async function changeCopies(
   const [first = '', second = ''] = given.nodes;
   const [least, most] = TASKS[task].nodes;
   if (given.claim === '' || given.nodes.length < least || given.nodes.length > most)
-    throw new UsageError(`the form is 'volume ${task} ${TASKS[task].names}'`);
+    throw new UsageError(`the usage is 'volume ${task} ${TASKS[task].names}'`);
   const claim = given.claim.includes('/') || given.claim.startsWith('pvc-') ? given.claim : `default/${given.claim}`;
   if (task !== 'move' && task !== 'remove') return await ask({ claim, [task]: first });
   const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
@@ -93,7 +93,11 @@ async function changeCopies(
   for (let [shown, shownMs] = ['', performance.now()]; ; volume = volumeNamed(claim, (await ask()).volumes)) {
     const copy = copyOn(second);
     if (copy === undefined)
-      throw new Fault('VOLUME_COPIES', `the copy on ${second} was removed meanwhile; that on ${first} stays`, 'never');
+      throw new Fault(
+        'VOLUME_COPIES',
+        `the copy on ${second} was removed meanwhile; the copy on ${first} is kept`,
+        'never',
+      );
     const text = progressOf(copy, given.isForced);
     if (text === undefined) return await ask(removal);
     if (text !== shown) {
@@ -102,7 +106,7 @@ async function changeCopies(
     } else if (performance.now() - shownMs > STILL_MS)
       throw new Fault(
         'VOLUME_COPIES',
-        `nothing has come to the copy on ${second} for ${STILL_MS / 60_000} minutes; that on ${first} stays: see 'kontiki status', and type the same again`,
+        `the copy on ${second} has received no data for ${STILL_MS / 60_000} minutes; the copy on ${first} is kept: see 'kontiki status', and repeat the command`,
         'later',
       );
     await sleep(FILL_POLL_MS);

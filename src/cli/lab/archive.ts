@@ -84,9 +84,7 @@ export async function packCommand(args: string[]): Promise<number> {
   const results = resultsIn(await readFile(path).catch((error: unknown) => cannotRead(path, error)), path);
   const { origin, experiment } = results;
   if (origin === undefined)
-    throw new UsageError(
-      `${path} does not say which files it was made of; write it anew with lab run FILE --json ${path}`,
-    );
+    throw new UsageError(`${path} does not list its input files; write it again with lab run FILE --json ${path}`);
   if (origin.target === 'local')
     throw new UsageError(
       `${path} was measured on real processes, which never repeat exactly; pack results of the simulator`,
@@ -96,9 +94,7 @@ export async function packCommand(args: string[]): Promise<number> {
   for (const [file, hash] of Object.entries(origin.hashes)) {
     const here = resolve(home, file);
     if (!existsSync(here) || hashOf(readFileSync(here)) !== hash)
-      throw new UsageError(
-        `${here} is not what it was when ${path} was written; play the experiment again, then pack it`,
-      );
+      throw new UsageError(`${here} has changed since ${path} was written; run the experiment again, then pack it`);
   }
   const root = files.map(dirname).reduce(commonFolder);
   const inside = (file: string): string => join(FILES, relative(root, file));

@@ -29,17 +29,20 @@ export const COURSE_FLAGS = {
 export async function courseCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, COURSE_FLAGS, 'any');
   const [name, handIn, ...more] = flags.positionals;
-  if (more.length > 0) throw new UsageError(`'${more[0]}' is too much: lab course takes an exercise and a hand-in`);
+  if (more.length > 0)
+    throw new UsageError(`'${more[0]}' is not expected: lab course takes an exercise and a submission`);
   if (name === undefined) return listed();
   const exercise = EXERCISES.find((one) => one.name === name);
   if (exercise === undefined)
-    throw new UsageError(`'${name}' is no exercise; there are ${EXERCISES.map((one) => one.name).join(', ')}`);
+    throw new UsageError(
+      `'${name}' is not an exercise; the exercises are ${EXERCISES.map((one) => one.name).join(', ')}`,
+    );
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const folder = textFlag(flags, 'grade', '');
   if (folder !== '') return graded(exercise, folder, seed, await outputFlags(flags, ['csv']));
   if (handIn === undefined) return begun(exercise, seed);
   if (!existsSync(handIn))
-    throw new UsageError(`${handIn} is not there; ${KONTIKI} lab course ${name} writes a file to begin with`);
+    throw new UsageError(`${handIn} does not exist; ${KONTIKI} lab course ${name} writes a starter file`);
   const findings = await exercise.judge(handIn, seed);
   for (const { passed, text } of findings) console.log(`${passed ? '✔' : '✘'} ${text}`);
   const points = pointsOf(findings);
@@ -95,7 +98,7 @@ async function graded(
     .filter(({ counts }) => counts)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   if (handIns.length === 0)
-    throw new UsageError(`--grade ${folder} has no hand-ins: neither NAME${ending} nor NAME/${exercise.file}`);
+    throw new UsageError(`--grade ${folder} has no submissions: neither NAME${ending} nor NAME/${exercise.file}`);
   const rows: { name: string; findings: readonly Finding[] }[] = [];
   for (const { name, path } of handIns) {
     process.stderr.write(`${name} is judged\n`);

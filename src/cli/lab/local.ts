@@ -29,14 +29,14 @@ export function requireLocal(experiment: Experiment): void {
   const faults = variants.flatMap((variant) => worldOf(experiment, variant).faults);
   const kind = faults.flatMap(({ kinds }) => kinds).find((one) => !LOCAL_FAULTS.includes(one));
   if (kind !== undefined)
-    throw new UsageError(`--target local knows no fault '${kind}'; it has ${LOCAL_FAULTS.join(', ')}`);
+    throw new UsageError(`--target local does not support the fault '${kind}'; it has ${LOCAL_FAULTS.join(', ')}`);
   if (seeds.count === 0)
     throw new UsageError("--target local plays no random faults, and 'seeds' is 0: there is nothing to play; set it");
   if (world.tier !== 'consensus') throw new UsageError("--target local plays experiments of 'tier: consensus'");
   const leased = variants.find(({ settings }) => settings['reads'] === 'lease');
   if (leased !== undefined)
     throw new UsageError(
-      `--target local knows no 'reads: lease', which ${leased.name} has: a real machine's clock may stand still; leave it out, or play it with --target simulator`,
+      `--target local does not support 'reads: lease', which ${leased.name} has: a real machine's clock may stand still; leave it out, or play it with --target simulator`,
     );
   const own = variants.find(({ core }) => core !== undefined);
   if (own !== undefined)
@@ -292,7 +292,7 @@ class LocalLoad {
         answer = await this.#host.call(at, 'GET', PATH);
       }
       if (answer.status !== 200) {
-        const message = `${name} did not answer within ${FINAL_MS_MAX / 1000} s after everything was mended`;
+        const message = `${name} did not answer within ${FINAL_MS_MAX / 1000} s after all faults were removed`;
         return [{ kind: 'liveness', message }];
       }
       finals.push(finalOf(name, answer.body, this.#prefix));

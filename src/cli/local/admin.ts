@@ -25,7 +25,7 @@ const decode = (base64: string): string => Buffer.from(base64, 'base64').toStrin
 export function readCredentials(layout: Layout): Credentials {
   if (!existsSync(layout.kubeconfig)) {
     requireServer(layout);
-    throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; 'kontiki up' writes it, also anew`, 'never');
+    throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; 'kontiki up' writes it again`, 'never');
   }
   const { certificate, key, authority } = dataOf(layout.kubeconfig);
   if (certificate === undefined || key === undefined || authority === undefined) {
@@ -123,9 +123,9 @@ export interface Asked {
 
 /** A node with an empty data directory begins a cluster of its own unless it is told to join one. */
 const STRANGER =
-  "what answers there belongs to another cluster, as a node does that began anew without its data; see 'A lost disk' in docs/repair.md";
+  "the node there belongs to another cluster; it may have restarted without its data; see 'A lost disk' in docs/repair.md";
 /** A node whose clock is wrong takes a valid certificate for one that has expired or is not yet valid. */
-const OTHER_TIME = "it does not take a certificate that others take: compare 'date' on its machine with the others";
+const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
 
 /** On a machine with much other work no node may answer in the usual time. */
 const PATIENT_MS = 10_000;
@@ -313,7 +313,8 @@ export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unk
     return await askAny(...asked);
   } catch (error) {
     if (!isFault(error, 'CLI_REFUSED') || !/^there is no [A-Z]+ /.test(error.message)) throw error;
-    const message = 'the node that answers has an earlier release, which does not know this; upgrade all nodes first';
+    const message =
+      'the node that answers has an earlier release, which does not support this; upgrade all nodes first';
     throw new Fault('CLI_OLDER_NODE', message, 'later', error);
   }
 }

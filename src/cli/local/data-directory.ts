@@ -31,7 +31,7 @@ const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
  * Printed whenever a cluster begins anew with fewer machines. While most nodes are silent, no node loses its Pods automatically.
  */
 export const PODS_OF_LOST =
-  "of each machine that does not come back, 'kubectl delete node NAME' lets the Pods start elsewhere";
+  "run 'kubectl delete node NAME' for each machine that will not return, so that its Pods start elsewhere";
 
 export interface OpenDirectory extends Leftover {
   disk: DataDirectory;
@@ -43,12 +43,12 @@ export const quietLog = (): Log => createLog({ level: 'error' }, 'tool');
 export async function openDirectory(given: string): Promise<OpenDirectory> {
   const path = resolve(given);
   if (!isThere(path) || !statSync(path).isDirectory())
-    throw new Fault('CLI_NO_DIRECTORY', `${path} is no directory; name the data directory of a node`, 'never');
+    throw new Fault('CLI_NO_DIRECTORY', `${path} is not a directory; name the data directory of a node`, 'never');
   const file = join(path, 'identity.json');
   if (!isThere(file)) {
     throw new Fault(
       'CLI_NO_DIRECTORY',
-      `${path} is no data directory of a node (it has no identity.json); of a local cluster it is .kontiki/NODE`,
+      `${path} is not a node's data directory (it has no identity.json); of a local cluster it is .kontiki/NODE`,
       'never',
     );
   }

@@ -68,7 +68,7 @@ export function requireAlive(layout: Layout, node: string): void {
   if (runningPid(layout, node) === undefined) {
     throw new Fault(
       'CLI_NODE_DIED',
-      `node ${node} ended while starting; its last lines (${layout.log(node)}):\n${logTail(layout, node)}`,
+      `node ${node} exited while starting; last log lines (${layout.log(node)}):\n${logTail(layout, node)}`,
       'never',
     );
   }
@@ -101,7 +101,7 @@ export async function writeMissingSettings(layout: Layout, shape: Shape, common:
   const tokenFile = join(layout.data(first.name), 'join-token');
   for (const node of missing) {
     if (!existsSync(tokenFile)) {
-      const message = `${layout.settings(node.name)} is missing, and so is ${tokenFile}, with which it could be written anew`;
+      const message = `${layout.settings(node.name)} is missing, and so is ${tokenFile}, from which it could be recreated`;
       throw new Fault('CLI_NO_SETTINGS', `${message}; copy one of them back`, 'never');
     }
     const token = readFileSync(tokenFile, 'utf8').trim();

@@ -78,7 +78,7 @@ export function readShape(layout: Layout): Shape {
   if (!isWritten(layout.shapeFile)) {
     const why = 'the machine lost its power soon after the first start';
     const remedy =
-      "run 'kontiki up' with the flags of the first start: it writes the file anew and goes on with the nodes' data";
+      "run 'kontiki up' with the flags of the first start: it recreates the file and keeps the nodes' data";
     throw new Fault('CLI_SHAPE_BROKEN', `${layout.shapeFile} is empty: ${why}; ${remedy}`, 'never');
   }
   try {
@@ -127,7 +127,7 @@ export function requireServer({ directory }: Layout): void {
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
   throw new Fault(
     'CLI_AGENT',
-    `${directory} is the data directory of an agent, which may not ask this; ${remedy}`,
+    `${directory} is the data directory of an agent, which is not allowed to do this; ${remedy}`,
     'never',
   );
 }

@@ -84,7 +84,7 @@ export function runningPid(layout: Layout, node: string): number | undefined {
   } catch (error) {
     throw new Fault(
       'CLI_PID_FILE',
-      `${file} cannot be read: ${messageOf(error)}; remove it when the node does not run`,
+      `${file} cannot be read: ${messageOf(error)}; remove it if the node is not running`,
       'never',
       error,
     );

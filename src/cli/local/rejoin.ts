@@ -40,7 +40,7 @@ export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNod
   if (!others.some((one) => hasData(layout, one))) {
     throw new Fault(
       'CLI_EMPTY_NODE',
-      `no node of the cluster in ${layout.directory} has its data any more; begin a new one with 'kontiki up --fresh'`,
+      `no node of the cluster in ${layout.directory} has its data any more; create a new one with 'kontiki up --fresh'`,
       'never',
     );
   }
@@ -51,7 +51,7 @@ export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNod
   if (through === undefined || known === undefined) {
     throw new Fault(
       'CLI_EMPTY_NODE',
-      `${node.name} has no data (${layout.data(node.name)}), and alone it would begin another cluster; start the other nodes first`,
+      `${node.name} has no data (${layout.data(node.name)}), and on its own it would create another cluster; start the other nodes first`,
       'later',
     );
   }

@@ -38,6 +38,10 @@ export function moveTo(settings: Document, host: string): void {
 async function requireStopped(directory: string): Promise<void> {
   const pid = await holderPidOf(directory);
   if (pid === undefined) return;
-  const remedy = `'kontiki down --keep --data ${shellWord(directory)}' stops it, and its containers go on`;
-  throw new Fault('CLI_NODE_RUNS', `the node runs (pid ${pid}), and moves only when it starts; ${remedy}`, 'never');
+  const remedy = `'kontiki down --keep --data ${shellWord(directory)}' stops it and keeps its containers running`;
+  throw new Fault(
+    'CLI_NODE_RUNS',
+    `the node runs (pid ${pid}), and can change its address only at start; ${remedy}`,
+    'never',
+  );
 }

@@ -22,11 +22,11 @@ export async function nodeOfMachine(directory: string): Promise<RunningNode> {
     const settings = settingsIn(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'));
     if (settings !== undefined)
       return { settings, stop: async () => await stopUnit(unit), start: async () => await restartUnit(unit) };
-    const message = `${unit.name} starts the node with flags instead of a file of settings`;
-    throw new Fault('CLI_NO_RESTART', `${message}; give it --config FILE, with what docs/settings.md tells`, 'never');
+    const message = `${unit.name} starts the node with flags instead of a settings file`;
+    throw new Fault('CLI_NO_RESTART', `${message}; give it --config FILE (see docs/settings.md)`, 'never');
   }
   if (!isMachine(directory)) {
-    const message = `the node in ${directory} was started by hand, or does not run: no unit of systemd can start it again`;
+    const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
     throw new Fault('CLI_NO_RESTART', `${message}; start it with a unit, or begin with 'kontiki join'`, 'never');
   }
   const layout = layoutOfMachine(directory);

@@ -57,7 +57,7 @@ async function movedFindings(data: string, file: string): Promise<Finding[]> {
       check: 'address',
       level: 'error',
       measured: `this machine does not have the address ${api.host} of its node any more`,
-      remedy: `'ip address' shows those it has: 'kontiki up --data ${shellWord(data)} --host ADDRESS'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
+      remedy: `'ip address' lists this machine's addresses: 'kontiki up --data ${shellWord(data)} --host ADDRESS'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
     },
   ];
 }

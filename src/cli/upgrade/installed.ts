@@ -30,7 +30,7 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
   if (file === undefined)
     throw new Fault(
       'CLI_NOT_INSTALLED',
-      "this program is no single file and no Debian package; see 'Upgrade' in docs/repair.md for a checkout",
+      "this program was not installed as a single file or a Debian package; see 'Upgrade' in docs/repair.md for a checkout",
       'never',
     );
   const whole = resolve(file);
@@ -42,7 +42,7 @@ export async function install({ file, form }: Installed, release: Release): Prom
   if (form !== release.form)
     throw new Fault(
       'CLI_CANNOT_INSTALL',
-      `${file} is ${form === 'package' ? 'of the Debian package' : 'one file'}, and ${release.path} is ${form === 'package' ? 'one file' : 'a package'}; give the same form`,
+      `${file} is ${form === 'package' ? 'of the Debian package' : 'one file'}, and ${release.path} is ${form === 'package' ? 'one file' : 'a package'}; use the same form as the installed program`,
       'never',
     );
   return form === 'package' ? await installPackage(release.path) : replaceFile(file, release.path);
