@@ -16,7 +16,7 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { decodeJwt } from '#src/server/registry/tokens/tokens.ts';
 import type { Opened } from './sessions.ts';
-import type { OidcSettings } from '#src/server/registry/core.ts';
+import type { OidcSettings } from '#src/server/registry/config.ts';
 
 /** People look for their phone, and change their password. */
 const ATTEMPT_SECONDS = 15 * 60;

@@ -1,6 +1,6 @@
 /** The settings `authentication` and `authorization`: who else knows users and permissions. Files are read before (cli). Pure. */
 import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/web-keys.ts';
-import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/core.ts';
+import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/config.ts';
 
 type Fail = (field: string, value: unknown, want: string) => never;
 type Fields = Record<string, unknown>;

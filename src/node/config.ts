@@ -20,7 +20,7 @@ import { type DnsSettings, serverAt } from './resolvers.ts';
 import { fail, integer, known, oneOf, record, text } from './setting-values.ts';
 import { type NodeTimes, parseTimes } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
-import type { OutsideSettings } from '#src/server/registry/core.ts';
+import type { OutsideSettings } from '#src/server/registry/config.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 
 export { KUBERNETES_TIMES, type NodeTimes, parseTimes } from './times.ts';

@@ -50,7 +50,7 @@ import type {
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
 import { cordonWarnings } from './cordon-warnings.ts';
-import type { SettingsChecks } from '#src/server/registry/core.ts';
+import type { SettingsChecks } from '#src/server/registry/config.ts';
 
 /** The things that exist before the parts of a node are made. */
 export interface Beginning extends PreparedNetwork {

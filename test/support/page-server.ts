@@ -14,7 +14,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createPageFiles } from '#src/host/dashboard-files.ts';
 import { realServer, type RealServer } from './real-server.ts';
 import { tokenKeys } from './token-keys.ts';
-import type { OidcSettings } from '#src/server/registry/core.ts';
+import type { OidcSettings } from '#src/server/registry/config.ts';
 
 export interface PageServer extends RealServer {
   /** The address of the page. */

@@ -2,7 +2,8 @@
 import type { Identity } from '#src/client/client.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import type { OfRequest, Waits } from '#src/server/registry/core.ts';
+import type { OfRequest } from '#src/server/registry/core.ts';
+import type { Waits } from '#src/server/registry/waits.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { statusOf } from './status.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';

@@ -9,7 +9,7 @@ import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { NotPermitted } from '#src/server/registry/authorize.ts';
-import { Waits } from '#src/server/registry/core.ts';
+import { Waits } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isRemote } from './aggregated.ts';
 import { createAudit, type Audit, type AuditOptions, type AuditTrail } from './audit/audit.ts';

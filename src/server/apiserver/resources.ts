@@ -21,7 +21,7 @@ import type { Place, WriteAnswer } from '#src/server/registry/plan.ts';
 import { badRequest, methodNotAllowed } from '#src/server/registry/refusals.ts';
 import type { TokenRequest } from '#src/api/endpoints.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
-import { betweenStages } from '#src/server/registry/core.ts';
+import { betweenStages } from '#src/server/registry/large-writes.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { Exchange } from './exchange.ts';

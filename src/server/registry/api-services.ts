@@ -18,6 +18,7 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { requireAllowed, type Rbac } from './authorize.ts';
 import { groupsOf } from './tokens/tokens.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 
 export interface ApiService extends KubeObject {
   metadata: ObjectMeta;
@@ -45,7 +46,7 @@ export function isApiServiceKind(kind: { group: string; resource: string }): boo
  * Fills in defaults, validates, and marks an APIService of this server as available, all in place. It does nothing for other
  * kinds.
  */
-export function judgeApiService(core: RegistryCore, kind: Kind, object: NamedObject): StatusCause[] {
+export function judgeApiService(clock: Clock, kind: Kind, object: NamedObject): StatusCause[] {
   if (!isApiServiceKind(kind)) return [];
   const causes = new Causes();
   const service = object as unknown as ApiService;
@@ -63,7 +64,7 @@ export function judgeApiService(core: RegistryCore, kind: Kind, object: NamedObj
     reason: 'Local',
     message: 'Local APIServices are always available',
   };
-  const conditions = withCondition(service.status?.conditions, local, formatTime(core.clock.wallMs()));
+  const conditions = withCondition(service.status?.conditions, local, formatTime(clock.wallMs()));
   service.status = { ...service.status, conditions };
   return [];
 }

@@ -1,17 +1,19 @@
 /** Which metadata a write decides, and which the system keeps. Pure. */
 import { metadataPartsOf } from '#src/api/endpoints.ts';
 import type { Kind } from '#src/api/kinds.ts';
-import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
-import type { NamedObject } from './raw.ts';
 import {
   MANAGER_LENGTH_MAX,
   managedAsSent,
   startManaged,
   type Writer,
 } from '#src/api/managed-fields/managed-fields.ts';
+import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
-import { LARGE_BYTES, type RegistryCore, type Likeness } from './core.ts';
 import type { Draft } from './admission/attributes.ts';
+import type { Likeness } from './alike.ts';
+import { LARGE_BYTES } from './large-writes.ts';
+import type { NamedObject } from './raw.ts';
 
 type Metadata = NamedObject['metadata'];
 
@@ -92,7 +94,7 @@ export function managerOf(identity: Identity, fieldManager: string | undefined):
 }
 
 export function writerOf(
-  core: RegistryCore,
+  core: { clock: Clock },
   identity: Identity,
   { fieldManager, subresource = '' }: { fieldManager?: string | undefined; subresource?: string },
 ): Writer {

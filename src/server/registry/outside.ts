@@ -6,7 +6,7 @@ import { createIssuerKeys, createOidcJudge } from './tokens/oidc.ts';
 import { API_AUDIENCES, TOKEN_CHARACTERS_MAX, type TokenJudge, type Judgement } from './tokens/tokens.ts';
 import { createAccessWebhook, AnswerCache, askReview } from './webhook-authorizer.ts';
 import { INVALID_TOKEN, refusedToken } from './tokens/token-judge.ts';
-import type { TokenWebhookSettings, OutsideSettings } from './core.ts';
+import type { TokenWebhookSettings, OutsideSettings } from './config.ts';
 import type { AccessWebhook } from './authorize.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { WebKeys } from '#src/base/ports/web-keys.ts';

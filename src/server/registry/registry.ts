@@ -10,17 +10,11 @@ import { type Kind } from '#src/api/kinds.ts';
 import { assert } from '#src/base/fault.ts';
 import { createAggregation, type Aggregation } from './aggregation.ts';
 import type { Client, ClientFor, Identity } from '#src/client/client.ts';
-import {
-  Turns,
-  WATCHES_A_TURN,
-  type RegistryConfig,
-  type RegistryCore,
-  type RegistryPorts,
-  type OfRequest,
-  viewOf,
-  Alike,
-  Programs,
-} from './core.ts';
+import { type RegistryCore, type RegistryPorts, type OfRequest, viewOf } from './core.ts';
+import type { RegistryConfig } from './config.ts';
+import { Turns, WATCHES_A_TURN } from './turns.ts';
+import { Alike } from './alike.ts';
+import { Programs } from './programs.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security.ts';
 import { createQuotaKeeper, ROUND_QUOTAS_MAX, type QuotaKeeper } from './quota-keeper.ts';
 import { impersonate, type Impersonated } from './api-services.ts';
@@ -41,7 +35,8 @@ import { verbsFor, type Verbs } from './verbs.ts';
 import { namespaceLifeOf, type NamespaceLife } from './namespace-life.ts';
 import { Contention } from './contention.ts';
 
-export type { RegistryConfig, RegistryPorts } from './core.ts';
+export type { RegistryConfig } from './config.ts';
+export type { RegistryPorts } from './core.ts';
 
 export const SERVICE_CIDR_DEFAULT = '10.96.0.0/12';
 export const NODE_PORT_RANGE_DEFAULT = { from: 30_000, to: 32_767 };

@@ -65,7 +65,7 @@ export function serviceIpAt(serviceCidr: string, offset: number): string {
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */
 export function allocateAddresses(
-  place: { core: RegistryCore; view: StoreView; kind: Kind },
+  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind },
   object: NamedObject,
   current: NamedObject | undefined,
 ): Allocation {
@@ -233,7 +233,12 @@ interface Ports {
   owned: ReadonlySet<Key>;
 }
 
-function fillNodePorts(core: RegistryCore, service: ServiceObject, held: Ports, refuse: Refuse): void {
+function fillNodePorts(
+  core: Pick<RegistryCore, 'config' | 'random'>,
+  service: ServiceObject,
+  held: Ports,
+  refuse: Refuse,
+): void {
   const { taken, owned } = held;
   const ports = service.spec?.ports ?? [];
   if (!hasNodePorts(service)) {
@@ -282,7 +287,12 @@ function fillNodePorts(core: RegistryCore, service: ServiceObject, held: Ports, 
   });
 }
 
-function fillHealthCheck(core: RegistryCore, service: ServiceObject, { taken, owned }: Ports, refuse: Refuse): void {
+function fillHealthCheck(
+  core: Pick<RegistryCore, 'config' | 'random'>,
+  service: ServiceObject,
+  { taken, owned }: Ports,
+  refuse: Refuse,
+): void {
   if (!hasHealthCheck(service) || !service.spec) return;
   const { from, to } = core.config.nodePortRange;
   const given = service.spec.healthCheckNodePort ?? 0;

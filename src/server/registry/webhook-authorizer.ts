@@ -11,7 +11,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Attributes, AccessQuestion, Verdict, AccessWebhook } from './authorize.ts';
 import { utf8 } from './bytes.ts';
 import { withCleanPath } from './webhook-client.ts';
-import type { ReviewServer, AccessWebhookSettings } from './core.ts';
+import type { ReviewServer, AccessWebhookSettings } from './config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const WEBHOOK_DOWN: ExpiringProblemKind = {

@@ -5,7 +5,7 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeValue, utf8, splitAroundRevision } from './bytes.ts';
-import type { RegistryCore } from './core.ts';
+import type { RegistryCore, WriteContext } from './core.ts';
 import { objectKey, objectRange } from './keys.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -35,7 +35,7 @@ export interface WebhookCallOptions {
 
 /** POSTs JSON and reads JSON. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
 async function callWebhook(
-  core: RegistryCore,
+  core: WriteContext,
   target: WebhookTarget,
   body: unknown,
   timeoutMs: number,
@@ -50,7 +50,7 @@ async function callWebhook(
 
 /** POSTs JSON and returns the answer as it came. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
 export async function postToWebhook(
-  core: RegistryCore,
+  core: WriteContext,
   target: WebhookTarget,
   body: unknown,
   { timeoutMs, query = '' }: WebhookCallOptions,
@@ -110,7 +110,7 @@ function serviceUrl({ service }: WebhookTarget): string {
   return `https://${name}.${namespace}.svc:${port}${path.startsWith('/') ? path : `/${path}`}`;
 }
 
-function addressOf(core: RegistryCore, target: WebhookTarget): { url: string; serverName?: string } {
+function addressOf(core: WriteContext, target: WebhookTarget): { url: string; serverName?: string } {
   if (target.service === undefined) return { url: target.url ?? '' };
   const { namespace, name, path = '/', port = 443 } = target.service;
   const { host, port: at } = endpointOf(core, { namespace, name, port });
@@ -129,7 +129,7 @@ const kindOf = (group: string, resource: string): Kind => findKind({ group, vers
  * none.
  */
 export function endpointOf(
-  core: RegistryCore,
+  core: WriteContext,
   { namespace, name, port }: { namespace: string; name: string; port: number },
 ): { host: string; port: number } {
   const view = core.reader.local();
@@ -165,7 +165,7 @@ type Convertible = NonNullable<NonNullable<Kind['custom']>['conversion']>;
 
 /** @throws ApiError 500 with the message of the webhook. */
 async function convert(
-  core: RegistryCore,
+  core: WriteContext,
   conversion: Convertible,
   objects: readonly KubeObject[],
   apiVersion: string,
@@ -198,7 +198,7 @@ function storedKind(kind: Kind): Kind {
   return kind.custom === undefined ? kind : { ...kind, custom: { ...kind.custom, readsStored: true } };
 }
 
-async function convertRaws(core: RegistryCore, kind: Kind, raws: readonly RawObject[]): Promise<RawObject[]> {
+async function convertRaws(core: WriteContext, kind: Kind, raws: readonly RawObject[]): Promise<RawObject[]> {
   const { custom } = kind;
   if (custom?.conversion === undefined) return [...raws];
   const stored = raws.map((raw) => raw.object());
@@ -249,7 +249,7 @@ export async function watchConverted(core: RegistryCore, kind: Kind, options: Wa
 }
 
 /** Plans a write, and plans it again when the webhook has converted the objects that it needs. */
-export async function withConversions<T>(core: RegistryCore, plan: () => Promise<T>): Promise<T> {
+export async function withConversions<T>(core: WriteContext, plan: () => Promise<T>): Promise<T> {
   for (let asked = 0; ; asked += 1) {
     try {
       return await plan();
@@ -263,7 +263,7 @@ export async function withConversions<T>(core: RegistryCore, plan: () => Promise
 }
 
 /** Converts the object of the plan into the storage version. */
-export async function inStoredVersion(core: RegistryCore, plan: Plan): Promise<Plan> {
+export async function inStoredVersion(core: WriteContext, plan: Plan): Promise<Plan> {
   const conversion = (plan.resource as Partial<Kind>).custom?.conversion;
   const [first, ...rest] = plan.operations;
   if (conversion === undefined || first?.type !== 'put' || plan.object.apiVersion === conversion.storedVersion) {

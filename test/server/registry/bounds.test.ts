@@ -4,7 +4,7 @@ import { findKind, type Kind } from '#src/api/kinds.ts';
 import { CONVERTED_MAX, Conversion, ConversionNeeded } from '#src/api/custom/definition.ts';
 import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { Value } from '#src/base/store/command.ts';
-import { Programs, PROGRAMS_CHARACTERS_MAX } from '#src/server/registry/core.ts';
+import { Programs, PROGRAMS_CHARACTERS_MAX } from '#src/server/registry/programs.ts';
 
 test('compiled expressions are kept up to a number of characters, however long each is', (t) => {
   const programs = new Programs();

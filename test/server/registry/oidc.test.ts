@@ -8,7 +8,7 @@ import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/random.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { runFor } from '#test/support/virtual.ts';
-import type { OidcSettings } from '#src/server/registry/core.ts';
+import type { OidcSettings } from '#src/server/registry/config.ts';
 
 interface Key {
   kid: string;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Waits } from '#src/server/registry/core.ts';
+import { Waits } from '#src/server/registry/waits.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('of waits at the same time the time counts once, and nothing between them', async (t) => {

@@ -1,13 +1,14 @@
 /** The description of a write that admission gets, and the interface of a plugin. */
 import { findKind, type Kind } from '#src/api/kinds.ts';
-import type { Condition, Key, Operation } from '#src/base/store/command.ts';
+import type { ManagedFieldsEntry } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { assert } from '#src/base/fault.ts';
+import type { Condition, Operation, Key } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { RegistryCore, Likeness } from '../core.ts';
+import type { Likeness } from '../alike.ts';
+import type { WriteContext } from '../core.ts';
 import type { NamedObject } from '../raw.ts';
-import { assert } from '#src/base/fault.ts';
-import type { ResourceRef } from '#src/api/resources.ts';
-import type { ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Allocation } from '../services.ts';
 
 export type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
@@ -20,7 +21,7 @@ export interface BodyKind {
 }
 
 export interface Attributes {
-  core: RegistryCore;
+  core: WriteContext;
   /** What the caller asked for: the same object whenever the write is planned anew. */
   request: object;
   /** The state that this write is planned from. When it is planned anew, the whole chain runs again with a newer state. */

@@ -21,7 +21,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { isPathAllowed, isAllowed } from '../authorize.ts';
 import { groupsOf, userNameOf } from '../tokens/tokens.ts';
 import { namespaceOf, shownAs } from './match.ts';
-import type { ResultType, Programs } from '../core.ts';
+import type { ResultType, Programs } from '../programs.ts';
 
 type Found = [field: string, expression: string | undefined, result: ResultType];
 

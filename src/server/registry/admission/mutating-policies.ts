@@ -23,7 +23,7 @@ import { bindingsOf, Budget, type Bindings, matchesConditions } from './expressi
 import { converted, shownAs } from './match.ts';
 import { boundPolicies, NO_PARAMS, variablesOf, type BoundPolicy } from './policies.ts';
 import { replaceBody, replaceContent } from './webhook-call.ts';
-import type { ResultType } from '../core.ts';
+import type { ResultType } from '../programs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const IGNORED: ExpiringProblemKind = {

@@ -17,7 +17,7 @@ import {
   type Section,
   whichCounts,
 } from '#src/client/cluster-settings.ts';
-import type { SettingsChecks } from '../core.ts';
+import type { SettingsChecks } from '../config.ts';
 import { fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 
 const CONFIG_MAPS = fixedKind('', 'v1', 'configmaps');

@@ -14,7 +14,7 @@ import { objectOf, type NamedObject } from '../raw.ts';
 import { judgeKind, type Attributes } from './attributes.ts';
 import type { Bindings, Budget } from './expressions.ts';
 import { isExempt, matchedKind, type Matching } from './match.ts';
-import type { ResultType } from '../core.ts';
+import type { ResultType } from '../programs.ts';
 
 export const NO_PARAMS = 'no params found for policy binding with `Deny` parameterNotFoundAction';
 

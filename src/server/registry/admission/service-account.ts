@@ -1,6 +1,6 @@
 /** ServiceAccount: every Pod has an account, which must exist. The Pod gets its imagePullSecrets and a token for it. */
-import { deepCopy, deepEqual } from '#src/api/object.ts';
 import { generatedName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { deepCopy } from '#src/api/object.ts';
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
@@ -9,14 +9,6 @@ import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
 import { POD_TOKEN_SECONDS } from '../tokens/tokens.ts';
 import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
-import { readSigningRequest } from '#src/base/signing-request.ts';
-import { isAllowed, UNLIMITED_USERS } from '../authorize.ts';
-import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
-import { isIpv4, isIpv6 } from '#src/api/names.ts';
-import { localRangeOf } from '#src/base/local-addresses.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
 
 const ACCOUNTS = fixedKind('', 'v1', 'serviceaccounts');
 const DEFAULT = 'default';
@@ -105,86 +97,3 @@ function requirePlainMirror({ kind, name }: Attributes, pod: Pod): void {
     }
   }
 }
-
-const SIGNERS = { group: 'certificates.k8s.io', version: 'v1', resource: 'signers' };
-const CLIENT = 'kubernetes.io/kube-apiserver-client';
-
-/**
- * Checks who may approve, deny and sign the requests of a signer, and refuses subjects that no request may have
- * (CertificateApproval, CertificateSigning and CertificateSubjectRestriction of kube-apiserver).
- */
-export const signingRequests: AdmissionPlugin = {
-  name: 'CertificateSigningRequests',
-  validate(attributes) {
-    const { kind, object, old, subresource } = attributes;
-    if (kind.group !== SIGNERS.group || kind.resource !== 'certificatesigningrequests') return undefined;
-    const request = object as CertificateSigningRequest | undefined;
-    const before = old as CertificateSigningRequest | undefined;
-    if (request === undefined) return undefined;
-    if (before === undefined) restrictSubject(attributes, request);
-    if (subresource === 'approval') requireLeave(attributes, before, 'approve');
-    if (subresource === 'status' && !deepEqual(before?.status, request.status))
-      requireLeave(attributes, before, 'sign');
-    return undefined;
-  },
-};
-
-function requireLeave(
-  { core, identity, kind, name }: Attributes,
-  request: CertificateSigningRequest | undefined,
-  verb: 'approve' | 'sign',
-): void {
-  const signerName = request?.spec.signerName ?? '';
-  const domain = signerName.slice(0, signerName.indexOf('/'));
-  const isLeft = [signerName, `${domain}/*`].some((signer) =>
-    isAllowed({ identity, verb, resource: SIGNERS, name: signer, rbac: core.rbac }),
-  );
-  if (!isLeft) throw forbidden(kind, name, `user not permitted to ${verb} requests with signerName "${signerName}"`);
-}
-
-/** Otherwise a user who may approve client certificates could become an administrator. */
-function restrictSubject({ kind, name }: Attributes, { spec }: CertificateSigningRequest): void {
-  if (spec.signerName !== CLIENT) return;
-  const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(spec.request)));
-  if (names === undefined) return;
-  if (names.organizations.includes('system:masters'))
-    throw forbidden(kind, name, `use of ${CLIENT} signer with system:masters group is not allowed`);
-  if (UNLIMITED_USERS.includes(names.commonName))
-    throw forbidden(kind, name, `use of ${CLIENT} signer with user ${names.commonName} is not allowed`);
-}
-
-type Found = [field: string, ip: string][];
-
-const ADDRESSES_OF: Record<string, (object: unknown) => Found> = {
-  endpointslices: (object) =>
-    ((object as EndpointSlice).endpoints ?? []).flatMap(({ addresses }, i) =>
-      addresses.map((ip, at): Found[number] => [`endpoints[${i}].addresses[${at}]`, ip]),
-    ),
-  endpoints: (object) =>
-    ((object as Endpoints).subsets ?? []).flatMap((subset, i) =>
-      (['addresses', 'notReadyAddresses'] as const).flatMap((list) =>
-        (subset[list] ?? []).map(({ ip }, at): Found[number] => [`subsets[${i}].${list}[${at}].ip`, ip]),
-      ),
-    ),
-};
-
-/**
- * Endpoints that users write must not contain loopback or link-local addresses: Pods could reach programs through a Service
- * that listen for their own machine only. The cluster itself may write such addresses for its nodes and Pods.
- */
-export const endpointAddresses: AdmissionPlugin = {
-  name: 'EndpointAddresses',
-  validate({ kind, name, identity, object, old }) {
-    const addressesOf = kind.custom === undefined ? ADDRESSES_OF[kind.resource] : undefined;
-    if (addressesOf === undefined || object === undefined) return undefined;
-    if (UNLIMITED_USERS.includes(identity.user)) return undefined;
-    const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
-    const causes = new Causes();
-    for (const [field, ip] of addressesOf(object)) {
-      const special = before.has(ip) || !(isIpv4(ip) || isIpv6(ip)) ? undefined : localRangeOf(ip);
-      if (special !== undefined) causes.invalid(field, ip, `may not be ${special}`);
-    }
-    if (causes.list.length > 0) throw invalid(kind, name, causes.list);
-    return undefined;
-  },
-};

@@ -9,7 +9,7 @@ import type { Http } from '#src/base/ports/http.ts';
 import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
 import { decodeJwt, API_AUDIENCES, type TokenJudge } from './tokens.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { OidcSettings } from '../core.ts';
+import type { OidcSettings } from '../config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NO_KEYS: ExpiringProblemKind = {

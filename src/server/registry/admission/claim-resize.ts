@@ -1,0 +1,39 @@
+/** PersistentVolumeClaimResize: a claim may grow only if its volume can. */
+import { findKind } from '#src/api/kinds.ts';
+import type { PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
+import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
+import { classOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { decodeValue } from '../bytes.ts';
+import { objectKey } from '../keys.ts';
+import { forbidden } from '../refusals.ts';
+import type { AdmissionPlugin, Attributes } from './attributes.ts';
+
+const sizeOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resources?.requests?.['storage'] ?? '0');
+
+export const claimResize: AdmissionPlugin = {
+  name: 'PersistentVolumeClaimResize',
+  validate(attributes) {
+    const { operation, kind, subresource, object, old } = attributes;
+    const isChange = operation === 'UPDATE' && subresource === '' && object !== undefined && old !== undefined;
+    if (!isChange || kind.group !== '' || kind.resource !== 'persistentvolumeclaims') return undefined;
+    const [claim, before] = [object as PersistentVolumeClaim, old as PersistentVolumeClaim];
+    if (compareQuantity(sizeOf(claim), sizeOf(before)) <= 0) return undefined;
+    const refuse = (why: string): never => {
+      throw forbidden(kind, attributes.name, why);
+    };
+    if (before.status?.phase !== 'Bound') return refuse('only bound persistent volume claims can be expanded');
+    const storageClass = classNamed(attributes, classOf(before));
+    if (storageClass?.allowVolumeExpansion !== true)
+      return refuse(
+        'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize',
+      );
+    if (storageClass.provisioner !== LOCAL_PATH) return undefined;
+    return refuse(`a volume of ${LOCAL_PATH} has the room of its node's disk, whatever the claim says: leave its size`);
+  },
+};
+
+function classNamed({ view }: Attributes, name: string): StorageClass | undefined {
+  const kind = findKind({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
+  const stored = kind === undefined || name === '' ? undefined : view.get(objectKey(kind, undefined, name));
+  return stored === undefined ? undefined : (decodeValue(stored) as unknown as StorageClass);
+}

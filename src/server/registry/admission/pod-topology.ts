@@ -1,0 +1,31 @@
+/** PodTopologyLabels: a Pod gets the zone and region of its node as labels, so that its containers can read them (KEP-4742). */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import type { RegistryCore } from '../core.ts';
+import { isPodKind, fixedKind, type AdmissionPlugin } from './attributes.ts';
+
+const NODES = fixedKind('', 'v1', 'nodes');
+const KEYS = [REGION_LABEL, ZONE_LABEL] as const;
+
+/** This covers Pods that are created with a node; other Pods get the labels with their binding. */
+export const podTopology: AdmissionPlugin = {
+  name: 'PodTopologyLabels',
+  mutate({ core, view, operation, kind, subresource, object }) {
+    if (operation !== 'CREATE' || subresource !== '' || !isPodKind(kind)) return;
+    const { metadata, spec } = object as Pod;
+    const labels = topologyLabels(core, view, spec?.nodeName ?? '');
+    if (labels !== undefined) metadata.labels = { ...metadata.labels, ...labels };
+  },
+};
+
+/** Undefined: the node has no such labels, or does not exist (yet). */
+export function topologyLabels(
+  { lookups }: Pick<RegistryCore, 'lookups'>,
+  view: StoreView,
+  node: string,
+): Record<string, string> | undefined {
+  const all = node === '' ? undefined : lookups.one(view, NODES, undefined, node)?.metadata.labels;
+  const found = KEYS.flatMap((key) => (all?.[key] === undefined ? [] : [[key, all[key]] as const]));
+  return found.length === 0 ? undefined : Object.fromEntries(found);
+}

@@ -1,0 +1,45 @@
+/** RuntimeClass: a Pod that names one gets its overhead and its node selector; an unknown class is refused (KEP-585). */
+import { findKind } from '#src/api/kinds.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { RuntimeClass } from '#src/api/objects/policy.ts';
+import { decodeValue } from '../bytes.ts';
+import { objectKey } from '../keys.ts';
+import type { NamedObject } from '../raw.ts';
+import { forbidden } from '../refusals.ts';
+import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+
+export const runtimeClass: AdmissionPlugin = {
+  name: 'RuntimeClass',
+  mutate(attributes) {
+    const { kind, operation, object } = attributes;
+    const name = (object as Pod | undefined)?.spec?.runtimeClassName;
+    if (operation === 'CREATE' && isPodKind(kind) && name) takeClass(attributes, name);
+  },
+};
+
+function takeClass({ view, kind, object }: Attributes, className: string): void {
+  const pod = object as NamedObject & Pod;
+  const { spec } = pod;
+  const refuse = (why: string): never => {
+    throw forbidden(kind, pod.metadata.name ?? '', `pod rejected: ${why}`);
+  };
+  const classes = findKind({ group: 'node.k8s.io', version: 'v1', resource: 'runtimeclasses' });
+  const value = classes && view.get(objectKey(classes, undefined, className));
+  if (value === undefined || spec === undefined) return refuse(`RuntimeClass "${className}" not found`);
+  const { overhead, scheduling } = decodeValue(value) as RuntimeClass;
+  if (overhead?.podFixed) {
+    if (spec.overhead && !deepEqual(spec.overhead, overhead.podFixed))
+      refuse("Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+    spec.overhead = overhead.podFixed;
+  }
+  for (const [key, wanted] of Object.entries(scheduling?.nodeSelector ?? {})) {
+    if ((spec.nodeSelector?.[key] ?? wanted) !== wanted)
+      refuse(
+        `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${wanted}; pod.spec.nodeSelector[${key}] = ${spec.nodeSelector?.[key]}`,
+      );
+    spec.nodeSelector = { ...spec.nodeSelector, [key]: wanted };
+  }
+  const added = (scheduling?.tolerations ?? []).filter((one) => !spec.tolerations?.some((own) => deepEqual(own, one)));
+  if (added.length > 0) spec.tolerations = [...(spec.tolerations ?? []), ...added];
+}

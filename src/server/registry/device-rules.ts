@@ -1,0 +1,74 @@
+/**
+ * Rules of resource.k8s.io beyond those of the type table: CEL selectors must compile, and adminAccess needs a permitted
+ * namespace.
+ */
+import type { StatusCause } from '#src/api/api-error.ts';
+import { compileSelector, SELECTOR_LENGTH_MAX } from '#src/api/cel/cel.ts';
+import type { Kind } from '#src/api/kinds.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { DeviceClass, DeviceSelector, ResourceClaim, ResourceClaimSpec, ResourceClaimTemplate } from '#src/api/objects/devices.ts';
+import { Causes } from '#src/api/validation/causes.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { fixedKind } from './admission/attributes.ts';
+import { objectKey } from './keys.ts';
+import { type NamedObject, objectOf } from './raw.ts';
+
+const NAMESPACES = fixedKind('', 'v1', 'namespaces');
+/** The label of a namespace whose claims may have `adminAccess` (KEP-5018). */
+const ADMIN_ACCESS = 'resource.kubernetes.io/admin-access';
+
+/** Judges only the changed fields, and nothing for other kinds. */
+export function judgeDevices(
+  { view, kind }: { view: StoreView; kind: Kind },
+  object: NamedObject,
+  current: NamedObject | undefined,
+): StatusCause[] {
+  if (kind.group !== 'resource.k8s.io' || kind.custom !== undefined) return [];
+  const specOf = (one: NamedObject | undefined): unknown => (one as { spec?: unknown } | undefined)?.spec;
+  if (deepEqual(specOf(object), specOf(current))) return [];
+  const causes = new Causes();
+  if (kind.kind === 'DeviceClass') judgeSelectors(causes, 'spec.selectors', (object as DeviceClass).spec?.selectors);
+  const claim =
+    kind.kind === 'ResourceClaim'
+      ? { field: 'spec', spec: (object as ResourceClaim).spec }
+      : kind.kind === 'ResourceClaimTemplate'
+        ? { field: 'spec.spec', spec: (object as ResourceClaimTemplate).spec?.spec }
+        : undefined;
+  if (claim?.spec !== undefined) {
+    const isAdmin = (): boolean => {
+      const value = view.get(objectKey(NAMESPACES, undefined, object.metadata.namespace ?? ''));
+      return value !== undefined && objectOf(NAMESPACES, value).metadata.labels?.[ADMIN_ACCESS] === 'true';
+    };
+    judgeClaim(causes, claim.field, claim.spec, isAdmin);
+  }
+  return causes.list;
+}
+
+function judgeClaim(causes: Causes, field: string, spec: ResourceClaimSpec, isAdmin: () => boolean): void {
+  for (const [index, { exactly, firstAvailable = [] }] of (spec.devices?.requests ?? []).entries()) {
+    const at = `${field}.devices.requests[${index}]`;
+    judgeSelectors(causes, `${at}.exactly.selectors`, exactly?.selectors);
+    if (exactly?.adminAccess === true && !isAdmin())
+      causes.forbidden(
+        `${at}.exactly.adminAccess`,
+        `admin access to devices requires the \`${ADMIN_ACCESS}: true\` label on the containing namespace`,
+      );
+    for (const [place, { selectors }] of firstAvailable.entries())
+      judgeSelectors(causes, `${at}.firstAvailable[${place}].selectors`, selectors);
+  }
+}
+
+function judgeSelectors(causes: Causes, field: string, selectors: readonly DeviceSelector[] = []): void {
+  for (const [index, { cel }] of selectors.entries()) {
+    const at = `${field}[${index}].cel.expression`;
+    const expression = cel?.expression ?? '';
+    if (expression === '') continue;
+    if (expression.length > SELECTOR_LENGTH_MAX) {
+      causes.tooLong(at, SELECTOR_LENGTH_MAX);
+      continue;
+    }
+    const compiled = compileSelector(expression);
+    if (!compiled.ok)
+      causes.invalid(at, expression, `compilation failed: ${compiled.errors.map(({ text }) => text).join('\n')}`);
+  }
+}

@@ -1,0 +1,30 @@
+/** The time that a request spends waiting for other servers. */
+import type { Clock } from '#src/base/ports/clock.ts';
+
+/** Measures how long one request has waited for others, e.g. webhooks: latency objectives of the server leave this time out. */
+export class Waits {
+  readonly #clock: Clock;
+  #open = 0;
+  #sinceMs = 0;
+  #passedMs = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Waits at the same time count once. */
+  async during<T>(waiting: Promise<T>): Promise<T> {
+    if (this.#open === 0) this.#sinceMs = this.#clock.monotonicMs();
+    this.#open += 1;
+    try {
+      return await waiting;
+    } finally {
+      this.#open -= 1;
+      if (this.#open === 0) this.#passedMs += this.#clock.monotonicMs() - this.#sinceMs;
+    }
+  }
+
+  get totalMs(): number {
+    return this.#passedMs + (this.#open === 0 ? 0 : this.#clock.monotonicMs() - this.#sinceMs);
+  }
+}
