@@ -136,7 +136,10 @@ function defaultNamespace(namespace: Namespace): void {
 }
 
 function defaultNode(node: Node): void {
-  node.spec ??= {};
+  const spec = (node.spec ??= {});
+  // podCIDR is the first of podCIDRs. Where they disagree, it comes from a client that knows only this field.
+  if (spec.podCIDR && spec.podCIDRs?.[0] !== spec.podCIDR) spec.podCIDRs = [spec.podCIDR];
+  else if (spec.podCIDRs?.[0]) spec.podCIDR = spec.podCIDRs[0];
   node.status ??= {};
   if (node.status.capacity !== undefined) node.status.allocatable ??= { ...node.status.capacity };
 }

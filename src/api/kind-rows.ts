@@ -56,6 +56,7 @@ const POD: KindRow = {
   ],
   selectableFields: [
     'spec.nodeName',
+    'spec.host',
     'spec.restartPolicy',
     'spec.schedulerName',
     'spec.serviceAccountName',

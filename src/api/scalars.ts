@@ -51,7 +51,7 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
 
 /** The shortest form with the same value: `1000m` becomes `1`. @throws ScalarProblem in the words of Kubernetes. */
 export function canonicalQuantity(value: string | number | bigint): string {
-  const text = String(value);
+  const text = String(value).trim();
   if (!isQuantity(text)) {
     throw new ScalarProblem(`quantities must match the regular expression '${QUANTITY_PATTERN}'`);
   }

@@ -284,6 +284,7 @@ function parseFieldTerm(kind: Kind, term: string, text: string): FieldTerm {
  */
 export function fieldPaths(path: string): string[][] {
   if (path === 'source') return [['source', 'component'], ['reportingComponent']];
+  if (path === 'spec.host') return [['spec', 'nodeName']];
   return [(path === 'status.successful' ? 'status.succeeded' : path).split('.')];
 }
 

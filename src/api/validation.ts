@@ -14,6 +14,7 @@ import { validateMetadata, validateMetadataUpdate } from './validation/metadata.
 import { rulesOf } from './validation/rules.ts';
 import { checkChanges } from './validation/fields/changes.ts';
 import { checkFields } from './validation/fields/walk.ts';
+import { isInteger } from './scalars.ts';
 
 /** The problems of a new object after defaulting; empty when it is valid. `metadata.name` must be set already. */
 export function validateCreate(kind: Kind, object: KubeObject): StatusCause[] {
@@ -46,8 +47,11 @@ export function validateFields(
     known = [],
   }: { current?: KubeObject | undefined; subresource?: string; known?: readonly StatusCause[] } = {},
 ): StatusCause[] {
-  if (kind.custom !== undefined) return [];
   const causes = new Causes();
+  if (kind.custom !== undefined) {
+    checkReplicas(causes, kind.custom.scale, { object, current });
+    return causes.list;
+  }
   const only = subresource === 'status' ? 'status' : undefined;
   const rule = (found: Causes, one: KubeObject): void => checkFields(found, kind.typeName, one, only);
   if (current === undefined) rule(causes, object);
@@ -56,6 +60,21 @@ export function validateFields(
     checkChanges(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
   }
   return causes.list.filter((cause) => !known.some(({ field }) => field === cause.field));
+}
+
+/** Autoscalers read these two fields of a custom resource, also where its schema says nothing about them. */
+function checkReplicas(
+  causes: Causes,
+  scale: NonNullable<Kind['custom']>['scale'],
+  { object, current }: { object: KubeObject; current: KubeObject | undefined },
+): void {
+  for (const path of scale === undefined ? [] : [scale.specReplicas, scale.statusReplicas]) {
+    const field = `.${path.join('.')}`;
+    const value = valueAt(object, field) ?? 0;
+    const isCount = typeof value === 'number' && value >= 0 && isInteger(value, 32);
+    if (!isCount && (current === undefined || !deepEqual(value, valueAt(current, field))))
+      causes.invalid(field, value, 'should be a non-negative integer');
+  }
 }
 
 const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);

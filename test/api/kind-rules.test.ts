@@ -393,7 +393,7 @@ const rows: [string, string, Json, string[]][] = [
     { spec: { podSelector: {}, egress: [{ ports: [{ port: 80, endPort: 70 }, { endPort: 1 }] }] } },
     [
       'spec.egress[0].ports[0].endPort: Invalid value: 70: must be greater than or equal to `port`',
-      'spec.egress[0].ports[1].port: Required value: must be specified when `endPort` is specified',
+      'spec.egress[0].ports[1].endPort: Invalid value: may not be specified when `port` is not specified',
     ],
   ],
   [

@@ -43,6 +43,9 @@ async function addBound(b: Bench, name: string, spec: Partial<PersistentVolume['
       },
     }),
   );
+  // No volume controller runs here that would remove the protection of a deleted volume.
+  const change = { metadata: { finalizers: [DIRECTORY_FINALIZER] } };
+  await b.run(b.admin.patch(PERSISTENT_VOLUMES, name, { type: 'merge', body: change }));
 }
 
 const using = (claimName: string) => ({

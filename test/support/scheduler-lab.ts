@@ -59,7 +59,9 @@ export async function schedulerLab({ through = (client) => client, ...options }:
     async addNode(name: string, { resources = {}, labels = {}, spec = {} }: NodeWish = {}) {
       const all = { cpu: '4', memory: '8Gi', pods: '110', ...resources };
       const metadata = { name, labels: { 'kubernetes.io/hostname': name, ...labels } };
-      await run(admin.create<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata, spec }));
+      // No node controller runs here that would remove the taint of a node that is not ready.
+      const ready = { conditions: [{ type: 'Ready', status: 'True' }] };
+      await run(admin.create<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata, spec, status: ready }));
       const status = { allocatable: all, capacity: all };
       await run(admin.patch(NODES, name, { type: 'merge', body: { status } }, { subresource: 'status' }));
     },

@@ -83,7 +83,7 @@ function checkNames(causes: Causes, { spec: { names } }: Definition): void {
 function checkVersions(causes: Causes, { spec }: Definition): void {
   const { versions } = spec;
   if (versions.length === 0) {
-    causes.required('spec.versions', 'must have at least one version');
+    causes.invalid('spec.versions', [], 'must have at least one version');
     return;
   }
   const storing = versions.filter((version) => version.storage).length;
@@ -126,12 +126,14 @@ function checkColumns(causes: Causes, version: DefinitionVersion, path: string):
     const at = `${path}.additionalPrinterColumns[${i}]`;
     if (column.name === '') causes.required(`${at}.name`);
     if (column.type === '') causes.required(`${at}.type`, `must be one of ${COLUMN_TYPES.join(',')}`);
-    else causes.oneOf(`${at}.type`, column.type, COLUMN_TYPES);
+    else if (!COLUMN_TYPES.includes(column.type))
+      causes.invalid(`${at}.type`, column.type, `must be one of ${COLUMN_TYPES.join(',')}`);
     if (column.jsonPath === '') causes.required(`${at}.jsonPath`);
     // As in Kubernetes, a path that cannot be read gives an empty column: it must not keep a program from being installed.
     else if (!column.jsonPath.startsWith('.') && parseJsonPath(column.jsonPath) === undefined)
       causes.invalid(`${at}.jsonPath`, column.jsonPath, 'must be a simple json path starting with .');
-    if (column.format) causes.oneOf(`${at}.format`, column.format, COLUMN_FORMATS);
+    if (column.format && !COLUMN_FORMATS.includes(column.format))
+      causes.invalid(`${at}.format`, column.format, `must be one of ${COLUMN_FORMATS.join(',')}`);
   });
 }
 
@@ -182,7 +184,8 @@ function checkConversion(causes: Causes, { spec }: Definition): void {
   const { conversion } = spec;
   if (conversion === undefined) return;
   const path = 'spec.conversion';
-  causes.oneOf(`${path}.strategy`, conversion.strategy, ['None', 'Webhook']);
+  if (!conversion.strategy) causes.required(`${path}.strategy`, 'must be None or Webhook');
+  else causes.oneOf(`${path}.strategy`, conversion.strategy, ['None', 'Webhook']);
   const { webhook } = conversion;
   if (conversion.strategy !== 'Webhook') {
     if (webhook?.clientConfig !== undefined || (webhook?.conversionReviewVersions ?? []).length > 0) {

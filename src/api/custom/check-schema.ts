@@ -152,9 +152,7 @@ function checkDefault({ causes, path }: Here, schema: JsonSchema): void {
     value,
     undefined,
   );
-  for (const { message, field } of found.list) {
-    causes.invalid(field ?? path, schema.default, message.replace(/^Invalid value: .*?: /, ''));
-  }
+  causes.list.push(...found.list);
   const unknown = prune(value, schema);
   if (unknown.length > 0) {
     causes.invalid(`${path}.default`, schema.default, `must be pruned: unknown field ${unknown[0]}`);

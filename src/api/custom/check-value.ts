@@ -45,7 +45,7 @@ function typeOf(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'bigint') return 'integer';
-  if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'number';
+  if (typeof value === 'number') return Number.isInteger(value) && Math.abs(value) <= 2 ** 63 ? 'integer' : 'number';
   return typeof value;
 }
 
@@ -88,7 +88,8 @@ function checkPlain({ causes, path, patterns }: Here, schema: JsonSchema, value:
     wrong(`should match '${schema.pattern}'`);
   }
   const problem = formatProblem(schema.format, value);
-  if (problem) wrong(`must be of type ${schema.format}: ${JSON.stringify(value)}`);
+  if (problem)
+    causes.typeInvalid(path, value, `${path} in body must be of type ${schema.format}: ${JSON.stringify(value)}`);
 }
 
 function checkNumber(schema: JsonSchema, value: number | bigint, wrong: (text: string) => void): void {

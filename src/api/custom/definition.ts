@@ -90,7 +90,6 @@ export function defaultDefinition(definition: Definition): void {
   if ((names.singular ?? '') === '') names.singular = names.kind.toLowerCase();
   if ((names.listKind ?? '') === '' && names.kind !== '') names.listKind = `${names.kind}List`;
   spec.conversion ??= { strategy: 'None' };
-  if ((spec.conversion.strategy ?? '') === '') spec.conversion.strategy = 'None';
   const { service } = spec.conversion.webhook?.clientConfig ?? {};
   if (service !== undefined) service.port ??= 443;
 }

@@ -1,6 +1,7 @@
 /** Removes fields that the schema does not name, and fills in its defaults. Both change the value in place. */
 import { deepCopy } from '#src/api/object.ts';
 import { RegexpProblem, tryRegexp, type Regexp } from '#src/base/re2.ts';
+import { typeOf } from '#src/api/facts/facts.ts';
 
 /** Paths of removed fields that are remembered. */
 const UNKNOWN_MAX = 100;
@@ -33,6 +34,8 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
   // With `false` a member is refused later, not dropped.
   const kept = keepsUnknown(schema) || typeof schema.additionalProperties === 'boolean';
   for (const key of Object.keys(value)) {
+    if (here.isObject && here.path !== '' && key === 'metadata')
+      pruneMetadata(value[key], childPath(here.path, key), unknown);
     if (here.isObject && OBJECT_FIELDS.has(key)) continue;
     const member = memberOf(schema, key);
     const path = childPath(here.path, key);
@@ -41,6 +44,16 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
       if (unknown.length < UNKNOWN_MAX) unknown.push(path);
       delete value[key];
     }
+  }
+}
+
+/** The metadata of an embedded resource has the fields of ObjectMeta, whatever the schema says. */
+function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void {
+  if (!isRecord(metadata)) return;
+  const { byName } = typeOf('io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta');
+  for (const key of Object.keys(metadata).filter((name) => !byName.has(name))) {
+    if (unknown.length < UNKNOWN_MAX) unknown.push(childPath(path, key));
+    delete metadata[key];
   }
 }
 

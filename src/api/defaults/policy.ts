@@ -35,11 +35,11 @@ export function defaultNetworkPolicy(policy: NetworkPolicy): void {
 
 export function defaultIngressClass(ingressClass: IngressClass): void {
   const parameters = ingressClass.spec?.parameters;
-  if (parameters !== undefined) parameters.scope ||= 'Cluster';
+  if (parameters !== undefined) parameters.scope ??= 'Cluster';
 }
 
 export function defaultStorageClass(storageClass: StorageClass): void {
-  storageClass.reclaimPolicy ??= 'Delete';
+  storageClass.reclaimPolicy ||= 'Delete';
   storageClass.volumeBindingMode ??= 'Immediate';
 }
 

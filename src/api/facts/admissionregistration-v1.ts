@@ -13,7 +13,7 @@ ValidatingAdmissionPolicySpec paramKind:ParamKind#1? matchConstraints:MatchResou
   validations:[]Validation#3?@atomic failurePolicy:string#4?*|Ignore|Fail auditAnnotations:[]AuditAnnotation#5?@atomic
   matchConditions:[]MatchCondition#6?@map(name)^merge:name variables:[]Variable#7?@map(name)^merge:name
 ParamKind apiVersion:string#1? kind:string#2?
-Validation expression:string#1 message:string#2? reason:string#3? messageExpression:string#4?
+Validation expression:string#1 message:string#2? reason:string#3?* messageExpression:string#4?
 Variable name:string#1 expression:string#2
 AuditAnnotation key:string#1 valueExpression:string#2
 ValidatingAdmissionPolicyBinding +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?&

@@ -9,7 +9,7 @@ VolumeAttachment +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:Volume
   status:VolumeAttachmentStatus#3?&
 VolumeAttachmentList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]VolumeAttachment#2
 VolumeAttachmentSpec attacher:string#1 source:VolumeAttachmentSource#2& nodeName:string#3
-VolumeAttachmentSource persistentVolumeName:string#1? inlineVolumeSpec:core-v1.PersistentVolumeSpec#2?
+VolumeAttachmentSource persistentVolumeName:string#1?* inlineVolumeSpec:core-v1.PersistentVolumeSpec#2?
 VolumeAttachmentStatus attached:boolean#1 attachmentMetadata:{}string#2? attachError:VolumeError#3?
   detachError:VolumeError#4?
 VolumeError time:Time#1?& message:string#2? errorCode:int32#3?*

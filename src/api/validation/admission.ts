@@ -143,8 +143,7 @@ export function validateAdmissionPolicy(causes: Causes, policy: ValidatingAdmiss
   const keys = new Set<string>();
   for (const [index, { key, valueExpression }] of auditAnnotations.entries()) {
     const field = `spec.auditAnnotations[${index}]`;
-    if (!key) causes.required(`${field}.key`);
-    else causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
+    causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
     if (keys.has(key)) causes.duplicate(`${field}.key`, key);
     keys.add(key);
     if (!valueExpression?.trim()) causes.required(`${field}.valueExpression`, 'valueExpression is not specified');
@@ -178,7 +177,7 @@ interface PolicySpec {
 }
 
 function validatePolicy(causes: Causes, spec: PolicySpec): void {
-  if (!spec.failurePolicy) causes.required('spec.failurePolicy');
+  if (spec.failurePolicy === undefined) causes.required('spec.failurePolicy');
   else causes.oneOf('spec.failurePolicy', spec.failurePolicy, ['Fail', 'Ignore']);
   if (spec.paramKind !== undefined) {
     if (!spec.paramKind.apiVersion) causes.required('spec.paramKind.apiVersion');
@@ -189,15 +188,12 @@ function validatePolicy(causes: Causes, spec: PolicySpec): void {
     if (!spec.matchConstraints.resourceRules?.length) causes.required('spec.matchConstraints.resourceRules');
     validateMatch(causes, 'spec.matchConstraints', spec.matchConstraints);
   }
-  const names = new Set<string>();
   for (const [index, { name, expression }] of (spec.variables ?? []).entries()) {
     const field = `spec.variables[${index}]`;
     if (!name?.trim()) causes.required(`${field}.name`, 'name is not specified');
     else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name)) {
       causes.invalid(`${field}.name`, name, 'name is not a valid CEL identifier');
     }
-    if (names.has(name)) causes.duplicate(`${field}.name`, name);
-    names.add(name);
     if (!expression?.trim()) causes.required(`${field}.expression`, 'expression is not specified');
   }
   validateMatchConditions(causes, 'spec.matchConditions', spec.matchConditions ?? []);

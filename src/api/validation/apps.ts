@@ -1,13 +1,12 @@
 /** Rules of Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
+import { percentOf, type IntOrString } from '../disruptions.ts';
 import { deepEqual } from '../object.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import type { Deployment, DeploymentSpec, ReplicaSet } from '../objects/workloads.ts';
 import { labelSelectorMatcher } from '../selectors.ts';
-import { percentOf, type IntOrString } from '../disruptions.ts';
-import type { Causes } from './causes.ts';
-import { validateLabelSelector } from './metadata.ts';
-import { validateAnnotations, validateLabels } from './metadata.ts';
+import { Causes } from './causes.ts';
+import { validateLabelSelector, validateAnnotations, validateLabels } from './metadata.ts';
 import { validatePodSpec } from './pod.ts';
 
 export function validateDeployment(causes: Causes, deployment: Deployment): void {
@@ -80,9 +79,11 @@ export function validateTemplateLabels(
   template: PodTemplateSpec | undefined,
 ): void {
   const labels = template?.metadata?.labels;
-  const known =
-    selector?.matchExpressions?.every(({ operator }) => /^(?:In|NotIn|Exists|DoesNotExist)$/.test(operator)) !== false;
-  if (selector !== undefined && !isEmpty(selector) && known && !labelSelectorMatcher(selector).matches(labels)) {
+  if (selector === undefined || isEmpty(selector)) return;
+  // A selector that is wrong in itself has its own cause.
+  const own = new Causes();
+  validateLabelSelector(own, 'spec.selector', selector);
+  if (own.list.length === 0 && !labelSelectorMatcher(selector).matches(labels)) {
     causes.invalid(`${field}.metadata.labels`, labels ?? null, '`selector` does not match template `labels`');
   }
 }

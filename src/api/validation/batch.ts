@@ -1,16 +1,17 @@
 /** Rules of Jobs and CronJobs. Source: Kubernetes 1.36 pkg/apis/batch/validation/validation.go. */
 import { isFault } from '#src/base/fault.ts';
 import { isTimeZone, parseCron } from '../cron.ts';
-import { deepCopy, deepEqual, isConditionTrue } from '../object.ts';
 import { isDns1123Label, isQualifiedName } from '../names.ts';
+import { deepCopy, deepEqual, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';
 import type { Affinity } from '../objects/placement.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import { labelSelectorMatcher } from '../selectors.ts';
+import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../well-known.ts';
 import { validatePodTemplate, validateTemplateLabels } from './apps.ts';
 import type { Causes } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
-import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../well-known.ts';
+import { isSelectorOperator } from './vocabulary.ts';
 
 /** A CronJob appends eleven characters to its name to name its Jobs. */
 const CRON_JOB_NAME_LENGTH_MAX = 52;
@@ -58,9 +59,7 @@ function validateGeneratedSelector(causes: Causes, job: Job): void {
     else if (labels[key] !== value) causes.invalid(field, labels[key], `must be '${value}'`);
   }
   const selector = job.spec?.selector;
-  const known = selector?.matchExpressions?.every(({ operator }) =>
-    /^(?:In|NotIn|Exists|DoesNotExist)$/.test(operator),
-  );
+  const known = selector?.matchExpressions?.every(({ operator }) => isSelectorOperator(operator));
   if (
     selector !== undefined &&
     known !== false &&
@@ -96,7 +95,8 @@ function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>):
   if (spec.podFailurePolicy !== undefined && spec.podReplacementPolicy === 'TerminatingOrFailed') {
     causes.notSupported(`${field}.podReplacementPolicy`, spec.podReplacementPolicy, ['Failed']);
   }
-  if (spec.managedBy !== undefined)
+  if (spec.managedBy === '') causes.required(`${field}.managedBy`);
+  else if (spec.managedBy !== undefined)
     causes.invalidEach(`${field}.managedBy`, spec.managedBy, managerProblems(spec.managedBy));
   validateFailurePolicy(causes, `${field}.podFailurePolicy`, spec);
   validateSuccessPolicy(causes, `${field}.successPolicy`, spec);

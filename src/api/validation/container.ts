@@ -1,5 +1,6 @@
 /** Rules of a container. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
 import { isDns1123Label, isEnvVarName, isPortName, isPortNumber, isQualifiedName } from '../names.ts';
+import { deepEqual } from '../object.ts';
 import type {
   Container,
   ContainerPort,
@@ -10,15 +11,13 @@ import type {
   ResourceRequirements,
   VolumeMount,
 } from '../objects/container.ts';
-import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
-import type { Causes } from './causes.ts';
-import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
-import { deepEqual } from '../object.ts';
 import type { Pod, PodSpec } from '../objects/pod.ts';
+import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
 import { qosClassOf } from '../pod-requests.ts';
+import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import { MIRROR_ANNOTATION } from '../well-known.ts';
-
-const PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
+import type { Causes } from './causes.ts';
+import { CONTAINER_RESOURCE, hasFraction, PROTOCOLS } from './vocabulary.ts';
 
 export interface ContainerPlace {
   group: 'containers' | 'initContainers' | 'ephemeralContainers';
@@ -155,7 +154,7 @@ function validateEnv(causes: Causes, field: string, variable: EnvVar): void {
   for (const key of ['configMapKeyRef', 'secretKeyRef'] as const) {
     const reference = from[key];
     if (reference === undefined) continue;
-    if (!reference.name) causes.required(`${field}.valueFrom.${key}.name`);
+    if (!reference.name) causes.invalid(`${field}.valueFrom.${key}.name`, '', 'must not be empty');
     if (!reference.key) causes.required(`${field}.valueFrom.${key}.key`);
   }
 }
@@ -174,15 +173,14 @@ export function validateResources(causes: Causes, field: string, resources: Reso
 
 function validateAmounts(causes: Causes, field: string, amounts: Record<string, string> | undefined): void {
   for (const [name, amount] of Object.entries(amounts ?? {})) {
-    causes.invalidEach(field, name, isQualifiedName(name));
-    const standard = /^(?:cpu|memory|ephemeral-storage|storage|hugepages-.+)$/.test(name);
+    causes.invalidEach(`${field}[${name}]`, name, isQualifiedName(name));
+    const standard = name === 'storage' || CONTAINER_RESOURCE.test(name);
     if (!name.includes('/') && !standard)
-      causes.invalid(field, name, 'must be a standard resource type or fully qualified');
+      causes.invalid(`${field}[${name}]`, name, 'must be a standard resource type or fully qualified');
     if (!isQuantity(amount)) continue;
     const quantity = parseQuantity(amount);
     if (quantity.nano < 0n) causes.invalid(`${field}[${name}]`, amount, 'must be greater than or equal to 0');
-    if (name.includes('/') && quantity.nano % 1_000_000_000n !== 0n)
-      causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
+    if (name.includes('/') && hasFraction(amount)) causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
   }
 }
 

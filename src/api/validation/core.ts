@@ -120,7 +120,7 @@ export function validateNode(causes: Causes, node: Node): void {
 }
 
 export function validateNodeUpdate(causes: Causes, updated: Node, current: Node): void {
-  const [before] = current.spec?.podCIDRs ?? [];
+  const before = current.spec?.podCIDR || current.spec?.podCIDRs?.[0];
   // The range of the second IP family depends on a setting of the node and may change; the first address of a Pod does not
   // depend on it.
   if (before !== undefined && updated.spec?.podCIDRs?.[0] !== before) {

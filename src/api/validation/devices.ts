@@ -121,7 +121,7 @@ function validateDevice(causes: Causes, field: string, { name, attributes = {}, 
     if (values > 1) causes.invalid(`${field}.attributes[${key}]`, attribute, 'exactly one value must be specified');
   }
   for (const [index, { key, effect }] of taints.entries()) {
-    if (!key) causes.required(`${field}.taints[${index}].key`);
+    if (!key) causes.invalid(`${field}.taints[${index}].key`, '', 'must not be empty');
     if (!effect) causes.required(`${field}.taints[${index}].effect`);
   }
 }
@@ -187,11 +187,10 @@ function validateWish(causes: Causes, field: string, wish: ExactDeviceRequest | 
 
 function validateTolerations(causes: Causes, field: string, tolerations: readonly DeviceToleration[] = []): void {
   tooMany(causes, field, tolerations, TOLERATIONS_MAX);
-  for (const [index, { key, operator, value }] of tolerations.entries()) {
+  for (const [index, { operator, value }] of tolerations.entries()) {
     const at = `${field}[${index}]`;
     causes.oneOf(`${at}.operator`, operator, ['Equal', 'Exists']);
     if (operator === 'Exists' && value) causes.invalid(`${at}.value`, value, 'must be empty for operator `Exists`');
-    if (operator !== 'Exists' && !key) causes.required(`${at}.operator`, 'must be `Exists` when `key` is empty');
   }
 }
 
@@ -199,7 +198,7 @@ function validateSelectors(causes: Causes, field: string, selectors: DeviceClass
   tooMany(causes, field, selectors, SELECTORS_MAX);
   for (const [index, { cel }] of selectors.entries()) {
     if (cel === undefined) causes.required(`${field}[${index}].cel`);
-    else if (!cel.expression) causes.required(`${field}[${index}].cel.expression`);
+    else if (!cel.expression) causes.invalid(`${field}[${index}].cel.expression`, '', 'must not be empty');
   }
 }
 
@@ -224,8 +223,7 @@ function namesOf({ requests = [] }: DeviceClaim): Set<string> {
 }
 
 function validateLabel(causes: Causes, field: string, name: string | undefined): void {
-  if (!name) causes.required(field);
-  else causes.invalidEach(field, name, isDns1123Label(name));
+  causes.invalidEach(field, name ?? '', isDns1123Label(name ?? ''));
 }
 
 function validateDriver(causes: Causes, field: string, name: string | undefined): void {

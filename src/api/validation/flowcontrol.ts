@@ -27,7 +27,7 @@ export function validateFlowSchema(causes: Causes, schema: FlowSchema): void {
     );
   }
   if (spec.distinguisherMethod !== undefined) {
-    causes.oneOf('spec.distinguisherMethod', spec.distinguisherMethod.type ?? '', ['ByNamespace', 'ByUser']);
+    causes.oneOf('spec.distinguisherMethod.type', spec.distinguisherMethod.type ?? '', ['ByNamespace', 'ByUser']);
   }
   const level = spec.priorityLevelConfiguration?.name ?? '';
   if (level === '') causes.required('spec.priorityLevelConfiguration.name', 'must reference a priority level');

@@ -146,8 +146,16 @@ export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, curr
 /** Rules of label selectors. Source: apimachinery pkg/apis/meta/v1/validation 1.36. */
 export function validateLabelSelector(causes: Causes, field: string, selector: LabelSelector): void {
   validateLabels(causes, `${field}.matchLabels`, selector.matchLabels);
-  for (const [index, { key, operator, values }] of (selector.matchExpressions ?? []).entries()) {
-    const path = `${field}.matchExpressions[${index}]`;
+  validateRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
+}
+
+export function validateRequirements(
+  causes: Causes,
+  field: string,
+  requirements: LabelSelector['matchExpressions'] = [],
+): void {
+  for (const [index, { key, operator, values }] of requirements.entries()) {
+    const path = `${field}[${index}]`;
     const count = values?.length ?? 0;
     causes.invalidEach(`${path}.key`, key ?? '', isQualifiedName(key ?? ''));
     if (operator === 'In' || operator === 'NotIn') {

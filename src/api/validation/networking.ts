@@ -1,6 +1,5 @@
 /** Rules of networking.k8s.io. Source: Kubernetes 1.36 pkg/apis/networking/validation/validation.go. */
 import { isCidr, isWithin, parseCidr } from '../cidr.ts';
-import { deepEqual } from '../object.ts';
 import {
   isDns1123Label,
   isDns1123Subdomain,
@@ -11,6 +10,7 @@ import {
   isPortNumber,
   isPathSegmentName,
 } from '../names.ts';
+import { deepEqual } from '../object.ts';
 import type {
   HTTPIngressPath,
   Ingress,
@@ -23,9 +23,10 @@ import type {
   NetworkPolicyPort,
   ServiceCIDR,
 } from '../objects/networking.ts';
+import { INGRESS_CLASS_ANNOTATION } from '../well-known.ts';
 import type { Causes } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
-import { INGRESS_CLASS_ANNOTATION } from '../well-known.ts';
+import { PROTOCOLS } from './vocabulary.ts';
 
 const CONTROLLER_LENGTH_MAX = 250;
 
@@ -117,7 +118,8 @@ function validateBackend(causes: Causes, field: string, backend: IngressBackend)
 export function validateIngressClass(causes: Causes, ingressClass: IngressClass): void {
   const { controller = '', parameters } = ingressClass.spec ?? {};
   if (controller.length > CONTROLLER_LENGTH_MAX) causes.tooLong('spec.controller', CONTROLLER_LENGTH_MAX);
-  causes.invalidEach('spec.controller', controller, prefixedPathProblems(controller));
+  if (controller === '') causes.required('spec.controller');
+  else causes.invalidEach('spec.controller', controller, prefixedPathProblems(controller));
   if (parameters === undefined) return;
   const field = 'spec.parameters';
   if (!parameters.kind) causes.required(`${field}.kind`, 'kind is required');
@@ -175,11 +177,12 @@ function validateRule(causes: Causes, field: string, { ports = [], peers = [], k
 }
 
 function validatePolicyPort(causes: Causes, field: string, { protocol, port, endPort }: NetworkPolicyPort): void {
-  causes.oneOf(`${field}.protocol`, protocol, ['SCTP', 'TCP', 'UDP']);
+  causes.oneOf(`${field}.protocol`, protocol, PROTOCOLS);
   if (typeof port === 'number') causes.invalidEach(`${field}.port`, port, isPortNumber(port));
   else if (port !== undefined) causes.invalidEach(`${field}.port`, port, isPortName(port));
   if (endPort === undefined) return;
-  if (port === undefined) causes.required(`${field}.port`, 'must be specified when `endPort` is specified');
+  if (port === undefined)
+    causes.invalidTogether(`${field}.endPort`, 'may not be specified when `port` is not specified');
   else if (typeof port === 'string') {
     causes.invalid(`${field}.endPort`, endPort, 'may not be specified when `port` is non-numeric');
   } else if (endPort < port) causes.invalid(`${field}.endPort`, endPort, 'must be greater than or equal to `port`');

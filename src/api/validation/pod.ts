@@ -73,7 +73,8 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
       'must provide at least one DNS nameserver when `dnsPolicy` is None',
     );
   }
-  causes.oneOf(`${field}.preemptionPolicy`, pod.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
+  if (pod.preemptionPolicy === '') causes.required(`${field}.preemptionPolicy`);
+  else causes.oneOf(`${field}.preemptionPolicy`, pod.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
   const deadline = pod.activeDeadlineSeconds;
   if (deadline !== undefined && (deadline < 1 || deadline > 2147483647)) {
     causes.invalid(`${field}.activeDeadlineSeconds`, deadline, 'must be between 1 and 2147483647, inclusive');

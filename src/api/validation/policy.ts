@@ -189,7 +189,8 @@ export function validatePriorityClass(causes: Causes, priorityClass: PriorityCla
     const text = `maximum allowed value of a user defined priority is ${USER_PRIORITY_MAX}`;
     causes.forbidden('value', text);
   }
-  causes.oneOf('preemptionPolicy', priorityClass.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
+  if (priorityClass.preemptionPolicy === '') causes.required('preemptionPolicy');
+  else causes.oneOf('preemptionPolicy', priorityClass.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
 }
 
 export function validatePriorityClassUpdate(causes: Causes, updated: PriorityClass, current: PriorityClass): void {

@@ -1,12 +1,12 @@
 /** Rules of Services, Endpoints and EndpointSlices. Source: Kubernetes 1.36 pkg/apis/{core,discovery}/validation. */
 import { isCidr, specialRangeOf } from '../cidr.ts';
-import { deepEqual } from '../object.ts';
 import { isDns1123Label, isDns1123Subdomain, isIp, isIpv4, isIpv6, isPortName, isPortNumber } from '../names.ts';
+import { deepEqual } from '../object.ts';
 import type { Endpoints, EndpointSlice, Service, ServicePort, ServiceSpec } from '../objects/service.ts';
 import type { Causes } from './causes.ts';
 import { validateLabels } from './metadata.ts';
+import { PROTOCOLS } from './vocabulary.ts';
 
-const PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
 const ENDPOINTS_MAX = 1000;
 const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
@@ -91,7 +91,7 @@ function validateClusterIps(causes: Causes, spec: ServiceSpec): void {
     if (ip !== 'None' && ip !== '') causes.invalidEach(`spec.clusterIPs[${index}]`, ip, isIp(ip));
   }
   if (spec.clusterIP !== undefined && spec.clusterIPs !== undefined && spec.clusterIPs[0] !== spec.clusterIP) {
-    causes.invalid('spec.clusterIPs', spec.clusterIPs, 'first value must match `clusterIP`');
+    causes.invalid('spec.clusterIPs[0]', spec.clusterIPs, 'first value must match `clusterIP`');
   }
 }
 
@@ -209,7 +209,7 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
     if (name !== '') causes.invalidEach(`ports[${index}].name`, name, isDns1123Label(name));
     if (names.has(name)) causes.duplicate(`ports[${index}].name`, name);
     names.add(name);
-    if (!port.protocol) causes.required(`ports[${index}].protocol`);
+    if (port.protocol === undefined) causes.required(`ports[${index}].protocol`);
     else causes.oneOf(`ports[${index}].protocol`, port.protocol, PROTOCOLS);
     if (port.port !== undefined) causes.invalidEach(`ports[${index}].port`, port.port, isPortNumber(port.port));
   }

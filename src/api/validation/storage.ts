@@ -17,7 +17,7 @@ import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import type { Causes } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
 
-const ACCESS_MODES = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
+export const ACCESS_MODES = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
 const DRIVER_NAME_LENGTH_MAX = 63;
 
 function validateAccessModes(causes: Causes, field: string, modes: readonly string[]): void {
@@ -114,7 +114,7 @@ export function validateVolume(causes: Causes, volume: PersistentVolume): void {
   validateAccessModes(causes, 'spec.accessModes', spec.accessModes ?? []);
   const capacity = spec.capacity ?? {};
   if (Object.keys(capacity).length === 0) causes.required('spec.capacity');
-  else if (capacity['storage'] === undefined || Object.keys(capacity).length > 1) {
+  if (capacity['storage'] === undefined || Object.keys(capacity).length > 1) {
     causes.notSupported('spec.capacity', capacity, ['storage']);
   }
   for (const [name, value] of Object.entries(capacity)) validatePositive(causes, `spec.capacity[${name}]`, value);
@@ -179,8 +179,7 @@ export function validateStorageClass(causes: Causes, storageClass: StorageClass)
   if (provisioner === '') causes.required('provisioner');
   else causes.invalidEach('provisioner', provisioner, isQualifiedName(provisioner.toLowerCase()));
   causes.oneOf('reclaimPolicy', storageClass.reclaimPolicy, ['Delete', 'Retain']);
-  if (!storageClass.volumeBindingMode) causes.required('volumeBindingMode');
-  else causes.oneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']);
+  causes.oneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']);
   if (Object.hasOwn(storageClass.parameters ?? {}, '')) {
     causes.invalid('parameters', '', 'field can not be empty.');
   }
@@ -196,8 +195,8 @@ export function validateStorageClassUpdate(causes: Causes, updated: StorageClass
 
 export function validateDriverName(causes: Causes, field: string, name: string): void {
   if (name === '') causes.required(field);
-  else if (name.length > DRIVER_NAME_LENGTH_MAX) causes.tooLong(field, DRIVER_NAME_LENGTH_MAX);
-  else causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
+  if (name.length > DRIVER_NAME_LENGTH_MAX) causes.tooLong(field, DRIVER_NAME_LENGTH_MAX);
+  if (name !== '') causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
 }
 
 export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
@@ -250,11 +249,10 @@ export function validateAttachment(causes: Causes, attachment: VolumeAttachment)
   const { persistentVolumeName: name, inlineVolumeSpec: inline } = spec.source ?? {};
   if (!name && inline === undefined) {
     causes.required('spec.source', 'must specify one of inlineVolumeSpec and persistentVolumeName');
-  } else if (name && inline !== undefined) {
+  } else if (name !== undefined && inline !== undefined) {
     causes.forbidden('spec.source', 'must specify exactly one of inlineVolumeSpec and persistentVolumeName');
   }
-  if (!spec.nodeName) causes.required('spec.nodeName');
-  else causes.invalidEach('spec.nodeName', spec.nodeName, isDns1123Subdomain(spec.nodeName));
+  causes.invalidEach('spec.nodeName', spec.nodeName ?? '', isDns1123Subdomain(spec.nodeName ?? ''));
 }
 
 export function validateAttachmentUpdate(causes: Causes, updated: VolumeAttachment, current: VolumeAttachment): void {
@@ -263,14 +261,10 @@ export function validateAttachmentUpdate(causes: Causes, updated: VolumeAttachme
 
 export function validateCapacity(causes: Causes, capacity: CSIStorageCapacity): void {
   const name = capacity.storageClassName ?? '';
-  if (name === '') causes.required('storageClassName');
-  else causes.invalidEach('storageClassName', name, isDns1123Subdomain(name));
-  for (const key of ['capacity', 'maximumVolumeSize'] as const) {
-    const value = capacity[key];
-    if (value !== undefined && isQuantity(value) && parseQuantity(value).nano < 0n) {
-      causes.invalid(key, value, 'must be greater than or equal to 0');
-    }
-  }
+  causes.invalidEach('storageClassName', name, isDns1123Subdomain(name));
+  const size = capacity.capacity;
+  if (size !== undefined && isQuantity(size) && parseQuantity(size).nano < 0n)
+    causes.invalid('capacity', size, 'must be greater than or equal to 0');
   if (capacity.nodeTopology !== undefined) validateLabelSelector(causes, 'nodeTopology', capacity.nodeTopology);
 }
 

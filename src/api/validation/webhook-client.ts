@@ -53,7 +53,7 @@ function validateUrl(causes: Causes, field: string, text: string): void {
   const form = 'desired format: https://host[/path]';
   const url = URL.parse(text);
   if (url === null) {
-    causes.required(field, `url must be a valid URL: ${JSON.stringify(text)}; ${form}`);
+    causes.invalid(field, text, `must be a valid URL; ${form}`);
     return;
   }
   if (url.protocol !== 'https:') {

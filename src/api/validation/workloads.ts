@@ -37,7 +37,9 @@ export function validateStatefulSet(causes: Causes, object: StatefulSet): void {
   if (spec.serviceName) causes.invalidEach('spec.serviceName', spec.serviceName, isDns1123Label(spec.serviceName));
   validateSelector(causes, 'statefulset', spec.selector);
   const claims = (spec.volumeClaimTemplates ?? []).map(({ metadata }) => metadata?.name ?? '');
-  validateTemplate(causes, 'StatefulSet', spec.selector, spec.template, claims);
+  // The controller gives each Pod its own hostname and subdomain, whatever the template says.
+  const pod = spec.template?.spec && { ...spec.template.spec, hostname: '', subdomain: '' };
+  validateTemplate(causes, 'StatefulSet', spec.selector, { ...spec.template, spec: pod }, claims);
 }
 
 function validateStatefulSetStrategy(causes: Causes, spec: Partial<StatefulSetSpec>): void {
@@ -84,7 +86,7 @@ export function validateDaemonSet(causes: Causes, object: DaemonSet): void {
   causes.nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit);
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   const field = 'spec.updateStrategy';
-  causes.oneOf(`${field}.type`, type, ['OnDelete', 'RollingUpdate']);
+  causes.oneOf(field, type, ['OnDelete', 'RollingUpdate']);
   if (type !== 'RollingUpdate') return;
   const { maxUnavailable, maxSurge } = rollingUpdate ?? {};
   validateCountOrPercent(causes, `${field}.rollingUpdate.maxUnavailable`, maxUnavailable, true);

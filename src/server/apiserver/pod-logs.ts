@@ -4,11 +4,11 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
+import type { Peers, ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
-import { openKubeletStream, refusalOf } from './kubelet-stream.ts';
 import type { Exchange } from './exchange.ts';
+import { openKubeletStream, refusalOf } from './kubelet-stream.ts';
 import { writeAndYield } from './list-answer.ts';
 import { booleanOf } from './query.ts';
 import type { ResourceRoute } from './request-info.ts';
@@ -42,7 +42,11 @@ export async function sendPodLogs(
   const pod = (await at.own.get(kind, { namespace: route.namespace, name })).object() as Pod;
   const request = logRequestOf(exchange.query, pod);
   const node = pod.spec?.nodeName ?? '';
-  if (node === '') throw badRequest(`pod ${name} does not have a host assigned`);
+  // A Pod without a node has no log yet, which is no error.
+  if (node === '') {
+    if (exchange.head(204, {})) exchange.response.end();
+    return;
+  }
   await relayPodLogs(exchange, { pod, request, streams, clock: at.clock });
 }
 

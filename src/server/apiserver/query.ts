@@ -67,6 +67,10 @@ export function listOptions(query: URLSearchParams, namespace: string | undefine
 
 export function watchOptions(query: URLSearchParams, namespace: string | undefined): WatchOptions {
   const { limit: _limit, ...list } = listOptions(query, namespace);
+  if (list.continue !== undefined && list.resourceVersion === undefined) {
+    const message = 'Forbidden: a watch cannot continue a list: remove `continue`';
+    throw refusedOption('ListOptions', { reason: 'FieldValueForbidden', field: 'resourceVersionMatch', message });
+  }
   return compact<WatchOptions>({
     ...list,
     allowBookmarks: booleanOf(query, 'allowWatchBookmarks'),

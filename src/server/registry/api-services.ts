@@ -73,7 +73,7 @@ function checkSpec(causes: Causes, name: string, spec: NonNullable<ApiService['s
   const { group = '', version = '', service } = spec;
   const wanted = `${version}.${group}`;
   if (name !== wanted) causes.invalid('metadata.name', name, `must be \`spec.version+"."+spec.group\`: "${wanted}"`);
-  if (version === '') causes.required('spec.version');
+  if (version === '') causes.invalid('spec.version', version, 'must not be empty');
   const within = (field: string, value: number, max: number): void => {
     if (value <= 0 || value > max) causes.invalid(field, value, `must be positive and less than ${max}`);
   };

@@ -23,6 +23,7 @@ import { decodeValue, splitAroundRevision } from './bytes.ts';
 import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
 import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
 import type { Draft } from './admission/attributes.ts';
+import { isPodKind } from './admission/attributes.ts';
 
 /** A write that loses races against others is planned again for this long, and this often. Its client may wait for a minute. */
 export const CONTENTION_MS_MAX = 30_000;
@@ -310,11 +311,11 @@ function planChanged(draft: Draft, old: NamedObject): Plan {
   if (!isWritten(draft)) return unchanged;
   const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
   if (isFinished(kind, result)) {
-    // A delete answers with the object as it was, an update with what it has made of it.
+    // An update answers with what it has made of the object, a delete with the object as it was, or a Pod with its marks.
     return {
       ...unchanged,
       outcome: 'removed',
-      object: draft.object ?? old,
+      object: draft.object ?? (isPodKind(kind) ? result : old),
       conditions,
       operations: removalOf(draft, old),
     };

@@ -46,8 +46,8 @@ interface Started {
 
 function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApply }: Started): Draft {
   const { kind, identity, options } = asked;
-  requireOpenDefinition(kind);
   const { namespace, name = '' } = object.metadata;
+  requireOpenDefinition(kind, name);
   return {
     core,
     request: asked,
@@ -90,7 +90,7 @@ function prepare(
   object.apiVersion = kind.apiVersion;
   object.kind = kind.kind;
   const sent = object.metadata ?? {};
-  if ((sent.resourceVersion ?? '') !== '')
+  if (!['', '0'].includes(sent.resourceVersion ?? ''))
     throw badRequest('resourceVersion should not be set on objects to be created');
   const namespace = namespaceOfRequest(kind, asked.namespace, sent.namespace);
   const {

@@ -1,7 +1,14 @@
 /** CustomResourceDefinitions: the fields that the server sets, and the rules beyond those of the type table. */
-import { ApiError, type StatusCause } from '#src/api/api-error.ts';
+import type { StatusCause } from '#src/api/api-error.ts';
 import { checkDefinition, checkDefinitionUpdate } from '#src/api/custom/check-definition.ts';
-import { acceptDefinition, defaultDefinition, isDefinitionKind, withTerminating, type Definition, type TakenNames } from '#src/api/custom/definition.ts';
+import {
+  acceptDefinition,
+  defaultDefinition,
+  isDefinitionKind,
+  withTerminating,
+  type Definition,
+  type TakenNames,
+} from '#src/api/custom/definition.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
@@ -10,6 +17,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
 import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
+import { forbidden } from './refusals.ts';
 
 /**
  * Fills in defaults, validates, and accepts the names of the definition, in place. It does nothing for other kinds. `current`
@@ -68,9 +76,8 @@ export function markTerminating(kind: Kind, object: NamedObject, nowMs: number):
   if (isDefinitionKind(kind)) withTerminating(object as unknown as Definition, formatTime(nowMs));
 }
 
-/** @throws ApiError 405 while the definition of the kind is being deleted. */
-export function requireOpenDefinition(kind: Kind): void {
-  if (kind.custom?.terminating !== true) return;
-  const text = 'create not allowed while custom resource definition is terminating';
-  throw new ApiError(405, 'MethodNotAllowed', text, { details: { group: kind.group, kind: kind.resource } });
+/** @throws ApiError 403 while the definition of the kind is being deleted. */
+export function requireOpenDefinition(kind: Kind, name: string): void {
+  if (kind.custom?.terminating === true)
+    throw forbidden(kind, name, 'create not allowed while custom resource definition is terminating');
 }

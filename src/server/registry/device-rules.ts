@@ -6,7 +6,13 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { compileSelector, SELECTOR_LENGTH_MAX } from '#src/api/cel/cel.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
-import type { DeviceClass, DeviceSelector, ResourceClaim, ResourceClaimSpec, ResourceClaimTemplate } from '#src/api/objects/devices.ts';
+import type {
+  DeviceClass,
+  DeviceSelector,
+  ResourceClaim,
+  ResourceClaimSpec,
+  ResourceClaimTemplate,
+} from '#src/api/objects/devices.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { fixedKind } from './admission/attributes.ts';

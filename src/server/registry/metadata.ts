@@ -25,7 +25,6 @@ const SYSTEM_FIELDS = [
   'deletionTimestamp',
   'deletionGracePeriodSeconds',
   'generation',
-  'generateName',
   'resourceVersion',
 ] as const;
 

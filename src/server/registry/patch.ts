@@ -1,23 +1,25 @@
+/** PUT and PATCH: the draft of a change, from the stored object and the wanted one. */
 import { writeAlways } from '#src/api/defaults.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
+import { Causes } from '#src/api/validation/causes.ts';
 import { resizedSpec } from '#src/api/validation/container.ts';
 import type { Key } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';
+import { type Draft, isFromOutside } from './admission/attributes.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
-import { betweenStages } from './large-writes.ts';
 import { objectKey } from './keys.ts';
+import { betweenStages } from './large-writes.ts';
 import { partMetadata, withSystemFields } from './metadata.ts';
 import { isNamespaceKind } from './namespaces.ts';
 import type { Asked, Planner } from './plan.ts';
 import { objectOf, type NamedObject } from './raw.ts';
 import { badRequest, conflict, MODIFIED, notFound } from './refusals.ts';
 import { planWrite } from './write.ts';
-import type { Draft } from './admission/attributes.ts';
 
 /** How the stored object becomes the wanted one. */
 export interface Change {
@@ -84,6 +86,7 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
   const { change, key, revision, old, produced, bytes } = started;
   const isPut = change.isPut === true;
   checkPreconditions(asked, isPut, produced.object, old);
+  if (subresource === '' && isFromOutside(asked)) refuseDeletionMarks(asked, produced.object, old);
   const updated = carryOver(kind, subresource, produced.object, old);
   return {
     core,
@@ -144,6 +147,15 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
     return;
   }
   if (revision !== current.metadata.resourceVersion) throw conflict(kind, name, MODIFIED);
+}
+
+/** Only a delete starts a deletion. */
+function refuseDeletionMarks({ kind, name }: Asked, { metadata }: NamedObject, current: NamedObject): void {
+  if (current.metadata.deletionTimestamp !== undefined) return;
+  const causes = new Causes();
+  for (const mark of ['deletionTimestamp', 'deletionGracePeriodSeconds'] as const)
+    if (metadata[mark] !== undefined && metadata[mark] !== null) causes.immutable(`metadata.${mark}`, metadata[mark]);
+  if (causes.list.length > 0) throw invalid(kind, name, causes.list);
 }
 
 /** The sent object with the stored values of all fields that the caller may not change. */

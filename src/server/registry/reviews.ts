@@ -57,6 +57,7 @@ export async function answerReview(question: Question): Promise<NamedObject> {
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);
   const status = await (answer as Promise<unknown>);
   const { managedFields: _none, ...metadata } = object.metadata ?? {};
+  if (kind.namespaced && question.namespace !== undefined) metadata.namespace = question.namespace;
   return { ...object, apiVersion: kind.apiVersion, kind: kind.kind, metadata, status } as NamedObject;
 }
 

@@ -6,17 +6,23 @@ import { decodeObject } from '#src/api/decode.ts';
 import { hasNoOwnLabels } from '#src/api/defaults/workloads.ts';
 import { fieldsOf, findType } from '#src/api/facts/facts.ts';
 import type { Kind } from '#src/api/kinds.ts';
-import { mergeMatchLabelKeys } from '#src/api/pod-defaults.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
-import type { Pod } from '#src/api/objects/pod.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '#src/api/objects/access.ts';
-import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import type { AllocatedDeviceStatus, AllocationResult, ResourceClaim } from '#src/api/objects/devices.ts';
+import type {
+  AllocatedDeviceStatus,
+  AllocationResult,
+  ResourceClaim,
+  ResourceSlice,
+} from '#src/api/objects/devices.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
-import type { DaemonSet } from '#src/api/objects/workloads.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { DaemonSet, StatefulSet } from '#src/api/objects/workloads.ts';
+import { mergeMatchLabelKeys } from '#src/api/pod-defaults.ts';
 import { qosClassOf } from '#src/api/pod-requests.ts';
-import type { Identity } from '#src/client/client.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '#src/api/well-known.ts';
+import type { Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 
 export interface StrategyRequest {
@@ -34,6 +40,15 @@ interface Strategy {
 
 const STRATEGIES: Record<string, Strategy> = {
   'v1 Pod': { create: startPod },
+  'v1 Node': { create: dropConfigSource },
+  'v1 Service': { update: dropTrafficPolicy },
+  'v1 ServiceAccount': { create: keepSecretNames, update: keepSecretNames },
+  'apps/v1 StatefulSet': { create: typeClaimTemplates },
+  'discovery.k8s.io/v1 EndpointSlice': { create: dropTopology, update: dropTopology },
+  'resource.k8s.io/v1 ResourceSlice': {
+    create: (slice: ResourceSlice, { nowMs }) => stampTaints(slice, undefined, nowMs),
+    update: (slice: ResourceSlice, current: ResourceSlice, { nowMs }) => stampTaints(slice, current, nowMs),
+  },
   'batch/v1 Job': { create: generateSelector },
   'apps/v1 DaemonSet': { create: startTemplateGeneration, update: countTemplateGeneration },
   'v1 PersistentVolume': { create: startPhase, update: notePhase },
@@ -102,6 +117,7 @@ function resetStatus(kind: Kind, object: { status?: unknown }): void {
 /** Sets the first status: phase, quality of service, and the condition of a Pod with scheduling gates. */
 function startPod(pod: Pod, { nowMs }: StrategyRequest): void {
   mergeMatchLabelKeys(pod);
+  copyAppArmorAnnotations(pod);
   const isGated = (pod.spec?.schedulingGates ?? []).length > 0;
   const gated = {
     type: 'PodScheduled',
@@ -112,6 +128,61 @@ function startPod(pod: Pod, { nowMs }: StrategyRequest): void {
     message: 'Scheduling is blocked due to non-empty scheduling gates',
   };
   pod.status = { phase: 'Pending', ...(isGated ? { conditions: [gated] } : {}), qosClass: qosClassOf(pod) };
+}
+
+const APP_ARMOR_ANNOTATION = 'container.apparmor.security.beta.kubernetes.io/';
+
+function profileOf(annotation: string | undefined): { type: string; localhostProfile?: string } | undefined {
+  if (annotation === 'unconfined') return { type: 'Unconfined' };
+  if (annotation === 'runtime/default') return { type: 'RuntimeDefault' };
+  const name = /^localhost\/(\S+)$/.exec(annotation ?? '')?.[1];
+  return name === undefined ? undefined : { type: 'Localhost', localhostProfile: name };
+}
+
+/** The deprecated annotation of a container becomes its field, unless the Pod's own profile says the same (KEP-24). */
+function copyAppArmorAnnotations({ metadata: { annotations }, spec }: Pod): void {
+  if (annotations === undefined || spec === undefined || spec.os?.name === 'windows') return;
+  for (const container of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
+    const profile = profileOf(annotations[APP_ARMOR_ANNOTATION + container.name]);
+    if (profile !== undefined && !deepEqual(profile, spec.securityContext?.appArmorProfile))
+      container.securityContext = { appArmorProfile: profile, ...container.securityContext };
+  }
+}
+
+/** Kubernetes has had no dynamic configuration of kubelets since 1.24. */
+function dropConfigSource({ spec }: { spec?: { configSource?: unknown } }): void {
+  delete spec?.configSource;
+}
+
+/** The default of the former type is not left behind in a Service that becomes an ExternalName. */
+function dropTrafficPolicy({ spec }: Service, { spec: before }: Service): void {
+  if (spec?.type !== 'ExternalName' || before?.type === 'ExternalName') return;
+  if (spec.internalTrafficPolicy === before?.internalTrafficPolicy) delete spec.internalTrafficPolicy;
+}
+
+/** An account can only name Secrets of its own namespace. */
+function keepSecretNames(account: { secrets?: { name?: string }[] }): void {
+  if (account.secrets !== undefined) account.secrets = account.secrets.map(({ name }) => (name ? { name } : {}));
+}
+
+function typeClaimTemplates({ spec }: StatefulSet): void {
+  for (const claim of spec?.volumeClaimTemplates ?? [])
+    Object.assign(claim, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' });
+}
+
+/** The field cannot be written through discovery.k8s.io/v1. */
+function dropTopology({ endpoints = [] }: { endpoints?: { deprecatedTopology?: unknown }[] }): void {
+  for (const endpoint of endpoints) delete endpoint.deprecatedTopology;
+}
+
+/** The toleration of a taint counts from this time, so a driver that sends the same taint again keeps it. */
+function stampTaints(slice: ResourceSlice, current: ResourceSlice | undefined, nowMs: number): void {
+  for (const { name, taints = [] } of slice.spec?.devices ?? [])
+    for (const taint of taints) {
+      const before = current?.spec?.devices?.find((device) => device.name === name)?.taints;
+      taint.timeAdded ??=
+        before?.find(({ key, effect }) => key === taint.key && effect === taint.effect)?.timeAdded ?? formatTime(nowMs);
+    }
 }
 
 /** The selector uses the uid of the Job, which no other Job has, unless the user chooses a selector. */

@@ -8,13 +8,13 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { invalid, validateCreate, validateFields, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
 import { mutate, validate } from './admission/admission.ts';
-import { isPodKind, type Draft } from './admission/attributes.ts';
+import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
 import { judgeApiService } from './api-services.ts';
 import { encode, isWritten } from './commit.ts';
-import { betweenStages } from './large-writes.ts';
-import { judgeDevices } from './device-rules.ts';
-import { compareFields, likenessOfNew, recordManagers, countGeneration } from './metadata.ts';
 import { judgeDefinition } from './definitions.ts';
+import { judgeDevices } from './device-rules.ts';
+import { betweenStages } from './large-writes.ts';
+import { compareFields, likenessOfNew, recordManagers, countGeneration } from './metadata.ts';
 import type { Plan } from './plan.ts';
 import { checkPolicyTypes } from './policy-types.ts';
 import { allocateAddresses, isServiceKind } from './services.ts';
@@ -79,17 +79,6 @@ function judge(draft: Draft): void {
     causes.push(...validateFields(kind, result, { current: old, subresource: draft.subresource, known: causes }));
   if (causes.length > 0) throw invalid(kind, draft.name, causes);
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
-}
-
-/** Controllers, nodes, the federation and the other parts of Kontiki. */
-const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
-
-/**
- * The tables of field rules judge what enters the cluster. Its own parts make objects from stored ones, which a release with fewer
- * rules may have accepted: the Pods of an old template, the objects of a backup, the mirror of a Pod that runs already.
- */
-function isFromOutside({ identity, isChecked }: Draft): boolean {
-  return isChecked !== true && !OWN_WRITER.test(identity.user);
 }
 
 /** The rules of Pods look at the spec alone: they are not asked again about one that the last new Pod had. */

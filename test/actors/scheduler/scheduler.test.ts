@@ -27,7 +27,14 @@ async function fixture(metrics?: Metrics) {
   scheduler.warm();
   const addNode = async (name: string, cpu = '4') => {
     const status = { allocatable: { cpu, memory: '8Gi', pods: '110' }, capacity: { cpu, memory: '8Gi', pods: '110' } };
-    await api.run(api.admin.create<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name }, status }));
+    await api.run(
+      api.admin.create<Node>(NODES, {
+        apiVersion: 'v1',
+        kind: 'Node',
+        metadata: { name },
+        status: { conditions: [{ type: 'Ready', status: 'True' }] },
+      }),
+    );
     await api.run(api.admin.patch(NODES, name, { type: 'merge', body: { status } }, { subresource: 'status' }));
   };
   const pod = (name: string, cpu = '1'): Pod => ({

@@ -636,13 +636,7 @@ test('logs are copied from the kubelet of the pod, and refused in Kubernetes wor
     'BadRequest',
     'container c is not valid for pod two',
   );
-  isStatus(
-    t,
-    await f.ask({ url: `${PODS}/unscheduled/log` }),
-    400,
-    'BadRequest',
-    'pod unscheduled does not have a host assigned',
-  );
+  t.like(await f.ask({ url: `${PODS}/unscheduled/log` }), { status: 204, text: '' });
   isStatus(t, await f.ask({ url: `${PODS}/gone/log` }), 404, 'NotFound');
   const status = {
     containerStatuses: [

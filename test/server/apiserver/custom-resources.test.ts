@@ -500,7 +500,7 @@ test('a definition that is deleted waits for its objects and takes no new ones',
   t.is(gone.status, 200);
   t.like(gone.json, { metadata: { finalizers: ['customresourcecleanup.apiextensions.k8s.io'] } });
   const refused = await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 1 }) });
-  t.is(refused.status, 405);
+  t.is(refused.status, 403);
   t.regex(refused.text, /create not allowed while custom resource definition is terminating/);
 });
 

@@ -77,7 +77,7 @@ test('a cluster that gets a second family leaves its Services as they are', asyn
 
 for (const [spec, why] of [
   [{ ipFamilies: BOTH }, /ipFamilyPolicy: .*"SingleStack": must be 'RequireDualStack' or 'PreferDualStack'/],
-  [{ ipFamilyPolicy: 'PreferDualStack', ipFamilies: ['IPv6', 'IPv6'] }, /ipFamilies\[1\]: .*no more than one IP/],
+  [{ ipFamilyPolicy: 'PreferDualStack', ipFamilies: ['IPv6', 'IPv6'] }, /ipFamilies\[1\]: Duplicate value/],
   [{ ipFamilies: ['IPv4'], clusterIP: 'fd00:65::9' }, /clusterIPs\[0\]: .*expected an IPv4 value/],
   [{ ipFamilies: ['IPv5'] }, /ipFamilies\[0\]: Unsupported value: "IPv5"/],
   [{ clusterIP: 'fd00:66::9' }, /not in the valid range.*fd00:65::\/112/],

@@ -1,7 +1,9 @@
 /** Rules that an earlier release did not have lock nobody out. */
 import test from 'ava';
+import { KINDS } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';
+import { apiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { core, DEPLOYMENTS, object, pod, PODS } from './admission/support.ts';
 
@@ -62,3 +64,53 @@ test('a stored Pod with a nonsensical address keeps no other Pod out of its Serv
     [(await run(admin.get<Pod>(PODS, 'good', place))).status?.podIP],
   );
 });
+
+const schema = {
+  type: 'object',
+  properties: { spec: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } },
+};
+const set = { type: 'array', 'x-kubernetes-list-type': 'set', items: { type: 'object' } };
+const definition = (group: string, openAPIV3Schema: object) => ({
+  metadata: { name: `boats.${group}` },
+  spec: {
+    ...{ group, scope: 'Cluster', names: { plural: 'boats', kind: 'Boat' } },
+    versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }],
+  },
+});
+const never = { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }] };
+const rules = [
+  { apiGroups: ['none.example.com'], apiVersions: ['v1'], operations: ['CREATE'], resources: ['nothings'] },
+];
+
+for (const [kindName, refusal, fields] of [
+  ['CustomResourceDefinition', /api-approved/, definition('boats.k8s.io', schema)],
+  ['CustomResourceDefinition', /must be atomic/, definition('example.com', { type: 'object', properties: { set } })],
+  [
+    'ValidatingAdmissionPolicy',
+    /undefined field 'none'/,
+    { spec: { matchConstraints: { resourceRules: rules }, validations: [{ expression: 'variables.none' }] } },
+  ],
+  ['Pod', /overhead/, { spec: { ...never, overhead: { cpu: '1' } } }],
+  [
+    'Job',
+    /not auto-generated/,
+    { spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: never } } },
+  ],
+  [
+    'CronJob',
+    /capital letters/,
+    { spec: { schedule: '@daily', timeZone: 'europe/berlin', jobTemplate: { spec: { template: { spec: never } } } } },
+  ],
+] as const)
+  test(`a ${kindName} that is refused today (${refusal.source}) is restored, changed and deleted`, async (t) => {
+    const { admin, registry, run } = await apiFixture();
+    const kind = KINDS.find((one) => one.kind === kindName)!;
+    const where = kind.namespaced ? place : {};
+    const old = { apiVersion: kind.apiVersion, kind: kindName, metadata: { name: 'old', ...where }, ...fields };
+    await t.throwsAsync(run(admin.create(kind, old)), { message: refusal });
+    await run(registry.clientFor(RESTORER).create(kind, old));
+    await run(
+      admin.patch(kind, old.metadata.name, { type: 'merge', body: { metadata: { labels: { a: 'b' } } } }, where),
+    );
+    await run(admin.delete(kind, old.metadata.name, where));
+  });

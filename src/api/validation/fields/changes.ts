@@ -1,6 +1,7 @@
 /** Fields that cannot change, beside those that the rules of their kinds name. */
 import { deepEqual } from '../../object.ts';
 import type { Causes } from '../causes.ts';
+import type { CSINode } from '../../objects/storage.ts';
 
 /** Paths from the root, by apiVersion and kind. With `?`, only a change from one value to another is refused. */
 const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
@@ -14,10 +15,20 @@ const valueAt = (object: unknown, path: string): unknown =>
   path.split('.').reduce((value, name) => (value as Record<string, unknown> | undefined)?.[name], object);
 
 export function checkChanges(causes: Causes, kind: string, updated: object, current: object): void {
+  if (kind === 'storage.k8s.io/v1 CSINode') checkDrivers(causes, updated as CSINode, current as CSINode);
   for (const marked of IMMUTABLE[kind] ?? []) {
     const path = marked.replace('?', '');
     const [value, before] = [valueAt(updated, path), valueAt(current, path)];
     const isOpen = marked !== path && (before === undefined || value === undefined);
     if (!isOpen && !deepEqual(value ?? '', before ?? '')) causes.immutable(path, value);
+  }
+}
+
+/** Volumes are attached under these: a driver that has others must first be removed from the list. */
+function checkDrivers(causes: Causes, updated: CSINode, current: CSINode): void {
+  for (const driver of updated.spec?.drivers ?? []) {
+    const before = current.spec?.drivers?.find(({ name }) => name === driver.name) ?? driver;
+    if (driver.nodeID !== before.nodeID || !deepEqual(driver.topologyKeys ?? [], before.topologyKeys ?? []))
+      causes.immutable('spec.drivers', driver);
   }
 }

@@ -3,6 +3,7 @@ import type { FieldFacts } from '../../facts/facts.ts';
 import { isDns1123Label, isDns1123Subdomain, isIp, isLabelValue, isQualifiedName } from '../../names.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
+import { CONTAINER_RESOURCE } from '../vocabulary.ts';
 
 /** Judges a value that is there. */
 export type Check = (causes: Causes, field: string, value: never, facts: FieldFacts) => void;
@@ -13,9 +14,12 @@ export type StructCheck = (causes: Causes, field: string, value: never) => void;
 /** The field must not be absent or empty. */
 export const REQUIRED = 'required';
 
+/** An absent or empty text is judged by the checks, instead of being skipped. */
+export const EVEN_EMPTY = 'even empty';
+
 export interface TypeRules {
   /** A key may name several fields, with spaces between them. */
-  readonly fields?: Readonly<Record<string, readonly (Check | typeof REQUIRED)[]>>;
+  readonly fields?: Readonly<Record<string, readonly (Check | typeof REQUIRED | typeof EVEN_EMPTY)[]>>;
   readonly whole?: readonly StructCheck[];
 }
 
@@ -105,8 +109,6 @@ export const exactlyOne =
     const given = members.filter((member) => value[member] !== undefined);
     if (given.length !== 1) causes.invalidTogether(field, `must specify exactly one of \`${members.join('`, `')}\``);
   };
-
-const CONTAINER_RESOURCE = /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$/;
 
 export const containerResource = text((name) => {
   if (name.includes('/')) return isQualifiedName(name);

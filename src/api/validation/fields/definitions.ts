@@ -1,14 +1,18 @@
 /** Rules of the fields of CustomResourceDefinitions. Those that make a schema structural are in src/api/custom/check-schema.ts. */
 import { isApiError } from '../../api-error.ts';
+import { compile } from '../../cel/cel.ts';
+import type { Definition, DefinitionVersion } from '../../custom/definition.ts';
+import { fillDefaults, isRecord, memberOf, type JsonSchema } from '../../custom/prune.ts';
+import { checkRules, compileRules } from '../../custom/rules.ts';
 import { decodeObject } from '../../decode.ts';
-import type { Causes } from '../causes.ts';
+import { Causes } from '../causes.ts';
 import { must, oneOf, type RuleTable } from './checks.ts';
-import type { DefinitionVersion } from '../../custom/definition.ts';
 
 const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps';
 const REASONS = ['FieldValueDuplicate', 'FieldValueForbidden', 'FieldValueInvalid', 'FieldValueRequired'];
 
 export const DEFINITION_RULES: RuleTable = {
+  'apiextensions.v1.CustomResourceDefinition': { whole: [approval] },
   'apiextensions.v1.CustomResourceDefinitionVersion': { whole: [schemaRoot] },
   'apiextensions.v1.JSONSchemaProps': { fields: { additionalProperties: [schemaOrBoolean] } },
   'apiextensions.v1.ValidationRule': {
@@ -32,6 +36,76 @@ function schemaRoot(causes: Causes, field: string, { schema, subresources }: Def
   for (const word of subresources?.status === undefined ? [] : NOT_BESIDE_STATUS)
     if (root[word] !== undefined)
       causes.forbidden(`${path}.${word}`, 'cannot be set at the root if the status subresource is enabled');
+  checkParts(causes, { path, isCorrelated: true }, root);
+}
+
+const APPROVAL = 'api-approved.kubernetes.io';
+
+/** The groups of the Kubernetes project are reserved for APIs that it has reviewed (KEP-2337). */
+function approval(causes: Causes, _root: string, { metadata, spec }: Partial<Definition>): void {
+  if (!/(?:^|\.)(?:k8s|kubernetes)\.io$/.test(spec?.group ?? '')) return;
+  const [field, value = ''] = [`metadata.annotations[${APPROVAL}]`, metadata?.annotations?.[APPROVAL]];
+  const why =
+    'a group of the Kubernetes project needs the URL of its approval, or a reason that starts with "unapproved"';
+  if (value === '') causes.required(field, why);
+  else if (!/^(?:unapproved|[a-z][a-z0-9+.-]*:\/\/[^/\s])/.test(value)) causes.invalid(field, value, why);
+}
+
+/** `isCorrelated`: a value at this place can be paired with its old state, which those in a list without keys cannot. */
+function checkParts(
+  causes: Causes,
+  { path, isCorrelated }: { path: string; isCorrelated: boolean },
+  schema: JsonSchema,
+): void {
+  const rules = schema['x-kubernetes-validations'] ?? [];
+  for (const [index, { rule, fieldPath }] of rules.entries()) {
+    const at = `${path}.x-kubernetes-validations[${index}]`;
+    if (!isCorrelated && usesOldSelf(rule))
+      causes.invalid(
+        `${at}.rule`,
+        rule,
+        'oldSelf cannot be used in the items of a list whose x-kubernetes-list-type is not map',
+      );
+    if (fieldPath && !hasField(schema, fieldPath)) causes.invalid(`${at}.fieldPath`, fieldPath, 'must be a valid path');
+  }
+  if (schema.default !== undefined && rules.length > 0) checkDefault(causes, `${path}.default`, schema);
+  const { properties = {}, additionalProperties: rest, items, 'x-kubernetes-list-type': listType } = schema;
+  for (const [name, part] of Object.entries(properties))
+    checkParts(causes, { path: `${path}.properties[${name}]`, isCorrelated }, part);
+  if (isRecord(rest)) checkParts(causes, { path: `${path}.additionalProperties`, isCorrelated }, rest);
+  if (items === undefined) return;
+  const mapType = items['x-kubernetes-map-type'];
+  if (listType === 'set' && items.type === 'object' && mapType !== 'atomic')
+    causes.invalid(
+      `${path}.items.x-kubernetes-map-type`,
+      mapType,
+      'must be atomic as item of a list with x-kubernetes-list-type=set',
+    );
+  checkParts(causes, { path: `${path}.items`, isCorrelated: isCorrelated && listType === 'map' }, items);
+}
+
+function usesOldSelf(rule = ''): boolean {
+  const compiled = rule.includes('oldSelf') ? compile(rule, { variables: { self: 'dyn', oldSelf: 'dyn' } }) : undefined;
+  return compiled?.ok === true && compiled.program.uses.has('oldSelf');
+}
+
+/** A path is made of `.name` and `['name']`. */
+function hasField(schema: JsonSchema, fieldPath: string): boolean {
+  const steps = [...fieldPath.matchAll(/\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/g)];
+  let part: JsonSchema | undefined = schema;
+  for (const [, plain, quoted = ''] of steps) part = part && memberOf(part, plain ?? quoted.replaceAll(/\\(.)/g, '$1'));
+  return part !== undefined && steps.map(([step]) => step).join('') === fieldPath;
+}
+
+function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
+  // Below a root of its own, since the rules of a root also see apiVersion, kind and metadata.
+  const root: JsonSchema = { type: 'object', properties: { value: schema } };
+  const [object, found] = [{}, new Causes()];
+  fillDefaults(object, root);
+  const { node } = compileRules(root);
+  if (node !== undefined) checkRules(found, node, object, undefined);
+  for (const { message } of found.list)
+    causes.invalid(field, schema.default, message.replace(/^Invalid value: .*?: /, ''));
 }
 
 /** The type facts have raw JSON here. One definition that a Go client cannot decode would fail its list of all definitions. */

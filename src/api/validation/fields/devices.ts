@@ -3,8 +3,10 @@ import { isQualifiedName } from '../../names.ts';
 import type { ObjectMeta } from '../../object.ts';
 import type { Causes } from '../causes.ts';
 import { validateAnnotations, validateLabels } from '../metadata.ts';
+import { isExtendedResource } from '../vocabulary.ts';
 import {
   each,
+  EVEN_EMPTY,
   jsonObject,
   known,
   label,
@@ -20,9 +22,7 @@ import {
 type Fields = Record<string, unknown>;
 
 const extendedResource = text((name) =>
-  name.includes('/') && !name.includes('kubernetes.io/')
-    ? isQualifiedName(name)
-    : ['must be a valid extended resource name'],
+  isExtendedResource(name) ? isQualifiedName(name) : ['must be a valid extended resource name'],
 );
 const trueOrUnset = must((value: boolean) => value, 'must be either unset or set to true');
 
@@ -32,7 +32,9 @@ export const DEVICE_RULES: RuleTable = {
   'resource.v1.DeviceClaimConfiguration': { fields: { requests: [unique()] } },
   'resource.v1.DeviceConstraint': { fields: { requests: [unique()] } },
   'resource.v1.DeviceToleration': { fields: { key: [qualified], effect: [known] } },
-  'resource.v1.DeviceTaint': { fields: { key: [REQUIRED, qualified], value: [labelValue], effect: [REQUIRED, known] } },
+  'resource.v1.DeviceTaint': {
+    fields: { key: [EVEN_EMPTY, qualified], value: [labelValue], effect: [REQUIRED, known] },
+  },
   'resource.v1.ResourceClaimTemplateSpec': { fields: { metadata: [templateMetadata] } },
   'core.v1.PersistentVolumeClaimTemplate': { fields: { metadata: [templateMetadata] } },
   'resource.v1.ResourceSliceSpec': {

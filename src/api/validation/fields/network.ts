@@ -1,7 +1,10 @@
 /** Rules of the fields of Services, endpoints, Ingresses and the ranges of nodes. */
 import { isCidr } from '../../cidr.ts';
+import type { ServiceSpec } from '../../objects/service.ts';
+import type { Causes } from '../causes.ts';
 import {
   each,
+  EVEN_EMPTY,
   ip,
   known,
   label,
@@ -9,7 +12,6 @@ import {
   must,
   oneOf,
   qualified,
-  REQUIRED,
   subdomain,
   unique,
   type Check,
@@ -29,17 +31,25 @@ const clusterIp: Check = (causes, field, value: string, facts) => {
 };
 
 export const NETWORK_RULES: RuleTable = {
-  'core.v1.ServiceSpec': { fields: { loadBalancerClass: [qualified], clusterIPs: [each(clusterIp)] } },
+  'core.v1.ServiceSpec': {
+    fields: { loadBalancerClass: [qualified], clusterIPs: [each(clusterIp)], ipFamilies: [unique()] },
+    whole: [noAddresses],
+  },
   'core.v1.ServicePort': { fields: { appProtocol: [qualified] } },
   'core.v1.EndpointPort': { fields: { name: [label], protocol: [known], appProtocol: [qualified] } },
   'core.v1.NodeSpec': { fields: { podCIDR: [cidr], podCIDRs: [each(cidr), onePerFamily] } },
   'discovery.v1.EndpointPort': { fields: { appProtocol: [qualified] } },
   'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [unique('name')] } },
   'discovery.v1.ForZone': { fields: { name: [labelValue] } },
-  'discovery.v1.ForNode': { fields: { name: [REQUIRED, subdomain] } },
+  'discovery.v1.ForNode': { fields: { name: [EVEN_EMPTY, subdomain] } },
   'networking.v1.IngressTLS': { fields: { secretName: [subdomain] } },
   'networking.v1.IngressClassParametersReference': {
     fields: { apiGroup: [subdomain], scope: [oneOf('Cluster', 'Namespace')] },
   },
   'networking.v1.ParentReference': { fields: { group: [subdomain] } },
 };
+
+function noAddresses(causes: Causes, field: string, spec: ServiceSpec): void {
+  for (const name of spec.type === 'ExternalName' ? (['clusterIPs', 'ipFamilies', 'ipFamilyPolicy'] as const) : [])
+    if (spec[name] !== undefined) causes.forbidden(`${field}.${name}`, 'may not be set for ExternalName services');
+}

@@ -5,12 +5,14 @@ import type { NodeSelectorTerm, TopologySpreadConstraint } from '../../objects/p
 import type { PodSpec } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
 import { validateNodeSelector, validateToleration } from '../pod.ts';
+import { isLocalPath } from '../vocabulary.ts';
 import {
   atLeast,
   atMostBytes,
   between,
   containerResource,
   each,
+  EVEN_EMPTY,
   exactlyOne,
   keys,
   known,
@@ -33,10 +35,7 @@ const KEY_SELECTOR: TypeRules = { fields: { name: [subdomain], key: [text(isConf
 const ENV_SOURCE: TypeRules = {
   fields: { name: [REQUIRED, text((name) => isDns1123Subdomain(name.replace(/-$/, 'a')))] },
 };
-const localPath = must(
-  (path: string) => !path.startsWith('/') && !path.split('/').includes('..'),
-  "must be a relative path without '..'",
-);
+const localPath = must(isLocalPath, "must be a relative path without '..'");
 
 export const POD_RULES: RuleTable = {
   'core.v1.PodSpec': {
@@ -69,9 +68,9 @@ export const POD_RULES: RuleTable = {
     },
   },
   'core.v1.ContainerRestartRule': {
-    fields: { action: [REQUIRED, oneOf('Restart', 'RestartAllContainers')], exitCodes: [REQUIRED] },
+    fields: { action: [EVEN_EMPTY, oneOf('Restart', 'RestartAllContainers')], exitCodes: [REQUIRED] },
   },
-  'core.v1.ContainerRestartRuleOnExitCodes': { fields: { operator: [REQUIRED, oneOf('In', 'NotIn')] } },
+  'core.v1.ContainerRestartRuleOnExitCodes': { fields: { operator: [EVEN_EMPTY, oneOf('In', 'NotIn')] } },
   'core.v1.ResourceRequirements': { fields: { claims: [unique('name', 'request')] } },
   'core.v1.ResourceClaim': { fields: { name: [REQUIRED], request: [label] } },
   'core.v1.EnvFromSource': { whole: [exactlyOne('configMapRef', 'secretRef')] },
@@ -87,7 +86,7 @@ export const POD_RULES: RuleTable = {
   'core.v1.HTTPHeader': {
     fields: {
       name: [
-        REQUIRED,
+        EVEN_EMPTY,
         must(
           (name: string) => /^[-A-Za-z0-9]+$/.test(name),
           "a valid HTTP header must consist of alphanumeric characters or '-'",
@@ -157,12 +156,10 @@ function references(causes: Causes, field: string, spec: PodSpec): void {
         causes.notFound(`${path}.resources.claims[${index}]`, name);
     for (const [index, { valueFrom }] of env.entries()) {
       const name = valueFrom?.fileKeyRef?.volumeName;
-      if (name && volumeNamed(name)?.emptyDir === undefined)
-        causes.invalid(
-          `${path}.env[${index}].valueFrom.fileKeyRef.volumeName`,
-          name,
-          'must name a volume of type emptyDir',
-        );
+      if (!name) continue;
+      const [at, volume] = [`${path}.env[${index}].valueFrom.fileKeyRef.volumeName`, volumeNamed(name)];
+      if (volume === undefined) causes.notFound(at, name);
+      else if (volume.emptyDir === undefined) causes.invalid(at, name, 'must name a volume of type emptyDir');
     }
     for (const [index, { name }] of volumeDevices.entries()) {
       const volume = volumeNamed(name);

@@ -1,14 +1,15 @@
 /** Rules of the fields of limits, flow control, admission policies, access reviews, namespaces and Events. */
 import { isDns1035Label, isDns1123Label, isQualifiedName } from '../../names.ts';
-import type { Causes } from '../causes.ts';
-import { validateLabelSelector } from '../metadata.ts';
 import type { LabelSelector } from '../../objects/reference.ts';
+import type { Causes } from '../causes.ts';
+import { validateRequirements } from '../metadata.ts';
+import { CONTAINER_RESOURCE, isSelectorOperator } from '../vocabulary.ts';
 import {
   atLeast,
   atMostBytes,
   containerResource,
+  EVEN_EMPTY,
   each,
-  exactlyOne,
   keys,
   must,
   oneOf,
@@ -32,7 +33,7 @@ const finalizer = text((name) =>
     : ['name is neither a standard finalizer name nor is it fully qualified'],
 );
 const limited = text((name) =>
-  name === 'storage' || /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$|\//.test(name)
+  name === 'storage' || name.includes('/') || CONTAINER_RESOURCE.test(name)
     ? isQualifiedName(name)
     : ['must be a standard resource type or fully qualified'],
 );
@@ -44,9 +45,9 @@ const limitType = text((type) =>
 /** An operator that a later release may know is no error in a review. */
 const requirements: Check = (causes, field, all: NonNullable<LabelSelector['matchExpressions']>) => {
   const matchExpressions = all.map((one) =>
-    /^(?:In|NotIn|Exists|DoesNotExist)$/.test(one.operator) ? one : { key: one.key, operator: 'Exists' },
+    isSelectorOperator(one.operator) ? one : { key: one.key, operator: 'Exists' },
   );
-  validateLabelSelector(causes, field, { matchExpressions });
+  validateRequirements(causes, field, matchExpressions);
 };
 
 export const POLICY_RULES: RuleTable = {
@@ -80,16 +81,19 @@ export const POLICY_RULES: RuleTable = {
   },
   'authorization.v1.LabelSelectorAttributes': {
     fields: { requirements: [requirements] },
-    whole: [exactlyOne('rawSelector', 'requirements')],
+    whole: [oneSelector],
   },
-  'authorization.v1.FieldSelectorAttributes': { whole: [exactlyOne('rawSelector', 'requirements')] },
+  'authorization.v1.FieldSelectorAttributes': { whole: [oneSelector] },
   'meta.v1.FieldSelectorRequirement': { fields: { key: [REQUIRED] } },
   'events.v1.Event': {
     fields: {
       eventTime: [REQUIRED],
-      type: [REQUIRED, oneOf('Normal', 'Warning')],
+      type: [EVEN_EMPTY, must((type: string) => type === 'Normal' || type === 'Warning', 'must be Normal or Warning')],
       reportingController: [REQUIRED, qualified],
-      'reportingInstance action reason': [REQUIRED, atMostBytes(128)],
+      'reportingInstance action reason': [
+        REQUIRED,
+        must((value: string) => value.length <= 128, 'can have at most 128 characters'),
+      ],
       note: [atMostBytes(1024)],
       'deprecatedCount deprecatedFirstTimestamp deprecatedLastTimestamp': [unset],
     },
@@ -97,6 +101,17 @@ export const POLICY_RULES: RuleTable = {
   },
   'events.v1.EventSeries': { fields: { count: [atLeast(2)], lastObservedTime: [REQUIRED] } },
 };
+
+function oneSelector(
+  causes: Causes,
+  field: string,
+  { rawSelector, requirements: given }: Record<string, unknown>,
+): void {
+  if (rawSelector === undefined && given === undefined)
+    causes.required(`${field}.requirements`, 'when there is no rawSelector');
+  if (rawSelector !== undefined && given !== undefined)
+    causes.invalid(`${field}.rawSelector`, rawSelector, 'may not be specified together with requirements');
+}
 
 function unset(causes: Causes, field: string, value: unknown): void {
   causes.invalid(field, value, 'needs to be unset');

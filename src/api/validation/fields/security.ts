@@ -2,6 +2,7 @@
 import type { Container, SeccompProfile, SecurityContext } from '../../objects/container.ts';
 import type { PodSpec } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
+import { isLocalPath } from '../vocabulary.ts';
 import { between, each, known, oneOf, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
 import { containersIn } from './pods.ts';
 
@@ -32,8 +33,9 @@ function localProfile(causes: Causes, field: string, { type, localhostProfile: n
   const path = `${field}.localhostProfile`;
   if (type !== 'Localhost') {
     if (name !== undefined) causes.invalid(path, name, 'can only be set when type is Localhost');
-  } else if (!name) causes.required(path, 'must be set when type is Localhost');
-  else if (field.endsWith('seccompProfile') && (name.startsWith('/') || name.split('/').includes('..')))
+  } else if (name === undefined || (name === '' && field.endsWith('appArmorProfile')))
+    causes.required(path, 'must be set when type is Localhost');
+  else if (field.endsWith('seccompProfile') && !isLocalPath(name))
     causes.invalid(path, name, "must be a relative path without '..'");
 }
 

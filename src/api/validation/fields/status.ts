@@ -2,8 +2,8 @@
 import { isDns1123Subdomain, isIp, isQualifiedName } from '../../names.ts';
 import type { Job } from '../../objects/jobs.ts';
 import type { Pod } from '../../objects/pod.ts';
-import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
+import { hasFraction, isExtendedResource } from '../vocabulary.ts';
 import {
   atLeast,
   ip,
@@ -115,12 +115,7 @@ function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
 
 function wholeDevices(causes: Causes, field: string, amounts: Record<string, string>): void {
   for (const [name, amount] of Object.entries(amounts))
-    if (
-      name.includes('/') &&
-      !name.includes('kubernetes.io/') &&
-      isQuantity(amount) &&
-      parseQuantity(amount).nano % 1_000_000_000n !== 0n
-    )
+    if (isExtendedResource(name) && hasFraction(amount))
       causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
 }
 

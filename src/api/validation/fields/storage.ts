@@ -2,16 +2,17 @@
 import { isDns1123Subdomain } from '../../names.ts';
 import type { PersistentVolumeSpec } from '../../objects/storage.ts';
 import type { ProjectedVolumeSource } from '../../objects/volume.ts';
+import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
-import { validateClaimSpec, validateDriverName } from '../storage.ts';
+import { ACCESS_MODES, validateClaimSpec, validateDriverName } from '../storage.ts';
 import {
   atLeast,
   between,
   each,
+  EVEN_EMPTY,
   known,
   label,
   must,
-  nonNegativeQuantity,
   qualified,
   REQUIRED,
   subdomain,
@@ -21,6 +22,7 @@ import {
   type TypeRules,
 } from './checks.ts';
 
+const NODE_ID_MAX = 256;
 const subdomainOrEmpty = text((name) => (name === '' ? [] : isDns1123Subdomain(name)));
 const iqn = must(
   (name: string) => /^(?:iqn|eui|naa)\./.test(name),
@@ -40,7 +42,7 @@ const INLINE_FIELDS = [
 ];
 
 export const STORAGE_RULES: RuleTable = {
-  'core.v1.EmptyDirVolumeSource': { fields: { sizeLimit: [nonNegativeQuantity] } },
+  'core.v1.EmptyDirVolumeSource': { fields: { sizeLimit: [sizeLimit] } },
   'core.v1.HostPathVolumeSource': { fields: { type: [known] } },
   'core.v1.ImageVolumeSource': { fields: { reference: [REQUIRED], pullPolicy: [known] } },
   'core.v1.NFSVolumeSource': {
@@ -70,17 +72,36 @@ export const STORAGE_RULES: RuleTable = {
   },
   'core.v1.TypedLocalObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
   'core.v1.TypedObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
-  'core.v1.PersistentVolumeSpec': { fields: { volumeAttributesClassName: [subdomain] }, whole: [attributesNeedDriver] },
+  'core.v1.PersistentVolumeSpec': {
+    fields: { volumeAttributesClassName: [attributesClass] },
+    whole: [attributesNeedDriver],
+  },
   'core.v1.VolumeNodeAffinity': { fields: { required: [REQUIRED] } },
   'core.v1.TopologySelectorTerm': { fields: { matchLabelExpressions: [REQUIRED, unique('key')] } },
-  'core.v1.TopologySelectorLabelRequirement': { fields: { key: [REQUIRED, qualified], values: [REQUIRED, unique()] } },
+  'core.v1.TopologySelectorLabelRequirement': {
+    fields: { key: [EVEN_EMPTY, qualified], values: [REQUIRED, unique()] },
+  },
   'storage.v1.StorageClass': { fields: { allowedTopologies: [unique()] } },
   'storage.v1.CSIDriverSpec': { fields: { nodeAllocatableUpdatePeriodSeconds: [atLeast(10)] } },
-  'storage.v1.CSINodeDriver': { fields: { topologyKeys: [unique(), each(qualified)] } },
+  'storage.v1.CSINodeDriver': {
+    fields: {
+      nodeID: [must((id: string) => id.length <= NODE_ID_MAX, `must be ${NODE_ID_MAX} characters or less`)],
+      topologyKeys: [unique(), each(qualified)],
+    },
+  },
   'storage.v1.VolumeAttachmentSource': {
     fields: { persistentVolumeName: [subdomain], inlineVolumeSpec: [inlineVolume] },
   },
 };
+
+function sizeLimit(causes: Causes, field: string, size: string): void {
+  if (isQuantity(size) && parseQuantity(size).nano < 0n) causes.forbidden(field, 'must not be negative');
+}
+
+function attributesClass(causes: Causes, field: string, name: string): void {
+  if (name === '') causes.required(field, 'an empty text is not allowed: leave the field out');
+  else causes.invalidEach(field, name, isDns1123Subdomain(name));
+}
 
 function secretName(causes: Causes, field: string, { name }: { name?: string }): void {
   if (name) causes.invalidEach(`${field}.name`, name, isDns1123Subdomain(name));
@@ -118,10 +139,12 @@ function inlineVolume(causes: Causes, field: string, spec: PersistentVolumeSpec)
   const where = 'in the context of inline volumes';
   if (spec.csi === undefined) causes.required(`${field}.csi`, `has to be specified ${where}`);
   if ((spec.accessModes ?? []).length === 0) causes.required(`${field}.accessModes`);
-  for (const mode of spec.accessModes ?? [])
-    causes.oneOf(`${field}.accessModes`, mode, ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod']);
+  for (const mode of spec.accessModes ?? []) causes.oneOf(`${field}.accessModes`, mode, ACCESS_MODES);
   for (const name of Object.keys(spec))
     if (!INLINE_FIELDS.includes(name)) causes.forbidden(`${field}.${name}`, `may not be specified ${where}`);
-  causes.oneOf(`${field}.persistentVolumeReclaimPolicy`, spec.persistentVolumeReclaimPolicy, ['Retain']);
-  causes.oneOf(`${field}.volumeMode`, spec.volumeMode, ['Filesystem']);
+  for (const [name, only] of [
+    ['persistentVolumeReclaimPolicy', 'Retain'],
+    ['volumeMode', 'Filesystem'],
+  ] as const)
+    if ((spec[name] ?? only) !== only) causes.forbidden(`${field}.${name}`, `may only be ${only} ${where}`);
 }

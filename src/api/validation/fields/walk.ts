@@ -5,7 +5,7 @@
  */
 import { findType, typeOf, type FieldFacts } from '../../facts/facts.ts';
 import type { Causes } from '../causes.ts';
-import { REQUIRED, type Check, type RuleTable, type StructCheck } from './checks.ts';
+import { EVEN_EMPTY, REQUIRED, type Check, type RuleTable, type StructCheck } from './checks.ts';
 import { DEFINITION_RULES } from './definitions.ts';
 import { DEVICE_RULES } from './devices.ts';
 import { NETWORK_RULES } from './network.ts';
@@ -24,6 +24,7 @@ export const RULE_TABLES: readonly RuleTable[] = [
 interface Member {
   facts: FieldFacts;
   isRequired: boolean;
+  judgesEmpty: boolean;
   checks: Check[];
   below: Plan | undefined;
 }
@@ -47,10 +48,10 @@ export function checkFields(causes: Causes, typeName: string, object: object, on
 }
 
 function walk(causes: Causes, { members, whole }: Plan, path: string, struct: object): void {
-  for (const { facts, isRequired, checks, below } of members) {
-    const value = (struct as Record<string, unknown>)[facts.name];
-    const isEmpty = value === undefined || value === null || value === '';
-    if (isEmpty && !isRequired && (value !== '' || !facts.pointer)) continue;
+  for (const { facts, isRequired, judgesEmpty, checks, below } of members) {
+    const value = (struct as Record<string, unknown>)[facts.name] ?? (judgesEmpty ? '' : undefined);
+    const isEmpty = value === undefined || value === '';
+    if (isEmpty && !isRequired && !judgesEmpty && (value !== '' || !facts.pointer)) continue;
     const field = path === '' ? facts.name : `${path}.${facts.name}`;
     if (isRequired && (isEmpty || (facts.shape !== 'single' && Object.keys(value).length === 0))) {
       causes.required(field);
@@ -77,9 +78,15 @@ function planOf(typeName: string): Plan {
     const rules = rows.flatMap(([names, some]) => (names.split(' ').includes(facts.name) ? some : []));
     const inner = findType(facts.type) === undefined ? undefined : planOf(facts.type);
     const below = inner?.isEmpty === false ? inner : undefined;
-    const checks = rules.filter((rule) => rule !== REQUIRED);
+    const checks = rules.filter((rule) => typeof rule === 'function');
     if (rules.length > 0 || below !== undefined)
-      plan.members.push({ facts, isRequired: rules.includes(REQUIRED), checks, below });
+      plan.members.push({
+        facts,
+        isRequired: rules.includes(REQUIRED),
+        judgesEmpty: rules.includes(EVEN_EMPTY),
+        checks,
+        below,
+      });
   }
   plan.isEmpty = plan.members.length + plan.whole.length === 0;
   return plan;

@@ -1,15 +1,22 @@
 /** Rules of the fields of workloads and their autoscalers, beside those of their Pods. */
+import { isTimeZone } from '../../cron.ts';
 import { isDns1123Label } from '../../names.ts';
 import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.ts';
+import type { Job } from '../../objects/jobs.ts';
 import type { ReplicationController, StatefulSet } from '../../objects/workloads.ts';
+import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../../well-known.ts';
 import type { Causes } from '../causes.ts';
-import { containerResource, jsonObject, label, nonNegativeQuantity, type RuleTable, type TypeRules } from './checks.ts';
+import { containerResource, label, nonNegativeQuantity, type RuleTable, type TypeRules, must } from './checks.ts';
 
 const AUTOSCALER: TypeRules = { fields: { scaleTargetRef: [targetGroup] } };
 
 export const WORKLOAD_RULES: RuleTable = {
   'apps.v1.StatefulSet': { whole: [memberNames] },
-  'apps.v1.ControllerRevision': { fields: { data: [jsonObject] } },
+  'apps.v1.ControllerRevision': { fields: { data: [revisionData] } },
+  'batch.v1.Job': { whole: [generatedSelector] },
+  'batch.v1.CronJobSpec': {
+    fields: { timeZone: [must(hasExactCase, 'unknown time zone: capital letters matter, as in Europe/Berlin')] },
+  },
   'core.v1.ReplicationController': { whole: [noDeadline] },
   'autoscaling.v1.HorizontalPodAutoscalerSpec': AUTOSCALER,
   'autoscaling.v2.HorizontalPodAutoscalerSpec': AUTOSCALER,
@@ -24,6 +31,30 @@ function memberNames(causes: Causes, _root: string, { metadata, spec }: Stateful
     const name = template.metadata?.name ?? '';
     causes.invalidEach(`spec.volumeClaimTemplates[${index}].metadata.name`, name, isDns1123Label(name));
   }
+}
+
+/** Any other label could select the Pods of another Job. */
+function generatedSelector(causes: Causes, _root: string, { spec }: Job): void {
+  const generated = [JOB_UID_LABEL, JOB_NAME_LABEL, 'controller-uid', 'job-name'];
+  if (
+    spec?.manualSelector !== true &&
+    Object.keys(spec?.selector?.matchLabels ?? {}).some((key) => !generated.includes(key))
+  )
+    causes.invalidTogether(
+      'spec.selector',
+      '`selector` not auto-generated: set manualSelector, or leave the selector out',
+    );
+}
+
+/** Intl ignores the case of a zone's name, and the files of the IANA database, which Go reads, do not. */
+function hasExactCase(zone: string): boolean {
+  if (!isTimeZone(zone)) return true; // The rules of the kind report it.
+  const { timeZone: known } = new Intl.DateTimeFormat('en', { timeZone: zone }).resolvedOptions();
+  return known.toLowerCase() === zone.toLowerCase() ? known === zone : !/(?:^|\/)[a-z]/.test(zone);
+}
+
+function revisionData(causes: Causes, field: string, data: unknown): void {
+  if (typeof data !== 'object' || Array.isArray(data)) causes.required(field, 'must be a valid JSON object');
 }
 
 function noDeadline(causes: Causes, _root: string, { spec }: ReplicationController): void {

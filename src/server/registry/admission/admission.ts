@@ -8,12 +8,13 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
 import { judgeKind, type AdmissionEffect, type AdmissionPlugin, type Attributes } from './attributes.ts';
 import { claimResize } from './claim-resize.ts';
+import { compiles } from './compiled-expressions.ts';
+import { cordon } from './cordon.ts';
 import { defaultIngressClass } from './default-ingress-class.ts';
 import { defaultStorageClass } from './default-storage-class.ts';
 import { defaultTolerations } from './default-tolerations.ts';
 import { definitionNames } from './definition-names.ts';
 import { endpointAddresses } from './endpoint-addresses.ts';
-import { compiles } from './expressions.ts';
 import { federation } from './federation.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { mutateByPolicies } from './mutating-policies.ts';
@@ -28,6 +29,8 @@ import { resourceQuota } from './resource-quota.ts';
 import { runtimeClass } from './runtime-class.ts';
 import { serviceAccount } from './service-account.ts';
 import { signingRequests } from './signing-requests.ts';
+import { storageProtection } from './storage-protection.ts';
+import { taintNodes } from './taint-nodes.ts';
 import { validatingPolicies } from './validating-policies.ts';
 import { callMutating, callValidating } from './webhooks.ts';
 
@@ -36,12 +39,14 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   limitRanger,
   serviceAccount,
   nodeRestriction,
+  taintNodes,
   podSecurity,
   podTopology,
   priority,
   defaultTolerations,
   runtimeClass,
   defaultStorageClass,
+  storageProtection,
   defaultIngressClass,
   claimResize,
   podResize,
@@ -51,6 +56,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   compiles,
   definitionNames,
   ownSettings,
+  cordon,
   federation,
   validatingPolicies,
 ];

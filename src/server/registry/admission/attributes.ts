@@ -121,3 +121,14 @@ export function judgeKind(resource: string): Kind {
   assert(kind !== undefined, `${resource} judge no writes`);
   return kind;
 }
+
+/** Controllers, nodes, the federation and the other parts of Kontiki. */
+const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
+
+/**
+ * The tables of field rules, and other newer rules, judge what enters the cluster. Its own parts make objects from stored ones, which a release with fewer
+ * rules may have accepted: the Pods of an old template, the objects of a backup, the mirror of a Pod that runs already.
+ */
+export function isFromOutside({ identity, isChecked }: Pick<Draft, 'identity' | 'isChecked'>): boolean {
+  return isChecked !== true && !OWN_WRITER.test(identity.user);
+}

@@ -7,7 +7,7 @@ import { decodeValue } from '../bytes.ts';
 import { objectKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
-import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+import { isPodKind, type AdmissionPlugin, type Attributes, isFromOutside } from './attributes.ts';
 
 export const runtimeClass: AdmissionPlugin = {
   name: 'RuntimeClass',
@@ -15,6 +15,14 @@ export const runtimeClass: AdmissionPlugin = {
     const { kind, operation, object } = attributes;
     const name = (object as Pod | undefined)?.spec?.runtimeClassName;
     if (operation === 'CREATE' && isPodKind(kind) && name) takeClass(attributes, name);
+  },
+  validate(attributes) {
+    const { kind, operation, object, name } = attributes;
+    if (operation !== 'CREATE' || !isPodKind(kind)) return undefined;
+    const { overhead, runtimeClassName } = (object as Pod).spec ?? {};
+    if (overhead !== undefined && !runtimeClassName && isFromOutside(attributes))
+      throw forbidden(kind, name, 'pod rejected: spec.overhead is set without a RuntimeClass that defines it');
+    return undefined;
   },
 };
 

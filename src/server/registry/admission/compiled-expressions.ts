@@ -1,0 +1,117 @@
+/** The expressions of webhooks and policies are compiled when they are written, so that a mistake shows then and not at first use. */
+import type { StatusCause } from '#src/api/api-error.ts';
+import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
+import { literalProblem } from '#src/api/cel/literals.ts';
+import type {
+  MatchCondition,
+  MutatingAdmissionPolicySpec,
+  ValidatingAdmissionPolicySpec,
+} from '#src/api/objects/admission.ts';
+import { invalid } from '#src/api/validation.ts';
+import type { ResultType } from '../programs.ts';
+import { type AdmissionPlugin, isFromOutside } from './attributes.ts';
+
+type Found = [field: string, expression: string | undefined, result: ResultType];
+
+export const compiles: AdmissionPlugin = {
+  name: 'CompiledExpressions',
+  validate(attributes) {
+    const { kind, object, old, core, name, subresource } = attributes;
+    if (kind.group !== 'admissionregistration.k8s.io' || object === undefined || subresource !== '') return undefined;
+    const problemsOf = (one: object, judge: (found: Found) => string | undefined): StatusCause[] =>
+      expressionsOf(one, kind.resource).flatMap((found) => {
+        const [field, expression = ''] = found;
+        const why = expression.trim() === '' ? undefined : judge(found);
+        const message = `Invalid value: ${JSON.stringify(expression)}: compilation failed: ${why}`;
+        return why === undefined ? [] : [{ reason: 'FieldValueInvalid', field, message }];
+      });
+    const causes = problemsOf(object, ([, expression = '', result]) =>
+      errorsOf(core.programs.compiled(expression, result)),
+    );
+    if (causes.length === 0 && isFromOutside(attributes)) {
+      // Earlier releases stored expressions with these mistakes. They may stay.
+      const before = new Set(
+        (old === undefined ? [] : problemsOf(old, strictJudge(old))).map(({ message }) => message),
+      );
+      causes.push(...problemsOf(object, strictJudge(object)).filter(({ message }) => !before.has(message)));
+    }
+    if (causes.length > 0) throw invalid(kind, name, causes);
+    return undefined;
+  },
+};
+
+function expressionsOf(object: object, resource: string): Found[] {
+  return [
+    ...policyExpressions((object as { spec?: ValidatingAdmissionPolicySpec }).spec ?? {}, resource),
+    ...mutatingExpressions((object as { spec?: MutatingAdmissionPolicySpec }).spec ?? {}, resource),
+    ...webhookExpressions((object as { webhooks?: { matchConditions?: MatchCondition[] }[] }).webhooks ?? []),
+  ];
+}
+
+function policyExpressions(spec: ValidatingAdmissionPolicySpec, resource: string): Found[] {
+  if (resource !== 'validatingadmissionpolicies') return [];
+  return [
+    ...(spec.validations ?? []).flatMap((one, i): Found[] => [
+      [`spec.validations[${i}].expression`, one.expression, 'bool'],
+      [`spec.validations[${i}].messageExpression`, one.messageExpression, 'string'],
+    ]),
+    ...(spec.variables ?? []).map((one, i): Found => [`spec.variables[${i}].expression`, one.expression, 'dyn']),
+    ...(spec.auditAnnotations ?? []).map((one, i): Found => [
+      `spec.auditAnnotations[${i}].valueExpression`,
+      one.valueExpression,
+      'dyn',
+    ]),
+    ...conditions('spec', spec.matchConditions),
+  ];
+}
+
+function mutatingExpressions(spec: MutatingAdmissionPolicySpec, resource: string): Found[] {
+  if (resource !== 'mutatingadmissionpolicies') return [];
+  return [
+    ...(spec.mutations ?? []).flatMap((one, i): Found[] => [
+      [`spec.mutations[${i}].applyConfiguration.expression`, one.applyConfiguration?.expression, 'Object'],
+      [`spec.mutations[${i}].jsonPatch.expression`, one.jsonPatch?.expression, 'patches'],
+    ]),
+    ...(spec.variables ?? []).map((one, i): Found => [`spec.variables[${i}].expression`, one.expression, 'part']),
+    ...conditions('spec', spec.matchConditions),
+  ];
+}
+
+function webhookExpressions(webhooks: readonly { matchConditions?: MatchCondition[] }[]): Found[] {
+  return webhooks.flatMap((one, i) => conditions(`webhooks[${i}]`, one.matchConditions));
+}
+
+function conditions(at: string, list: readonly MatchCondition[] | undefined): Found[] {
+  return (list ?? []).map((one, i): Found => [`${at}.matchConditions[${i}].expression`, one.expression, 'bool']);
+}
+
+function errorsOf(compiled: Compiled): string | undefined {
+  return compiled.ok ? undefined : compiled.errors.map(({ text }) => text).join('; ');
+}
+
+const structOf = (typeName: string, names: readonly string[]): CelType => ({
+  typeName,
+  fields: new Map(names.map((property) => [property, { type: 'dyn', property }])),
+});
+
+const REQUEST = structOf(
+  'kubernetes.AdmissionRequest',
+  'uid kind resource subResource requestKind requestResource requestSubResource name namespace operation userInfo dryRun options'.split(
+    ' ',
+  ),
+);
+
+/** An expression may name only the variables that its policy declares, `params` only with a paramKind, and the fields of a request. */
+function strictJudge(object: object): (found: Found) => string | undefined {
+  const { variables: declared = [], paramKind } = (object as { spec?: ValidatingAdmissionPolicySpec }).spec ?? {};
+  const variables: Record<string, CelType> = {
+    ...{ object: 'dyn', oldObject: 'dyn', namespaceObject: 'dyn', authorizer: 'dyn', request: REQUEST },
+    ...(paramKind === undefined ? {} : { params: 'dyn' }),
+    variables: structOf(
+      'kubernetes.variables',
+      declared.map(({ name }) => name),
+    ),
+  };
+  return ([, expression = '']) =>
+    errorsOf(compile(expression, { variables, isStruct: () => true })) ?? literalProblem(expression);
+}

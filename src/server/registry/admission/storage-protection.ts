@@ -1,0 +1,22 @@
+/**
+ * StorageObjectInUseProtection: a claim or volume has its finalizer from its first moment, so that a delete which comes before the
+ * controller has seen the object cannot take it from a Pod. The controllers remove the finalizers.
+ */
+import type { Kind } from '#src/api/kinds.ts';
+import { CLAIM_PROTECTION, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+
+const FINALIZERS = new Map<Kind, string>([
+  [fixedKind('', 'v1', 'persistentvolumeclaims'), CLAIM_PROTECTION],
+  [fixedKind('', 'v1', 'persistentvolumes'), VOLUME_PROTECTION],
+]);
+
+export const storageProtection: AdmissionPlugin = {
+  name: 'StorageObjectInUseProtection',
+  mutate({ operation, kind, object }) {
+    const finalizer = FINALIZERS.get(kind);
+    if (operation !== 'CREATE' || finalizer === undefined || object === undefined) return;
+    const { finalizers = [] } = object.metadata;
+    if (!finalizers.includes(finalizer)) object.metadata.finalizers = [...finalizers, finalizer];
+  },
+};

@@ -1,0 +1,20 @@
+/** TaintNodesByCondition: a new Node gets no Pods before it is ready. The node controller removes the taint. */
+import { isConditionTrue } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { NOT_READY_TAINT } from '#src/api/well-known.ts';
+import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+
+const NODES = fixedKind('', 'v1', 'nodes');
+
+export const taintNodes: AdmissionPlugin = {
+  name: 'TaintNodesByCondition',
+  mutate({ operation, kind, object }) {
+    if (operation !== 'CREATE' || kind !== NODES) return;
+    const node = object as Node;
+    // Kubernetes taints this one too, and its controller removes the taint a moment later.
+    if (isConditionTrue(node.status?.conditions, 'Ready')) return;
+    const taints = node.spec?.taints ?? [];
+    if (taints.some(({ key, effect }) => key === NOT_READY_TAINT && effect === 'NoSchedule')) return;
+    node.spec = { ...node.spec, taints: [...taints, { key: NOT_READY_TAINT, effect: 'NoSchedule' }] };
+  },
+};
