@@ -16,6 +16,8 @@ import { findPrograms, startControlPlane, type RunningCluster } from './control-
 
 /** In the order in which they run. The stories come last, since they cordon the nodes. */
 const PARTS: Record<string, string> = {
+  requests: 'requests/compare.ts',
+  rights: 'rights/rights.ts',
   stories: 'stories/play.ts',
 };
 const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;

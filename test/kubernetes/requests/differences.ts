@@ -1,0 +1,148 @@
+/** Finds the differences between two normalised answers, and classifies them. */
+import type { Answer, Json } from './case.ts';
+
+/** From the worst to the mildest. An answer counts once, in the worst class of its differences. */
+export const CLASSES = {
+  refuses: 'Kontiki refuses what Kubernetes accepts',
+  accepts: 'Kontiki accepts what Kubernetes refuses',
+  value: 'another value is stored or answered, or another code that programs act on',
+  cause: 'both refuse, with another status, field or reason',
+  wording: 'only sentences, warnings or headers differ',
+};
+export type Class = keyof typeof CLASSES;
+
+export interface Difference {
+  path: string;
+  real: unknown;
+  ours: unknown;
+  class: Class;
+}
+
+type Add = (path: string, real: unknown, ours: unknown) => void;
+
+/** No answer at all is a refusal too, and so is an exit code of kubectl. */
+const refused = ({ status, body }: Answer): boolean => (body?.output ? status !== 0 : status >= 400 || status === 0);
+
+export function differences(real: Answer, ours: Answer, ignore: readonly string[] = []): Difference[] {
+  const found: Difference[] = [];
+  const add: Add = (path, was, is) => {
+    if (!ignore.some((part) => path.includes(part)))
+      found.push({ path, real: was, ours: is, class: classOf(path, real, ours) });
+  };
+  // One is an error and the other is not: the rest of the bodies says nothing more.
+  if (refused(real) !== refused(ours)) {
+    const causes: Json[] = (refused(real) ? real : ours).body?.details?.causes ?? [undefined];
+    for (const cause of causes) add('status', outcomeOf(real, cause), outcomeOf(ours, cause));
+    return found;
+  }
+  for (const part of ['status', 'headers', 'body'] as const) walk(part, real[part], ours[part], add);
+  if (refused(real) && real.status === ours.status) compareCauses(real, ours, add);
+  // The message of a refusal repeats its causes.
+  return found.some(({ path }) => path.endsWith('.causes'))
+    ? found.filter(({ path }) => path !== 'body.message')
+    : found;
+}
+
+function outcomeOf(answer: Answer, cause: Json): string | number {
+  if (!refused(answer)) return answer.status;
+  return `${answer.status} ${cause === undefined ? (answer.body?.message ?? answer.body?.errors ?? answer.body) : sentence(cause)}`;
+}
+
+function classOf(path: string, real: Answer, ours: Answer): Class {
+  if (refused(real) !== refused(ours)) return refused(real) ? 'accepts' : 'refuses';
+  if (!refused(real))
+    return /^headers\.(?!content-type)|\.errors|\.(message|description)$/.test(path) ? 'wording' : 'value';
+  if (path.startsWith('causes') || (path === 'body.reason' && real.status === ours.status)) return 'cause';
+  if (path !== 'status') return 'wording';
+  // Programs act on codes such as 404, 409 and 410. With 400, 422 and a 500 of the real server they only print the text.
+  return [0, 400, 422, 500].includes(real.status) && [400, 422].includes(ours.status) ? 'cause' : 'value';
+}
+
+function walk(path: string, was: Json, is: Json, add: Add): void {
+  if (was === is) return;
+  if (/\.(causes|warning|output|errors)$/.test(path)) return compareSentences(path, was, is, add);
+  const both =
+    [was, is].every((part) => part !== null && typeof part === 'object') && Array.isArray(was) === Array.isArray(is);
+  if (!both) return add(path, was, is);
+  for (const key of new Set([...Object.keys(was), ...Object.keys(is)]))
+    walk(Array.isArray(was) ? `${path}[${key}]` : `${path}.${key}`, was[key], is[key], add);
+}
+
+interface Cause {
+  field: string;
+  reason: string;
+}
+
+/**
+ * The fields and reasons that only one side names. The path says how far apart the sides are:
+ * - `causes (place)`: the same reason, at a field that lies inside the other one, or differs in capitals or positions only.
+ * - `causes (fewer)`, `causes (more)`: the sides agree on a cause, and Kubernetes, or Kontiki, names further ones.
+ * - `causes`: they agree on none.
+ */
+function compareCauses(real: Answer, ours: Answer, add: Add): void {
+  const causesOf = ({ body }: Answer): Cause[] =>
+    (body?.details?.causes ?? []).map(({ field = '', reason = '' }) => ({
+      field,
+      reason: reason.replace('FieldValue', ''),
+    }));
+  const [was, is] = [causesOf(real), causesOf(ours)];
+  const without = (some: Cause[], others: Cause[], isAlike: (a: Cause, b: Cause) => boolean): Cause[] =>
+    some.filter((one) => !others.some((other) => isAlike(one, other)));
+  const listed = (some: Cause[]): string | undefined =>
+    [...new Set(some.map(({ field, reason }) => `${field} ${reason}`))].sort().join(', ') || undefined;
+  const [gone, more] = [without(was, is, isSame), without(is, was, isSame)];
+  if (gone.length + more.length === 0) return;
+  const [farGone, farMore] = [without(gone, is, isNear), without(more, was, isNear)];
+  if (farGone.length === was.length) add('causes', listed(was), listed(is));
+  else if (farMore.length > 0) add('causes (more)', listed(farGone), listed(farMore));
+  else if (farGone.length > 0) add('causes (fewer)', listed(farGone), undefined);
+  else add('causes (place)', listed(gone), listed(more));
+}
+
+const isSame = (a: Cause, b: Cause): boolean => a.field === b.field && a.reason === b.reason;
+
+function isNear(a: Cause, b: Cause): boolean {
+  const [left, right] = [stepsOf(a.field), stepsOf(b.field)];
+  return a.reason === b.reason && (left.startsWith(right) || right.startsWith(left));
+}
+
+/** Kubernetes reports what all versions of a definition share at a place of its internal type. */
+const stepsOf = (field: string): string =>
+  `${field}.`
+    .replace(/^spec\.versions\[\d+\]\.schema\b/, 'spec.validation')
+    .replace(/^spec\.versions\[\d+\]\.(?=additionalPrinterColumns|selectableFields|subresources)/, 'spec.')
+    .replace(/\[\d+\]/g, '')
+    .replace(/\[([^\]]*)\]/g, '.$1')
+    .toLowerCase();
+
+const sentence = (item: Json): string =>
+  typeof item === 'string' ? item : `${item.field ?? ''}: ${item.message} (${item.reason ?? ''})`;
+
+function compareSentences(path: string, was: Json, is: Json, add: Add): void {
+  const texts = (list: Json): string[] => [list ?? []].flat().map(sentence);
+  const [left, right] = [texts(was), texts(is)];
+  const [gone, more] = [left.filter((text) => !right.includes(text)), right.filter((text) => !left.includes(text))];
+  for (let index = 0; index < Math.max(gone.length, more.length); index++) add(path, gone[index], more[index]);
+  if (gone.length + more.length > 0) return;
+  if (left.length !== right.length) add(path, `${left.length} items`, `${right.length} items`);
+  else if (left.join('\n') !== right.join('\n')) add(`${path} (order)`, left.join(' | '), right.join(' | '));
+}
+
+/** Characters of a value that are printed. */
+const SHOWN_MAX = 300;
+
+export function short(value: unknown): string {
+  const text = value === undefined ? '(nothing)' : typeof value === 'string' ? value : JSON.stringify(value);
+  return text.length <= SHOWN_MAX ? text : `${text.slice(0, SHOWN_MAX)}…`;
+}
+
+/** Differences with one cause should read the same: no positions, and Pods of templates as Pods. */
+export function describe({ path, real, ours }: Difference): string {
+  const text = `${path}\n    real: ${short(real)}\n    ours: ${short(ours)}`
+    .replace(/\[\d+\]/g, '[]')
+    .replace(/(spec\.jobTemplate\.)?spec\.template\.(?=spec|metadata)/g, '')
+    .replace(/(.)\1{60,}/g, '$1$1$1…');
+  // Where only one side refuses, it does not matter which of the wrong values it was.
+  const isOneSided = [real, ours].some((side) => side === undefined || typeof side === 'number');
+  return isOneSided ? text.replace(/(Invalid|Unsupported) value: ("[^"]*"|\{.*?\}|[^\s:]+)/g, '$1 value: …') : text;
+}
