@@ -48,9 +48,9 @@ const MAY_IMPORT = {
   'telemetry/process': ['base', 'api', 'telemetry', 'kubelet', 'drivers/trust.ts', 'pkg:*', 'node:*'],
   dashboard: ['base', 'api', 'client', 'actors', 'network', 'server', 'telemetry'],
   // Charts are rendered in the browser.
-  'dashboard/helm': ['base', 'telemetry', 'pkg:yaml'],
+  'dashboard/helm': ['base', 'pkg:yaml'],
   // A program for browsers. Of the node it takes only types. The laboratory's figures are computed in the browser, from a file.
-  page: ['dashboard', 'lab', 'pkg:*'],
+  page: ['base', 'dashboard', 'lab', 'pkg:*'],
   // A restore reads the objects of a backup as the registry stores them.
   backups: ['base', 'api', 'client', 'consensus', 'cluster', 'server', 'network', 'volumes'],
   node: [

@@ -19,7 +19,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** .ci/package.mjs puts them there. */
 const PACKED = join(ROOT, 'dashboard');
 const CACHE = '.cache/dashboard';
-const SOURCES = ['src/page', 'src/dashboard', 'src/lab', 'actors'];
+const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
 const BUILDER = join(ROOT, '.ci/page.ts');
 const BUILD_MS_MAX = 60_000;
 /** Between two looks whether a source has changed. */

@@ -30,7 +30,7 @@ import { createOverview } from './overview.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
 import { createMetricsRoutes } from './metrics-routes.ts';
-import { timeTrouble } from '#src/dashboard/why/urls.ts';
+import { timeTrouble } from '#src/node/health/why/urls.ts';
 import { createWhy } from './why.ts';
 import { serversOf } from './companions.ts';
 import type { Allied } from './federation.ts';

@@ -33,7 +33,7 @@ import {
   type SchedulerSettings,
 } from '#actors/scheduler/scheduler.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Placement } from '#src/dashboard/why/why.ts';
+import type { Placement } from '#src/node/health/why/why.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createApiEndpointsKeeper } from './api-endpoints.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';

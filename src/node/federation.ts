@@ -28,7 +28,7 @@ import type { Ground } from './ground.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 import { versionOf } from './version.ts';
 import type { Asked, Why } from './why.ts';
-import type { Explanation } from '#src/dashboard/why/finding.ts';
+import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';

@@ -10,8 +10,8 @@ import { LIVE_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { explain, type ActorSaid, type Placement, type Sources } from '#src/dashboard/why/why.ts';
-import type { Explanation } from '#src/dashboard/why/finding.ts';
+import { explain, type ActorSaid, type Placement, type Sources } from '#src/node/health/why/why.ts';
+import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const TIMEOUT_MS = 1000;
 /** Answered by the kubelet that has the Pod; all others by the leader. */

@@ -6,7 +6,7 @@ import { EVENTS_RESOURCE } from '#src/client/event-recorder.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { tellAge } from '#src/node/federation-age.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { explain } from '#src/dashboard/why/why.ts';
+import { explain } from '#src/node/health/why/why.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/workloads/clusters.ts';
 
 const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };

@@ -8,7 +8,7 @@ import { LEADERLESS_MS } from '#src/consensus/replica/consensus/ticker.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Stage } from '../cluster/stage.ts';
-import type { Explanation } from '#src/dashboard/why/finding.ts';
+import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });

@@ -17,7 +17,7 @@ import { secretsOf } from '#src/network/ingress/annotations.ts';
 import { classNameOf, isOurs } from '#src/network/ingress/classes.ts';
 import { joined } from '#src/network/ingress/route.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
-import { explainUrl, type Described, type UrlVerdict } from '#src/dashboard/why/urls.ts';
+import { explainUrl, type Described, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import {
   gatewayPart,
   leftOut,
@@ -29,7 +29,7 @@ import {
 } from '#src/network/ingress/ways.ts';
 import { GROUP } from '#src/network/ingress/gateway/objects.ts';
 import { isFault } from '#src/base/fault.ts';
-import { problemLines, problemsConcerning, withProblems } from '#src/dashboard/why/node-problems.ts';
+import { problemLines, problemsConcerning, withProblems } from '#src/node/health/why/node-problems.ts';
 
 const TIMEOUT_MS = 10_000;
 

@@ -3,7 +3,7 @@
  * that need it are for Helm itself.
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */
-import { GO, type Call, type Functions } from '#src/telemetry/rules/template/go.ts';
+import { GO, type Call, type Functions } from '#src/base/go-template/go.ts';
 import {
   contentOf,
   isList,
@@ -14,7 +14,7 @@ import {
   TemplateProblem,
   timeOf,
   type Value,
-} from '#src/telemetry/rules/template/values.ts';
+} from '#src/base/go-template/values.ts';
 import { readYaml, yamlText } from './chart.ts';
 import { capital, floatOf, intOf, itemsOf, TEXTS, textOf } from './texts.ts';
 

@@ -2,10 +2,10 @@
  * Makes the objects of a chart, as `helm template` does: templates with values become the manifest of a release.
  * Source: helm.sh/helm/v4, pkg/engine, pkg/action and pkg/release/v1/util.
  */
-import type { Functions } from '#src/telemetry/rules/template/go.ts';
-import { parseTemplate, type Node } from '#src/telemetry/rules/template/parse.ts';
-import { runTemplate, type Manner } from '#src/telemetry/rules/template/run.ts';
-import { printed, Struct, TemplateProblem, type Value } from '#src/telemetry/rules/template/values.ts';
+import type { Functions } from '#src/base/go-template/go.ts';
+import { parseTemplate, type Node } from '#src/base/go-template/parse.ts';
+import { runTemplate, type Manner } from '#src/base/go-template/run.ts';
+import { printed, Struct, TemplateProblem, type Value } from '#src/base/go-template/values.ts';
 import { ChartProblem, isFields, readYaml, textOf, type Chart, type ChartFile, type Fields } from './chart.ts';
 import { FUNCTIONS, randomFunctions, valueOf } from './functions.ts';
 

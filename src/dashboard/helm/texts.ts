@@ -3,8 +3,8 @@
  * Source: Masterminds/sprig 3, strings.go, regex.go and crypto.go.
  */
 import { compileRegexp, type Match } from '#src/base/re2.ts';
-import { listOf, replaced, type Call, type Functions } from '#src/telemetry/rules/template/go.ts';
-import { contentOf, isList, printed, type Value } from '#src/telemetry/rules/template/values.ts';
+import { listOf, replaced, type Call, type Functions } from '#src/base/go-template/go.ts';
+import { contentOf, isList, printed, type Value } from '#src/base/go-template/values.ts';
 
 export const textOf = (value: Value): string => (value === undefined ? '' : printed(value));
 export const itemsOf = (value: Value): readonly Value[] => (value === undefined ? [] : listOf(contentOf(value)));

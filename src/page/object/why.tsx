@@ -19,7 +19,7 @@ export interface Step {
   cause?: string;
 }
 
-/** The answer of GET /cluster/v1/why (src/dashboard/why/why.ts). */
+/** The answer of GET /cluster/v1/why (src/node/health/why/why.ts). */
 export interface Explanation {
   chain: {
     kind: string;

@@ -5,10 +5,10 @@
 import { messageOf } from '#src/base/fault.ts';
 import type { Alert } from '../rules/alerts.ts';
 import { FUNCTIONS } from '../rules/template/functions.ts';
-import type { Functions } from '../rules/template/go.ts';
-import { parseTemplate } from '../rules/template/parse.ts';
-import { runTemplate } from '../rules/template/run.ts';
-import { timeOf, contentOf, isList, isMap, printed, Struct, type Value } from '../rules/template/values.ts';
+import type { Functions } from '#src/base/go-template/go.ts';
+import { parseTemplate } from '#src/base/go-template/parse.ts';
+import { runTemplate } from '#src/base/go-template/run.ts';
+import { timeOf, contentOf, isList, isMap, printed, Struct, type Value } from '#src/base/go-template/values.ts';
 import type { Labels } from '../series/series.ts';
 import { common, type Notice } from './forms.ts';
 

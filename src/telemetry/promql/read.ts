@@ -10,7 +10,7 @@ import { check } from './check.ts';
 import { numberOf } from './literals.ts';
 import { MISSING, SIGNATURES } from './signatures.ts';
 import type { Expression, Matching, Operator, Selector, Shift, Subquery } from './tree.ts';
-import { unquote } from '../rules/template/values.ts';
+import { unquote } from '#src/base/go-template/values.ts';
 import { ExpressionProblem } from './problems.ts';
 
 /** The longest expression, in UTF-16 units. The longest rules in use have a few thousand. */

@@ -6,10 +6,10 @@
 import { messageOf } from '#src/base/fault.ts';
 import type { Labels, Sample } from '../series/series.ts';
 import { linkTo, FUNCTIONS } from './template/functions.ts';
-import type { Found } from './template/go.ts';
-import { parseTemplate } from './template/parse.ts';
-import { runTemplate } from './template/run.ts';
-import { Struct } from './template/values.ts';
+import type { Found } from '#src/base/go-template/go.ts';
+import { parseTemplate } from '#src/base/go-template/parse.ts';
+import { runTemplate } from '#src/base/go-template/run.ts';
+import { Struct } from '#src/base/go-template/values.ts';
 import { durationMsOf } from '#src/telemetry/durations.ts';
 import type { GivenRule, GivenGroup } from '#src/telemetry/settings-object.ts';
 
@@ -138,8 +138,8 @@ function described<E>(
 // Source: Prometheus 3, rules/alerting.go.
 // Read next: template/parse.ts, template/run.ts, template/functions.ts.
 
-export { TemplateProblem } from './template/values.ts';
-export type { Found } from './template/go.ts';
+export { TemplateProblem } from '#src/base/go-template/values.ts';
+export type { Found } from '#src/base/go-template/go.ts';
 
 export interface TemplateData {
   labels: Readonly<Record<string, string>>;

@@ -26,7 +26,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
-import { explain } from '#src/dashboard/why/why.ts';
+import { explain } from '#src/node/health/why/why.ts';
 import { definitions, FILE, fileText } from '#test/scripts/snapshots/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';

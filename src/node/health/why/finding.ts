@@ -1,7 +1,7 @@
 /** The findings about one object on the way to the cause, and the sources that they come from. */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
-import type { CopiesNow } from '../storage/answer.ts';
+import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

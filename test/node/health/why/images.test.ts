@@ -1,7 +1,7 @@
 /** What helps, by the words of Docker and containerd. */
 import test from 'ava';
 import { isRegistryAway } from '#src/kubelet/images.ts';
-import { imageRemedy } from '#src/dashboard/why/pods.ts';
+import { imageRemedy } from '#src/node/health/why/pods.ts';
 
 const image = 'registry.example.com/team/app:1';
 

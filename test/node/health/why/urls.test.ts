@@ -5,7 +5,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
-import { explainUrl, type UrlVerdict } from '#src/dashboard/why/urls.ts';
+import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import {
   gatewayPart,
   leftOut,
