@@ -277,7 +277,7 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
       ...(isWhole ? { room: roomOf(nodes, pods) } : {}),
       counts: {
         pods: pods.length,
-        running: pods.filter(({ status }) => status?.phase === 'Running').length,
+        running: pods.filter(isRunning).length,
         nodes: nodes.length,
         workloads: deployments.length + statefulSets.length + daemonSets.length,
       },
@@ -292,6 +292,10 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
       Object.fromEntries(Object.entries(await opened()).map(([name, view]) => [name, view.list()])) as unknown as Seen,
   };
 }
+
+/** The phase of a Pod stays Running while its containers crash. */
+const isRunning = ({ status }: Pod): boolean =>
+  status?.phase === 'Running' && (status.containerStatuses ?? []).every(({ state }) => state?.running !== undefined);
 
 const ENDED = ['Succeeded', 'Failed'];
 

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { isPair, isScalar, visit } from 'yaml';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { ambiguityOf, decodeText, readingsOf } from '#src/base/text.ts';
 import { parseOneDocument, type YamlDocument } from '#src/base/yaml-document.ts';
 
@@ -14,6 +15,13 @@ export function readYamlFile(path: string): YamlDocument {
   const [first] = parsed.errors;
   if (first !== undefined) throw new Error(`line ${parsed.lines.linePos(first.offset).line}: ${first.message}`);
   return parsed;
+}
+
+/** A file with one Kubernetes object, read as kubectl reads it. @throws As `readYamlFile`. */
+export function readManifestFile(path: string): unknown {
+  // Its messages name the line and the fix.
+  readYamlFile(path);
+  return structuredClone(readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null);
 }
 
 /** A file of settings, with its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */

@@ -41,7 +41,7 @@ import { createImageDirectory } from './image-directory.ts';
 import { lockedKeys } from './locked-keys.ts';
 import { hostRoutes, ipsForEngine, systemFacts } from './machine.ts';
 import { isToJournal, journalLine } from './supervisor.ts';
-import { readYamlFile } from './user-files.ts';
+import { readManifestFile } from './user-files.ts';
 
 /** Quick enough for a whole disk, in threads of its own. */
 const COMPRESSION: NonNullable<HostFacts['compression']> = {
@@ -175,7 +175,7 @@ async function staticPodFiles(data: string): Promise<PodFile[]> {
   return await Promise.all(
     wanted.map(async (name): Promise<PodFile> => {
       try {
-        return { name, object: readYamlFile(join(directory, name)).document.toJS() as unknown };
+        return { name, object: readManifestFile(join(directory, name)) };
       } catch (error) {
         return { name, error: messageOf(error) };
       }

@@ -59,7 +59,7 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
       },
       cache: 'no-store',
       redirect: 'error',
-      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
+      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body, exactNumber) }),
       ...(signal === undefined ? {} : { signal }),
     });
   } catch (error) {
@@ -74,6 +74,12 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
   throw refusal;
 }
 
+/** YAML may hold integers above 2^53, which are read as bigints. */
+export function exactNumber(_name: string, value: unknown): unknown {
+  if (typeof value !== 'bigint') return value;
+  return (JSON as { rawJSON?: (text: string) => unknown }).rawJSON?.(String(value)) ?? Number(value);
+}
+
 /** Returns the body as JSON. The caller must know its type. */
 export async function ask<T>(path: string, asked: Asked = {}): Promise<T> {
   return (await (await request(path, asked)).json()) as T;
@@ -83,7 +89,8 @@ const TRIES = 4;
 const AGAIN_MS = 700;
 /** A cluster that is too busy says so with this status. */
 const TOO_MANY = 429;
-const isFinal = (error: unknown): boolean =>
+/** Whether the cluster has rejected the request. After any other error a write may or may not have happened. */
+export const isFinal = (error: unknown): boolean =>
   error instanceof Refusal && error.status < 500 && error.status !== TOO_MANY;
 
 /**

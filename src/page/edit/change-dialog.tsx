@@ -5,7 +5,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { readKinds } from '../cluster/kinds.ts';
-import type { Refusal } from '../cluster/request.ts';
+import { exactNumber, type Refusal } from '../cluster/request.ts';
 import { lastChange } from '../object/last-change.ts';
 import { Dialog, ObjectLink } from '../parts/dialog.tsx';
 import { Notice } from '../parts/notice.tsx';
@@ -14,13 +14,16 @@ import { Difference } from './difference.tsx';
 import { runSteps, undoOf, type Outcome, type Step } from './steps.ts';
 
 const WORDS: Record<Outcome['state'], [trial: string, done: string, tone: Tone]> = {
-  new: ['would be made', 'made', 'good'],
-  changed: ['would change', 'changed', 'good'],
-  same: ['stays as it is', 'stays as it is', 'calm'],
-  gone: ['would be deleted', 'deleted', 'wait'],
-  waits: ['would be made after its namespace', 'not made', 'wait'],
-  conflict: ['others manage a part', 'not written: others manage a part', 'bad'],
-  refused: ['refused', 'refused', 'bad'],
+  new: ['will be created', 'created', 'good'],
+  changed: ['will be updated', 'updated', 'good'],
+  same: ['unchanged', 'unchanged', 'calm'],
+  gone: ['will be deleted', 'deleted', 'wait'],
+  waits: ['will be created after its namespace', 'not created', 'wait'],
+  conflict: ['field manager conflict', 'not updated: field manager conflict', 'bad'],
+  refused: ['rejected', 'rejected', 'bad'],
+  taken: ['name taken', 'not created: name taken', 'bad'],
+  unknown: ['no answer', 'no answer: it may or may not have been saved', 'bad'],
+  skipped: ['not sent', 'not sent', 'wait'],
 };
 /** Differences that are shown; those of many objects are alike. */
 const SHOWN_MAX = 20;
@@ -40,8 +43,12 @@ export function ChangeDialog(props: {
   isHeld?: boolean;
   /** Nothing more is written after a refusal. */
   isWhole?: boolean;
+  /** Names the object also if there is only one. */
+  listsObjects?: boolean;
   /** Shows what was written, with links to the objects. */
   stays?: boolean;
+  /** The Helm release that is changed. Undo is then offered on its page only, as a rollback by `back`. */
+  release?: { key: string; back: readonly Step[] };
   /** `outcomes`: what was written. */
   close: (outcomes?: readonly Outcome[]) => void;
   refused?: (refusal: Refusal) => void;
@@ -57,15 +64,19 @@ export function ChangeDialog(props: {
     isHeld,
     isWhole = false,
     stays = false,
+    release,
+    listsObjects = false,
     close,
     refused,
   } = props;
   const [outcomes, setOutcomes] = useState<readonly Outcome[]>([]);
+  const [trials, setTrials] = useState(0);
   const [isForced, setForced] = useState(false);
   const [state, setState] = useState<'trial' | 'tried' | 'writing' | 'written'>('trial');
-  const of = JSON.stringify(steps.map(({ kind: _kind, ...step }) => step));
+  const of = JSON.stringify(steps.map(({ kind: _kind, ...step }) => step), exactNumber);
   const run = async (isTrial: boolean, isOpen = (): boolean => true): Promise<void> => {
-    const found = await runSteps(steps, { isTrial, isForced, isWhole }, (some) => isOpen() && setOutcomes(some));
+    const how = { isTrial, isForced, isWhole, ...(state === 'written' && !isTrial && { earlier: outcomes }) };
+    const found = await runSteps(steps, how, (some) => isOpen() && setOutcomes(some));
     if (!isOpen()) return;
     setState(isTrial ? 'tried' : 'written');
     for (const { refusal } of found) if (refusal !== undefined) refused?.(refusal);
@@ -73,9 +84,14 @@ export function ChangeDialog(props: {
     // The text may have defined a new kind.
     if (steps.some(({ kind }) => kind.kind === 'CustomResourceDefinition')) await readKinds().catch(() => undefined);
     const written = found.filter(({ before, after }) => before !== undefined || after !== undefined);
+    const isComplete = found.every(({ problem }) => problem === '');
     if (written.length > 0)
-      lastChange.set({ said: done, atMs: Date.now(), of: written, back: undoOf(written), isQuick: false });
-    if (!stays && found.every(({ problem }) => problem === '')) close(found);
+      lastChange.set({
+        said: isComplete ? done : `${done} (incomplete: ${written.length} of ${steps.length} objects)`,
+        ...{ atMs: Date.now(), of: written, isQuick: false },
+        ...(release === undefined ? { back: undoOf(written) } : { release: release.key, back: isComplete ? release.back : [] }),
+      });
+    if (!stays && isComplete) close(found);
   };
   useEffect(() => {
     let isOpen = true;
@@ -83,27 +99,37 @@ export function ChangeDialog(props: {
     setOutcomes([]);
     void run(true, () => isOpen);
     return () => void (isOpen = false);
-  }, [of, isForced]);
+  }, [of, isForced, trials]);
   const isDone = state === 'written';
   const has = (...states: Outcome['state'][]): boolean => outcomes.some((one) => states.includes(one.state));
-  const isBad = has('refused', 'conflict');
-  const [only] = steps.length === 1 && !stays ? outcomes : [];
+  const isBad = has('refused', 'conflict', 'taken', 'unknown');
+  const isIncomplete = isDone && isBad;
+  const commit = (): void => {
+    setState('writing');
+    void run(false);
+  };
+  const [only] = steps.length === 1 && !stays && !listsObjects ? outcomes : [];
   return (
-    <Dialog title={isDone && stays ? 'Written' : title} close={() => close()} size="large">
+    <Dialog title={isIncomplete ? 'Not completed' : isDone && stays ? done : title} close={() => close()} size="large">
       {children}
+      {isIncomplete && steps.length > 1 && <Notice tone="wait">Not all changes were saved. Try again sends only the remaining ones.</Notice>}
       {only !== undefined && <Only outcome={only} />}
-      {only === undefined && outcomes.length > 0 && <Outcomes outcomes={outcomes} isDone={isDone} />}
-      {outcomes.length < steps.length && <p class="soft">Asking the cluster what would change …</p>}
+      {only === undefined && outcomes.length > 0 && <Outcomes outcomes={outcomes} isDone={isDone || state === 'writing'} />}
+      {outcomes.length < steps.length && <p class="soft">{state === 'writing' ? 'Saving …' : 'Running a dry run …'}</p>}
       {(has('conflict') || isForced) && !isDone && (
         <label>
-          <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} /> take these fields over from
-          the others
+          <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} /> Force conflicts: take ownership of these fields
         </label>
       )}
       <footer class="buttons">
         <button type="button" onClick={() => close()} autoFocus={isDanger}>
           {isDone ? 'Close' : keep}
         </button>
+        {(isIncomplete || (state === 'tried' && has('unknown'))) && (
+          <button type="button" class="main" onClick={isDone ? commit : () => setTrials(trials + 1)}>
+            Try again
+          </button>
+        )}
         {!isDone && (
           <button
             type="button"
@@ -115,10 +141,7 @@ export function ChangeDialog(props: {
               !has('new', 'changed', 'gone', 'waits') ||
               (isBad && (stays || isWhole || steps.length === 1))
             }
-            onClick={() => {
-              setState('writing');
-              void run(false);
-            }}
+            onClick={commit}
           >
             {act}
           </button>
@@ -139,6 +162,7 @@ export function Conflicts({ fields }: { fields: readonly string[] }): JSX.Elemen
 }
 
 function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX.Element | null {
+  if (state === 'unknown') return <Notice>The cluster did not confirm the request: {problem}.</Notice>;
   if (problem !== '') return <Notice>{problem}</Notice>;
   if (state === 'same') return <p class="soft">Nothing would change.</p>;
   return lines.length > 0 ? <Difference label="What would change" lines={lines} /> : null;

@@ -7,8 +7,8 @@ import { changedLines, type Line } from './lines.ts';
 import { isFields } from './merge.ts';
 import { readable, textOf } from './yaml-text.ts';
 
-/** Removes the fields that every write changes. */
-function withoutCounters(object: KubeObject): KubeObject {
+/** Removes the fields that every write changes, and the status, which controllers change at any time. */
+function withoutCounters({ status: _status, ...object }: KubeObject): KubeObject {
   const {
     resourceVersion: _version,
     generation: _generation,

@@ -1,5 +1,5 @@
 /** What people make most, from a few answers: a web site, a database, a nightly job. Pure. */
-import { stringify } from 'yaml';
+import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 
 export interface Field {
   name: string;
@@ -10,6 +10,8 @@ export interface Field {
   begins: string;
   /** The field is asked for only if this holds. */
   when?: (values: Values) => boolean;
+  /** The other answers that change when this one does. */
+  sets?: (text: string) => Values;
   /** Says what is wrong with the text; undefined: nothing. */
   trouble?: (text: string) => string | undefined;
 }
@@ -98,9 +100,9 @@ const SITE: Form = {
     ];
   },
   says: ({ host, tls }) =>
-    `The name ${host} has to lead to a node of this cluster. ${
+    `Point the DNS record of ${host} at a node of this cluster. ${
       tls === 'acme'
-        ? 'An administrator has named the authority for certificates (kubectl edit settings cluster); without it there is none.'
+        ? 'A certificate is only issued if an administrator has configured an ACME server (kubectl edit settings cluster).'
         : ''
     }`,
 };
@@ -159,15 +161,17 @@ const DATABASE: Form = {
       title: 'System',
       begins: 'postgres',
       as: Object.entries(SYSTEMS).map(([id, { title }]) => [id, title] as const),
+      sets: (system) => ({ image: systemOf({ system }).image }),
     },
     name('database'),
+    image(systemOf({}).image),
     { name: 'size', title: 'Gigabytes for its data', as: 'number', begins: '10', trouble: numberTrouble(1, 100_000) },
     { name: 'class', title: 'Storage class', hint: 'the default one', begins: '' },
     { name: 'password', title: 'Password', begins: '', trouble: someTrouble },
   ],
   objects(values, namespace) {
-    const { name: own = '', size, class: storageClassName = '', password } = values;
-    const { image: from, port, folder, env, args, ready } = systemOf(values);
+    const { name: own = '', image: from, size, class: storageClassName = '', password } = values;
+    const { port, folder, env, args, ready } = systemOf(values);
     const labels = { app: own };
     const metadata = { name: own, namespace };
     const container = {
@@ -257,7 +261,7 @@ export function beginning({ fields }: Form): Values {
 export const textFrom = (form: Form, values: Values, namespace: string): string =>
   form
     .objects(values, namespace)
-    .map((object) => stringify(object, { aliasDuplicateObjects: false, lineWidth: 0 }))
+    .map((object) => writeDocument(object))
     .join('---\n');
 
 /** The first problem of each field that is asked for. */

@@ -2,7 +2,6 @@
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState, useId, useMemo } from 'preact/hooks';
 import { kindNamed, kindOf, type Kind } from '../cluster/kinds.ts';
-import { countText } from '../parts/words.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
@@ -12,9 +11,10 @@ import { ChangeDialog } from './change-dialog.tsx';
 import { openEditor, type Editor } from './editor.ts';
 import { FORMS, type Form, beginning, textFrom, troublesOf, type Field, type Values } from './forms.ts';
 import type { Step } from './steps.ts';
-import { stringify, parseAllDocuments } from 'yaml';
+import { parseAllDocuments } from 'yaml';
+import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
-import type { Mistake } from './yaml-text.ts';
+import { EDITED, readEdited, type Mistake } from './yaml-text.ts';
 import { useNamespaces } from '../parts/namespace-select.tsx';
 
 export function NewView(): JSX.Element {
@@ -25,7 +25,7 @@ export function NewView(): JSX.Element {
     <section class="edit">
       <header class="title">
         <h1>New</h1>
-        <p class="soft">Write or paste objects, with --- between them. Those that exist already are changed.</p>
+        <p class="soft">{form ? 'A form only creates new objects. It never changes existing ones.' : 'Type or paste YAML, with --- between objects. Existing objects are updated, as with kubectl apply.'}</p>
       </header>
       <Tabs
         label="How to begin"
@@ -71,7 +71,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
     const { steps: read, mistakes } = parseObjects(editor.current?.text() ?? '', ns || 'default');
     editor.current?.mark(mistakes);
     setProblem(mistakes[0]?.message ?? '');
-    if (mistakes.length === 0) setSteps(read);
+    if (mistakes.length === 0) setSteps(form === undefined ? read : read.map(createOnly));
   }
   latestTry.current = begin;
   const open = async (file: File | undefined): Promise<void> => {
@@ -110,11 +110,12 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
       </div>
       {steps !== undefined && (
         <ChangeDialog
-          title="What would change"
-          act={`Write ${countText(steps.length, 'object')}`}
-          done={`Written: ${countText(steps.length, 'object')}`}
+          title="Preview"
+          act={form === undefined ? 'Apply' : 'Create'}
+          done={form === undefined ? 'Applied' : 'Created'}
           steps={steps}
           stays
+          isWhole
           close={() => setSteps(undefined)}
         />
       )}
@@ -172,7 +173,7 @@ function beginningOf(kind: Kind | undefined, namespace: string): string {
   const apiVersion = kind.group === '' ? kind.version : `${kind.group}/${kind.version}`;
   const metadata = { name: NAME, ...(kind.isNamespaced ? { namespace } : {}) };
   const object = { apiVersion, kind: kind.kind, metadata, ...(FIELDS[kind.kind] ?? { spec: {} }) };
-  return stringify(object, { aliasDuplicateObjects: false });
+  return writeDocument(object);
 }
 
 /** The objects of one text. */
@@ -182,17 +183,16 @@ const OBJECTS_MAX = 200;
 function parseObjects(text: string, namespace: string): { steps: Step[]; mistakes: Mistake[] } {
   const steps: Step[] = [];
   const mistakes: Mistake[] = [];
-  for (const document of parseAllDocuments(text, { prettyErrors: false })) {
+  for (const document of parseAllDocuments(text, EDITED)) {
     if (!('errors' in document)) continue;
     const [from, to] = document.range ?? [0, 1];
     const tell = (message: string): void => void mistakes.push({ from, to: Math.max(from + 1, to), message });
-    for (const { pos, message } of document.errors)
-      mistakes.push({ from: pos[0], to: Math.max(pos[1], pos[0] + 1), message });
-    if (document.errors.length > 0) continue;
-    const value = document.toJS() as (KubeObject & { items?: KubeObject[] }) | null;
+    const read = readEdited(document);
+    mistakes.push(...read.mistakes);
+    const value = read.value as (KubeObject & { items?: KubeObject[] }) | null;
     if (value === null) continue;
     for (const object of value.kind === 'List' && Array.isArray(value.items) ? value.items : [value]) {
-      const { kind: name, apiVersion } = object;
+      const { kind: name, apiVersion } = object ?? {};
       const kind = name === undefined ? undefined : kindNamed(name, apiVersion);
       if (typeof name !== 'string' || typeof apiVersion !== 'string') tell('apiVersion or kind is missing');
       else if (kind === undefined) tell(`the cluster has no kind ${name} in ${apiVersion}`);
@@ -217,6 +217,10 @@ const stepOf = (kind: Kind, object: KubeObject): Step => {
   const { namespace, name } = object.metadata;
   return { kind, namespace, name, does: { by: 'apply', object } };
 };
+
+/** A form has new passwords and defaults each time, so it must not touch an object that exists. */
+const createOnly = (step: Step): Step =>
+  step.does.by === 'apply' ? { ...step, does: { by: 'create', object: step.does.object } } : step;
 
 /** A form whose answers become objects while somebody types. */
 function FormView(props: {
@@ -256,7 +260,7 @@ function FormView(props: {
               field={field}
               value={values[field.name] ?? ''}
               trouble={troubles.get(field.name)}
-              change={(value) => setValues((before) => ({ ...before, [field.name]: value }))}
+              change={(value) => setValues((before) => ({ ...before, ...field.sets?.(value), [field.name]: value }))}
             />
           ))}
       </fieldset>

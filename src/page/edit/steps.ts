@@ -4,7 +4,7 @@
  */
 import { pathOf, type Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
+import { ask, isFinal, persistently, Refusal, request, wordsOf } from '../cluster/request.ts';
 import { differenceOf } from './difference.tsx';
 import { proposalOf } from './proposal.ts';
 import { type Line } from './lines.ts';
@@ -17,6 +17,7 @@ const TYPES = {
 };
 const CONFLICT = 409;
 const NOT_FOUND = 404;
+const INVALID = 422;
 /** Objects that are changed at the same time. */
 const AT_ONCE = 6;
 
@@ -24,6 +25,10 @@ export interface Step {
   kind: Kind;
   namespace?: string | undefined;
   name: string;
+  /** The field manager; by default the dashboard's own. */
+  manager?: string;
+  /** Looks at the live object before the write: a reason refuses the step, and `false` skips it. */
+  check?: (live: KubeObject | undefined) => string | boolean;
   does:
     | { by: 'apply'; object: KubeObject }
     | { by: 'merge' | 'json'; patch: object; subresource?: 'scale' }
@@ -38,13 +43,26 @@ export interface Step {
 /** What a step would do, or has done. */
 export interface Outcome {
   step: Step;
-  /** 'waits': its namespace is made by another step, and only then the cluster can judge the object. */
-  state: 'new' | 'changed' | 'same' | 'gone' | 'waits' | 'refused' | 'conflict';
+  /**
+   * 'waits': another step creates its namespace, so a dry run cannot check it. 'taken': an object of this name exists. 'unknown': the
+   * cluster did not answer, also not when asked again. 'skipped': not sent, because an earlier step failed.
+   */
+  state: 'new' | 'changed' | 'same' | 'gone' | 'waits' | 'refused' | 'conflict' | 'taken' | 'unknown' | 'skipped';
   lines: readonly Line[];
   problem: string;
   before?: KubeObject;
   after?: KubeObject;
   refusal?: Refusal;
+  /** For the state 'unknown': what a further attempt has to know. */
+  attempt?: Attempt;
+}
+
+/** What is known of a write whose answer may get lost. */
+interface Attempt {
+  /** A write was sent, and may have happened. */
+  isSent: boolean;
+  /** The object before the first write. */
+  before?: KubeObject | undefined;
 }
 
 export interface Run {
@@ -53,6 +71,8 @@ export interface Run {
   isForced?: boolean;
   /** Nothing more is written after a refusal. */
   isWhole?: boolean;
+  /** The outcomes of an interrupted run of the same steps. What succeeded then is not written again. */
+  earlier?: readonly Outcome[];
 }
 
 /** Objects that are applied may need those before them; all others are changed side by side. */
@@ -66,10 +86,13 @@ export async function runSteps(
   const work = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [at, step] = next;
-      const outcome = await runStep(step, run, steps);
+      const earlier = run.earlier?.[at];
+      const isDone = earlier !== undefined && earlier.problem === '' && earlier.state !== 'skipped';
+      const isStopped = run.isWhole && !run.isTrial && outcomes.some(({ problem }) => problem !== '');
+      const skipped: Outcome = { step, state: 'skipped', lines: [], problem: '' };
+      const outcome = isDone ? earlier : isStopped ? skipped : await runStep(step, run, steps, earlier?.attempt);
       outcomes[at] = outcome;
       tell(outcomes.filter(Boolean));
-      if (run.isWhole && !run.isTrial && outcome.problem !== '') return;
     }
   };
   const isOrdered = run.isWhole || steps.some(({ does }) => does.by === 'apply' || does.by === 'create');
@@ -77,15 +100,15 @@ export async function runSteps(
   return outcomes;
 }
 
-async function runStep(step: Step, run: Run, all: readonly Step[]): Promise<Outcome> {
+async function runStep(step: Step, run: Run, all: readonly Step[], attempt: Attempt = { isSent: false }): Promise<Outcome> {
   const outcome = (state: Outcome['state'], rest: Partial<Outcome> = {}): Outcome => ({
     ...{ step, state, lines: [], problem: '' },
     ...rest,
   });
   try {
-    const { before, after } = await write(step, run);
+    const { before, after } = await persistently(() => write(step, run, attempt));
     const known = { ...(before && { before }), ...(after && { after }) };
-    if (after === undefined) return outcome('gone', known);
+    if (after === undefined) return outcome(before === undefined ? 'same' : 'gone', known);
     if (before === undefined) return outcome('new', known);
     const lines = differenceOf(before, after);
     return outcome(lines.length === 0 ? 'same' : 'changed', { ...known, lines });
@@ -93,55 +116,85 @@ async function runStep(step: Step, run: Run, all: readonly Step[]): Promise<Outc
     const refusal = error instanceof Refusal ? error : undefined;
     const isMade = all.some(({ kind, name }) => kind.kind === 'Namespace' && name === step.namespace);
     if (run.isTrial && refusal?.status === NOT_FOUND && isMade) return outcome('waits');
+    if (!isFinal(error)) return outcome('unknown', { problem: wordsOf(error), attempt });
+    if (step.does.by === 'create' && refusal?.reason === 'AlreadyExists')
+      return outcome('taken', { problem: `The name is taken: ${step.kind.kind} ${step.name} already exists.` });
     const isShared = step.does.by === 'apply' && refusal?.status === CONFLICT;
     return outcome(isShared ? 'conflict' : 'refused', { problem: wordsOf(error), ...(refusal && { refusal }) });
   }
 }
 
-async function write(
-  { kind, namespace, name, does }: Step,
+/** Can be called again after an error: it then finds out whether the earlier write has happened. */
+async function write(step: Step, run: Run, attempt: Attempt): Promise<{ before?: KubeObject | undefined; after?: KubeObject | undefined }> {
+  const { kind, namespace, name, does } = step;
+  const subresource = 'subresource' in does && does.subresource !== undefined ? `/${does.subresource}` : '';
+  const path = pathOf(kind, namespace, name) + subresource;
+  // Creating needs no right to read.
+  const isRead = does.by !== 'create' || attempt.isSent;
+  const live = isRead ? await ask<KubeObject>(path).catch(noneIfMissing) : undefined;
+  if (attempt.isSent && hasHappened(step, attempt.before, live))
+    return { before: attempt.before, after: does.by === 'delete' ? undefined : live };
+  const verdict = step.check?.(live) ?? true;
+  if (typeof verdict === 'string') throw new Refusal(INVALID, { message: verdict });
+  if (!verdict) return { before: live, after: live };
+  if (!attempt.isSent) attempt.before = does.by === 'replace' ? does.before : live;
+  attempt.isSent = !run.isTrial;
+  return { before: attempt.before, after: await send(step, run, { path, live }) };
+}
+
+function noneIfMissing(error: unknown): undefined {
+  if (error instanceof Refusal && error.status === NOT_FOUND) return undefined;
+  throw error;
+}
+
+/** Patches and applies can simply be sent again; these three would be refused the second time. */
+function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeObject | undefined): boolean {
+  if (does.by === 'delete')
+    return live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined;
+  if (live === undefined) return false;
+  if (does.by === 'replace') return differenceOf(does.object, live).length === 0;
+  if (does.by !== 'create') return false;
+  const { stringData = {}, ...object } = does.object as { stringData?: Record<string, string> };
+  const data = Object.entries(stringData).map(([key, text]) => [key, new TextEncoder().encode(text).toBase64()]);
+  return contains(live, object) && (data.length === 0 || contains(live['data'], Object.fromEntries(data)));
+}
+
+/** Whether a stored value has all that was sent; the cluster adds defaults. */
+function contains(stored: unknown, sent: unknown): boolean {
+  if (sent === null || sent === undefined) return true;
+  if (typeof sent !== 'object') return stored === sent;
+  return Object.entries(sent).every(([key, value]) => contains((stored as Record<string, unknown> | undefined)?.[key], value));
+}
+
+async function send(
+  { kind, namespace, name, manager = MANAGER, does }: Step,
   { isTrial, isForced = false }: Run,
-): Promise<{ before?: KubeObject; after?: KubeObject }> {
-  const path = pathOf(kind, namespace, name);
-  const query = `?fieldManager=${MANAGER}${isTrial ? '&dryRun=All' : ''}`;
-  const read = async (from = path): Promise<KubeObject> => await ask<KubeObject>(from);
-  const readOrNone = async (): Promise<KubeObject | undefined> =>
-    await read().catch((error: unknown) => {
-      if (error instanceof Refusal && error.status === NOT_FOUND) return undefined;
-      throw error;
-    });
+  { path, live }: { path: string; live: KubeObject | undefined },
+): Promise<KubeObject | undefined> {
+  const query = `?fieldManager=${manager}${isTrial ? '&dryRun=All' : ''}`;
+  const create = async (body: KubeObject): Promise<KubeObject> =>
+    await ask(pathOf(kind, namespace) + query, { method: 'POST', body });
   switch (does.by) {
-    case 'apply': {
-      const before = await readOrNone();
-      const forced = `${query}&force=${isForced}`;
-      const after = await ask<KubeObject>(path + forced, { method: 'PATCH', type: TYPES.apply, body: does.object });
-      return before === undefined ? { after } : { before, after };
-    }
+    case 'apply':
+      return await ask(`${path}${query}&force=${isForced}`, { method: 'PATCH', type: TYPES.apply, body: does.object });
     case 'merge':
-    case 'json': {
-      const at = does.subresource === undefined ? path : `${path}/${does.subresource}`;
-      const before = await read(at);
-      return { before, after: await ask(at + query, { method: 'PATCH', type: TYPES[does.by], body: does.patch }) };
-    }
+    case 'json':
+      return await ask(path + query, { method: 'PATCH', type: TYPES[does.by], body: does.patch });
     case 'replace':
-      return { before: does.before, after: await ask(path + query, { method: 'PUT', body: does.object }) };
+      return await ask(path + query, { method: 'PUT', body: does.object });
     case 'back': {
-      const before = await readOrNone();
-      if (before === undefined) {
-        if (!does.isMade) throw new Refusal(NOT_FOUND, { message: `${kind.kind} ${name} is gone` });
-        return { after: await ask(pathOf(kind, namespace) + query, { method: 'POST', body: does.before }) };
-      }
-      const { object } = proposalOf({ base: does.after, mine: does.before, newest: before });
-      return { before, after: await ask(path + query, { method: 'PUT', body: object }) };
+      if (live === undefined && does.isMade) return await create(does.before);
+      if (live === undefined) throw new Refusal(NOT_FOUND, { message: `${kind.kind} ${name} no longer exists` });
+      const { object } = proposalOf({ base: does.after, mine: does.before, newest: live });
+      return await ask(path + query, { method: 'PUT', body: object });
     }
     case 'create':
-      return { after: await ask(pathOf(kind, namespace) + query, { method: 'POST', body: does.object }) };
+      return await create(does.object);
     case 'delete': {
-      const before = await read();
-      const preconditions = { uid: does.uid ?? before.metadata.uid };
+      const preconditions = { uid: does.uid ?? live?.metadata.uid };
       const body = { kind: 'DeleteOptions', apiVersion: 'v1', propagationPolicy: 'Background', preconditions };
       await request(path + query, { method: 'DELETE', body });
-      return { before };
+      return undefined;
     }
   }
 }

@@ -1,5 +1,6 @@
 /** Converts objects to YAML and back. This file is loaded with the editor and with the first change. */
-import { LineCounter, parseDocument, stringify, type Document, type Node } from 'yaml';
+import { LineCounter, parseDocument, type Document, type Node } from 'yaml';
+import { readDocument, UNTYPED, writeDocument, YamlProblem } from '#src/base/kubernetes-yaml.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
@@ -15,7 +16,7 @@ export function readable(object: KubeObject): KubeObject {
 /** The first fields are put into a fixed order, since the API's answers to writes and to watches order them differently. */
 export function textOf(object: KubeObject): string {
   const { apiVersion, kind, metadata, ...fields } = readable(object);
-  return stringify({ apiVersion, kind, metadata, ...fields }, { lineWidth: 0 });
+  return writeDocument({ apiVersion, kind, metadata, ...fields });
 }
 
 export interface Mistake {
@@ -30,14 +31,29 @@ export interface Parsed {
   document: Document;
 }
 
+/** Parser options for the editor, which shows positions itself. */
+export const EDITED = { ...UNTYPED, prettyErrors: false } as const;
+
+/** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are mistakes. */
+export function readEdited(document: Document.Parsed): { value: unknown; mistakes: Mistake[] } {
+  const mistakes = document.errors.map(({ pos: [from, to], message }) => ({ from, to: Math.max(to, from + 1), message }));
+  if (mistakes.length > 0) return { value: null, mistakes };
+  try {
+    const { value, duplicates } = readDocument(document);
+    if (duplicates.length === 0) return { value: structuredClone(value), mistakes };
+    const twice = duplicates.map((field) => ({ ...placeOf(document, field), message: `duplicate field ${field}` }));
+    return { value: null, mistakes: twice };
+  } catch (error) {
+    if (!(error instanceof YamlProblem)) throw error;
+    const [from, to] = document.range;
+    return { value: null, mistakes: [{ from, to: Math.max(to, from + 1), message: error.message }] };
+  }
+}
+
 export function parseText(text: string): Parsed {
-  const document = parseDocument(text, { lineCounter: new LineCounter(), prettyErrors: false });
-  const mistakes = document.errors.map(({ pos: [from, to], message }) => ({
-    from,
-    to: Math.max(to, from + 1),
-    message,
-  }));
-  const object = mistakes.length === 0 ? (document.toJS() as KubeObject | null) : null;
+  const document = parseDocument(text, { ...EDITED, lineCounter: new LineCounter() });
+  const { value, mistakes } = readEdited(document);
+  const object = value as KubeObject | null;
   if (mistakes.length === 0 && (typeof object !== 'object' || object?.metadata?.name === undefined))
     mistakes.push({ from: 0, to: 1, message: 'metadata.name is missing' });
   return { document, mistakes, ...(mistakes.length === 0 && object !== null ? { object } : {}) };

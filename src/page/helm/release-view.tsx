@@ -1,5 +1,5 @@
 /** One release of Helm: its objects, values and history. */
-import { stringify } from 'yaml';
+import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChartRepository } from '#src/dashboard/answers.ts';
@@ -7,7 +7,6 @@ import { ask, request, wordsOf } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
 import { Difference } from '../edit/difference.tsx';
 import { changedLines } from '../edit/lines.ts';
-import type { Step } from '../edit/steps.ts';
 import { TakeBack } from '../object/take-back.tsx';
 import { Command } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
@@ -19,10 +18,9 @@ import { Table, type Column } from '../parts/table.tsx';
 import { State } from '../parts/state.tsx';
 import { Tabs } from '../parts/dialog.tsx';
 import { Age } from '../parts/time.tsx';
-import { kindOf } from '../cluster/kinds.ts';
 import { viewHref } from '../route.ts';
 import { allValues, type Release } from './release.ts';
-import { hasHooks, objectsOf, releaseSteps } from './steps.ts';
+import { changeOf, hasHooks, objectsOf, rolledBack, type ReleaseChange } from './steps.ts';
 import { toneOfRelease, useRecords, type Revision } from './revisions.ts';
 
 const TABS = [
@@ -41,7 +39,6 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
   const running = revisions.filter(({ status }) => status === 'deployed');
   const records = useRecords(tab === 'history' ? revisions : [newest, ...running.filter((one) => one !== newest)]);
   const now = records.get(newest.record);
-  const secrets = kindOf('', 'secrets');
   return (
     <div class="object">
       <header class="title">
@@ -52,7 +49,7 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
         <h1>{name}</h1>
         <State state={newest.status} tone={toneOfRelease(newest.status)} />
       </header>
-      {secrets !== undefined && <TakeBack kind={secrets} />}
+      <TakeBack release={`${namespace}/${name}`} />
       <Tabs
         label="Views of this release"
         tabs={TABS.map(({ id, title }) => ({
@@ -114,8 +111,9 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
           </section>
         )}
       </div>
+      <div>
       <section class="card">
-        <h2>Facts</h2>
+        <h2>Details</h2>
         <dl class="facts">
           {facts.map(
             ([title, value]) =>
@@ -127,7 +125,9 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
               ),
           )}
         </dl>
-        <h2>Another version</h2>
+      </section>
+      <section class="card upgrade">
+        <h2>Upgrade</h2>
         <p class="soft">
           A chart in an archive, as <code>helm pull {name}</code> brings it, or <code>helm package</code> makes it:
         </p>
@@ -146,6 +146,7 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
           />
         )}
       </section>
+      </div>
     </div>
   );
 }
@@ -230,7 +231,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
 }
 
 const yamlOf = (values: object | null | undefined): string =>
-  Object.keys(values ?? {}).length === 0 ? '' : stringify(values, { lineWidth: 0 });
+  Object.keys(values ?? {}).length === 0 ? '' : writeDocument(values);
 
 function Values({ release }: { release: Release }): JSX.Element {
   const [isWhole, setWhole] = useState(false);
@@ -326,12 +327,11 @@ function Rollback(props: {
   close: () => void;
 }): JSX.Element {
   const { now, target, deployed, close } = props;
-  const [steps, setSteps] = useState<readonly Step[]>();
+  const [change, setChange] = useState<ReleaseChange>();
   const [problem, setProblem] = useState('');
   const title = `Roll back ${now.name} to revision ${target.version}`;
   useEffect(() => {
-    const next = { ...target, info: { ...target.info, description: `Rollback to ${target.version}` } };
-    releaseSteps({ now, next, deployed }, Date.now()).then(setSteps, (error: unknown) => setProblem(wordsOf(error)));
+    changeOf({ now, next: rolledBack(target), deployed }, Date.now()).then(setChange, (error: unknown) => setProblem(wordsOf(error)));
   }, []);
   if (hasHooks(target, 'rollback'))
     return (
@@ -340,7 +340,7 @@ function Rollback(props: {
         <Command text={`helm rollback -n ${now.namespace} ${now.name} ${target.version}`} />
       </Dialog>
     );
-  if (steps === undefined) {
+  if (change === undefined) {
     return (
       <Dialog title={title} close={close}>
         {problem === '' ? <p class="soft">Comparing the revisions …</p> : <Notice>{problem}</Notice>}
@@ -352,7 +352,7 @@ function Rollback(props: {
       title={title}
       act="Roll back"
       done={`Rolled ${now.name} back to revision ${target.version}`}
-      steps={steps}
+      {...change}
       isWhole
       close={close}
     >

@@ -30,6 +30,8 @@ export interface Release {
   config?: object | null;
   manifest?: string;
   hooks?: Partial<Hook>[];
+  /** Helm 4: 'ssa' for server-side apply, 'csa' for a three-way merge, which is also what Helm 3 did. */
+  apply_method?: string;
 }
 
 const GZIP = [0x1f, 0x8b];

@@ -4,17 +4,17 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { ChartProblem, readChart, readFields, withValues, yamlText, type Chart } from '#src/dashboard/helm/chart.ts';
+import { ChartProblem, readChart, readFields, withValues, type Chart } from '#src/dashboard/helm/chart.ts';
+import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
 import { kindNamed, kinds, pathOf } from '../cluster/kinds.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import type { Step } from '../edit/steps.ts';
 import { Command } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { Notice } from '../parts/notice.tsx';
 import type { Release } from './release.ts';
-import { hasHooks, objectsOf, releaseSteps } from './steps.ts';
+import { changeOf, hasHooks, objectsOf, type ReleaseChange } from './steps.ts';
 
 const NOT_FOUND = 404;
 
@@ -28,10 +28,10 @@ export function Upgrade(props: {
 }): JSX.Element {
   const { now, deployed, archive, named = archive.name, close } = props;
   const [chart, setChart] = useState<Chart>();
-  const [text, setText] = useState(() => (Object.keys(now.config ?? {}).length === 0 ? '' : yamlText(now.config)));
+  const [text, setText] = useState(() => (Object.keys(now.config ?? {}).length === 0 ? '' : writeDocument(now.config)));
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const [made, setMade] = useState<{ next: Release; steps: readonly Step[] }>();
+  const [made, setMade] = useState<{ next: Release; change: ReleaseChange }>();
   useEffect(() => {
     const read = async (): Promise<void> => setChart(await readChart(new Uint8Array(await archive.arrayBuffer())));
     read().catch((error: unknown) => setProblem(reasonOf(error)));
@@ -45,13 +45,12 @@ export function Upgrade(props: {
     setBusy(true);
     setProblem('');
     try {
+      if (now.info.status.startsWith('pending'))
+        throw new ChartProblem(`another operation on this release is in progress (${now.info.status})`);
       const next = await nextOf(now, chart, text);
       const { unknown } = objectsOf(next);
       if (unknown.length > 0) throw new ChartProblem(`the cluster has no such kind: ${unknown.join(', ')}`);
-      setMade({
-        next,
-        steps: hasHooks(next, 'upgrade') ? [] : await releaseSteps({ now, next, deployed }, Date.now()),
-      });
+      setMade({ next, change: await changeOf({ now, next, deployed }, Date.now()) });
     } catch (error) {
       setProblem(reasonOf(error));
     }
@@ -70,7 +69,7 @@ export function Upgrade(props: {
         title={`${title} to ${name} ${version}`}
         act="Upgrade"
         done={`Upgraded ${now.name} to ${name} ${version}`}
-        steps={made.steps}
+        {...made.change}
         isWhole
         close={close}
       >
@@ -133,6 +132,7 @@ async function nextOf(now: Release, chart: Chart, text: string): Promise<Release
   const { metadata, values, templates, files, schema, lock } = chart;
   return {
     ...{ name, namespace, version: version + 1, config, manifest, hooks },
+    ...(now.apply_method !== undefined && { apply_method: now.apply_method }),
     info: { ...now.info, status: 'deployed', description: 'Upgrade complete', notes },
     chart: {
       ...{ metadata, values, templates: packed(templates), files: packed(files) },

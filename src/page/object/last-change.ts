@@ -14,6 +14,8 @@ export interface LastChange {
   back: readonly Step[];
   /** What was said tells all, so that it is taken back at once. */
   isQuick: boolean;
+  /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
+  release?: string;
 }
 
 export const lastChange = new Store<LastChange | undefined>(undefined);

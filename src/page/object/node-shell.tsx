@@ -9,7 +9,7 @@ import { openAttach } from '../cluster/exec.ts';
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { pause } from '../cluster/live-table.ts';
-import { ask, request, wordsOf } from '../cluster/request.ts';
+import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
 import { may, rightsStore } from '../cluster/rights.ts';
 import { Notice } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
@@ -24,6 +24,7 @@ const LOOK_MS = 500;
 /** For the image, which the node may have to fetch. */
 const START_MS_MAX = 120_000;
 const DEADLINE_SECONDS = 300;
+const NOT_FOUND = 404;
 const MOVE_MS = 60_000;
 /** Containers of this runtime are processes of the machine already, with the rights of the node. */
 const OWN_RUNTIME = 'kontiki-process:';
@@ -171,16 +172,44 @@ async function startedOn(
   if (signal.aborted) remove();
   signal.addEventListener('abort', remove, { once: true });
   const selector = encodeURIComponent(`job-name=${job.metadata.name}`);
+  let last: KubeObject | undefined;
   while (!signal.aborted && Date.now() - beganMs < START_MS_MAX) {
     const { items } = await ask<{ items: KubeObject[] }>(`${pathOf(pods, NAMESPACE)}?labelSelector=${selector}`, {
       signal,
     });
     const [pod] = items;
     if (at(pod, 'status', 'phase') === 'Running' && pod !== undefined) return pod.metadata.name;
+    last = pod ?? last;
+    const hasPodEnded = ['Failed', 'Succeeded'].includes(String(at(pod, 'status', 'phase')));
+    if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
+      throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
     tell(pod === undefined ? 'Waiting for its Pod …' : (waitingIn(pod) ?? 'Starting …'));
     await pause(LOOK_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);
+}
+
+/** A Job that has failed is deleted at once. */
+async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    const job = await ask<KubeObject>(path, { signal });
+    const conditions = (at(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
+    return conditions.some(({ type, status }) => ['Failed', 'Complete'].includes(type) && status === 'True');
+  } catch (error) {
+    if (error instanceof Refusal && error.status === NOT_FOUND) return true;
+    throw error;
+  }
+}
+
+/** The Job and its Pod are gone by now, but their Events stay. */
+async function failureOf(job: KubeObject, pod: KubeObject | undefined): Promise<string> {
+  const { items } = await ask<{ items: { message?: string; involvedObject: { name?: string } }[] }>(
+    `/api/v1/namespaces/${NAMESPACE}/events?fieldSelector=type%3DWarning`,
+  ).catch(() => ({ items: [] })); // The user may not be allowed to list Events.
+  const own = items.filter(({ involvedObject }) => involvedObject.name?.startsWith(job.metadata.name));
+  const ended = at(pod, 'status', 'containerStatuses', 0, 'state', 'terminated', 'message') as string | undefined;
+  const messages = new Set([ended, ...own.map(({ message }) => message)].filter(Boolean));
+  return [...messages].join('; ') || (pod && waitingIn(pod)) || 'its Pod exited. Check that the image has a shell.';
 }
 
 function waitingIn(pod: KubeObject): string | undefined {

@@ -8,6 +8,8 @@ import { Sign } from '../parts/state.tsx';
 import { Age } from '../parts/time.tsx';
 import { FactList, factsOf, at } from './facts.tsx';
 import { PodPanel, TemplatePanel } from './pod-panel.tsx';
+import { IngressRules } from './ingress-rules.tsx';
+import { OpenPort } from './open-port.tsx';
 import { podSelectorOf } from './pods-of.ts';
 import { hasUsage } from './usage-queries.ts';
 import { WhyChain } from './why.tsx';
@@ -46,6 +48,7 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
         <WhyChain kind={kind} object={object} />
         {is('Pod') && kind.group === '' && <PodPanel pod={object} />}
         {is('Service') && kind.group === '' && <ServicePorts service={object} />}
+        {is('Ingress') && kind.group === 'networking.k8s.io' && <IngressRules ingress={object} />}
         {is('ConfigMap', 'Secret') && kind.group === '' && (
           <Later load={async () => (await import('./config-panel.tsx')).ConfigPanel} props={{ kind, object }} />
         )}
@@ -198,9 +201,9 @@ function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
       <ul class="containers">
         {((at(service, 'spec', 'ports') ?? []) as Port[]).map((one) => (
           <li key={`${one.protocol}${one.port}`}>
-            <b>{one.port}</b> {one.name} <span class="soft">{one.protocol}</span> leads to port {one.targetPort} of its
-            Pods
-            {one.nodePort !== undefined && <>, and is reached at port {one.nodePort} of every node</>}
+            <b>{one.port}</b> {one.name} <span class="soft">{one.protocol}</span> → target port {one.targetPort}
+            {one.nodePort !== undefined && <>, node port {one.nodePort}</>}{' '}
+            {(one.protocol ?? 'TCP') === 'TCP' && <OpenPort namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />}
             <Command text={`kubectl port-forward -n ${namespace} service/${name} ${one.port}`} />
           </li>
         ))}

@@ -1,7 +1,7 @@
 /** The view of one object: its state and the reason for it, its logs, state machine and text, and the actions for it. */
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useReducer, useState } from 'preact/hooks';
-import { kinds, type Kind } from '../cluster/kinds.ts';
+import { kindOf, kinds, type Kind } from '../cluster/kinds.ts';
 import { LiveObject, type KubeObject } from '../cluster/live-object.ts';
 import { podLogsHref, searchesLogs } from '../logs/question.ts';
 import { useKeys } from '../parts/keys.ts';
@@ -198,12 +198,12 @@ function NotFound(props: { kind: Kind; place: Place; logs: string | undefined; i
   );
 }
 
-type Open = { what: 'scale' | 'delete' | 'drain' | 'undo' } | { what: 'patch'; patch: Patch } | undefined;
+type Open = { what: 'scale' | 'delete' | 'drain' | 'undo' | 'run' } | { what: 'patch'; patch: Patch } | undefined;
 
 interface Button {
   title: string;
   open: NonNullable<Open>;
-  needs: Pick<Act, 'verb' | 'subresource'>;
+  needs: Pick<Act, 'verb' | 'subresource'> & Partial<Pick<Act, 'kind' | 'name'>>;
 }
 
 /** The actions for an object. Those that the user may not take are shown, but disabled. */
@@ -215,6 +215,7 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
   const { namespace = '', name } = object.metadata;
   const close = (): void => setOpen(undefined);
   const buttons = buttonsOf(kind, object);
+  const jobs = kindOf('batch', 'jobs');
   return (
     <div class="actions">
       {buttons.map(({ title, open: its, needs }) => {
@@ -228,7 +229,7 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
             title={
               isAllowed
                 ? undefined
-                : `You may not ${needs.verb} ${[kind.resource, needs.subresource].filter(Boolean).join('/')} here.`
+                : `You may not ${needs.verb} ${[(needs.kind ?? kind).resource, needs.subresource].filter(Boolean).join('/')} here.`
             }
             onClick={() => setOpen(its)}
           >
@@ -255,6 +256,9 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
       {open?.what === 'drain' && (
         <Later load={async () => (await import('./drain.tsx')).DrainDialog} props={{ node: object, close }} />
       )}
+      {open?.what === 'run' && jobs !== undefined && (
+        <Later load={async () => (await import('./run-now.tsx')).RunNowDialog} props={{ jobs, cronJob: object, close }} />
+      )}
       {open?.what === 'undo' && (
         <Later load={async () => (await import('./undo.tsx')).UndoDialog} props={{ kind, object, close }} />
       )}
@@ -273,6 +277,9 @@ function buttonsOf(kind: Kind, object: KubeObject): Button[] {
   const buttons: Button[] = [];
   if (kind.subresources.includes('scale') && at(object, 'spec', 'replicas') !== undefined)
     buttons.push({ title: 'Scale', open: { what: 'scale' }, needs: { verb: 'patch', subresource: 'scale' } });
+  const jobs = kindOf('batch', 'jobs');
+  if (kind.group === 'batch' && kind.kind === 'CronJob' && jobs !== undefined)
+    buttons.push({ title: 'Run now', open: { what: 'run' }, needs: { verb: 'create', kind: jobs, name: '' } });
   for (const patch of patchesOf(kind, object))
     buttons.push({ title: patch.title, open: { what: 'patch', patch }, needs: { verb: 'patch' } });
   if (kind.group === 'apps' && kind.kind === 'Deployment')

@@ -10,11 +10,7 @@ import { plainWords } from '../parts/words.ts';
 import type { Container } from './container-facts.ts';
 import { at } from './facts.tsx';
 import { TOP, type Top } from './usage.ts';
-import { useState } from 'preact/hooks';
-import type { Door } from '#src/dashboard/answers.ts';
-import { kindOf } from '../cluster/kinds.ts';
-import { ask, wordsOf } from '../cluster/request.ts';
-import { may } from '../cluster/rights.ts';
+import { OpenPort } from './open-port.tsx';
 
 interface ContainerStatus {
   name: string;
@@ -67,7 +63,7 @@ export function PodPanel({ pod }: { pod: KubeObject }): JSX.Element {
                 <div key={`${protocol}${containerPort}`} class="port">
                   <b>{containerPort}</b> {portName} {protocol === 'TCP' ? '' : protocol}{' '}
                   {protocol === 'TCP' && isRunning && (
-                    <OpenPort namespace={namespace} pod={podName} port={containerPort} />
+                    <OpenPort namespace={namespace} port={containerPort} pod={podName} />
                   )}
                   <Command text={`kubectl port-forward -n ${namespace} ${podName} ${containerPort}`} />
                 </div>
@@ -130,42 +126,3 @@ function Containers(props: {
   );
 }
 
-/** Opens a port of a Pod in the browser, if it speaks HTTP. */
-function OpenPort({ namespace, pod, port }: { namespace: string; pod: string; port: number }): JSX.Element {
-  const [said, setSaid] = useState('');
-  const kind = kindOf('', 'pods');
-  const isAllowed =
-    kind === undefined || may({ verb: 'create', kind, subresource: 'portforward', namespace, name: pod });
-  const begin = async (): Promise<void> => {
-    setSaid('Asking it …');
-    const query = new URLSearchParams({ namespace, pod, port: String(port) });
-    try {
-      const door = await ask<Door>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
-      const address = `https://${location.hostname}:${door.port}${door.path}`;
-      // Its page gets no way back to this one.
-      open(address, '_blank', 'noopener');
-      setSaid('');
-    } catch (error) {
-      setSaid(wordsOf(error));
-    }
-  };
-  return (
-    <>
-      <button
-        type="button"
-        disabled={!isAllowed}
-        aria-label={`Open port ${port} in the browser`}
-        title={isAllowed ? undefined : 'You may not forward ports here.'}
-        onClick={() => void begin()}
-      >
-        Open
-      </button>
-      {said !== '' && (
-        <span class="soft" role="status">
-          {' '}
-          {said}
-        </span>
-      )}
-    </>
-  );
-}

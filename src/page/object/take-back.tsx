@@ -12,19 +12,16 @@ import { lastChange, scale, type LastChange } from './last-change.ts';
 /** Later, somebody who looks at the object has other things in mind. */
 const OFFERED_MS = 15 * 60_000;
 
-/** `uid`: that of an object; without one, the change is told above the list of its kind. */
-export function TakeBack({ kind, uid }: { kind: Kind; uid?: string | undefined }): JSX.Element | null {
+/** The page that offers Undo: that of a Helm release, of one object (`uid`), or a list of a kind. */
+type Place = { release: string } | { kind: Kind; uid?: string | undefined };
+
+export function TakeBack(place: Place): JSX.Element | null {
   const change = useStore(lastChange);
   const nowMs = useStore(now);
   const [problem, setProblem] = useState('');
   const [taken, setTaken] = useState<LastChange>();
   const close = (): void => setTaken(undefined);
-  const isHere = change?.of.some(({ step, before, after }) =>
-    uid === undefined
-      ? step.kind.resource === kind.resource && step.kind.group === kind.group
-      : (after ?? before)?.metadata.uid === uid,
-  );
-  if (change === undefined || !isHere || nowMs - change.atMs > OFFERED_MS) return null;
+  if (change === undefined || !belongsTo(change, place) || nowMs - change.atMs > OFFERED_MS) return null;
   const begin = (): void => {
     setProblem('');
     if (change.isQuick) scaleBack(change).catch((error: unknown) => setProblem(wordsOf(error)));
@@ -33,7 +30,7 @@ export function TakeBack({ kind, uid }: { kind: Kind; uid?: string | undefined }
   return (
     <>
       <Notice tone="good">
-        {change.said}, <Age since={change.atMs} /> ago.{' '}
+        {summaryOf(change)}, <Age since={change.atMs} /> ago.{' '}
         {change.back.length > 0 && (
           <button type="button" onClick={begin}>
             Undo
@@ -44,11 +41,37 @@ export function TakeBack({ kind, uid }: { kind: Kind; uid?: string | undefined }
       {taken !== undefined && (
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
-          props={{ title: `Undo: ${taken.said}`, act: 'Undo', done: 'Undone', steps: taken.back, close }}
+          props={{
+            ...{ title: `Undo: ${summaryOf(taken)}`, act: 'Undo', done: 'Undone', steps: taken.back, listsObjects: true, close },
+            ...(taken.release !== undefined && { isWhole: true, release: { key: taken.release, back: [] } }),
+          }}
         />
       )}
     </>
   );
+}
+
+function belongsTo(change: LastChange, place: Place): boolean {
+  if ('release' in place) return change.release === place.release;
+  const { kind, uid } = place;
+  return (
+    change.release === undefined &&
+    change.of.some(({ step, before, after }) =>
+      uid === undefined
+        ? step.kind.resource === kind.resource && step.kind.group === kind.group
+        : (after ?? before)?.metadata.uid === uid,
+    )
+  );
+}
+
+const NAMES_MAX = 3;
+
+/** What was done, and to which objects. */
+function summaryOf({ said, of, release }: LastChange): string {
+  if (release !== undefined) return said;
+  const names = of.map(({ step: { kind, namespace, name } }) => `${kind.kind} ${namespace ? `${namespace}/` : ''}${name}`);
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return `${said} (${names.slice(0, NAMES_MAX).join(', ')}${more})`;
 }
 
 async function scaleBack({ of: [changed], back: [step] }: LastChange): Promise<void> {

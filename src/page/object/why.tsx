@@ -53,13 +53,18 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   const chain = value?.chain ?? [];
   const [first] = chain;
   if (first === undefined) return null;
-  const isWaiting = chain.some(({ waitsFor }) => waitsFor !== undefined);
+  // A CronJob between its runs is healthy, although it waits.
+  const isScheduled = first.kind === 'CronJob' && chain.length === 1 && first.warning === undefined;
+  const isWaiting = !isScheduled && chain.some(({ waitsFor }) => waitsFor !== undefined);
   if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
-        <State state={wordsOf(first.state)} /> <span class="soft">It waits for nothing.</span>
+        <State state={wordsOf(first.state)} />{' '}
+        <span class="soft">{first.waitsFor === undefined ? 'No problems found.' : `Waits for ${first.waitsFor}.`}</span>
       </section>
     );
+  // So is a Job whose Pods are at work.
+  const isRunningJob = chain.at(-1)?.kind === 'Job' && value?.remedy === undefined && chain.at(-1)?.warning === undefined;
   return (
     <section class="card why">
       <h2>Why?</h2>
@@ -68,7 +73,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
           <li key={`${type}/${name}`} class={at === chain.length - 1 ? 'cause' : ''}>
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
-              <State state={wordsOf(state, waitsFor)} tone={at === chain.length - 1 ? 'bad' : 'wait'} />
+              <State state={wordsOf(state, waitsFor)} tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'} />
             </div>
             {waitsFor !== undefined && <p>waits for {plainWords(waitsFor)}</p>}
             {warning !== undefined && !isEmptyWarning(warning) && <p class="soft">{plainWords(warning)}</p>}

@@ -1,32 +1,17 @@
-/**
- * Reads YAML bodies like kubectl reads a file: with the words and numbers of YAML 1.1 as Go's library has them (`no` is false,
- * `0400` is octal), merge keys, and keys that are numbers. The parser returns text; this file gives it a meaning.
- */
-import { isAlias, isMap, isScalar, isSeq, parseAllDocuments, type Document, type Node } from 'yaml';
-import { exactInteger } from '#src/base/exact-integers.ts';
-import { JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from '#src/base/strict-json.ts';
+/** Reads the YAML body of a request: one document, read as kubectl reads a file. */
+import { parseAllDocuments, type Document } from 'yaml';
+import { isVoid, readDocument, UNTYPED, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import type { ParsedJson } from '#src/base/strict-json.ts';
 import { decodeText, EncodingError } from '#src/base/text.ts';
 
-/** The text cannot be read; the caller selects the answer. */
-export class YamlProblem extends Error {
-  override readonly name = 'YamlProblem';
-}
-
-/** The number of values that aliases may create, and their share of all values, as in Go's library. */
-const ALIASED_NODES_MAX = 400_000;
-const ALIASED_NODES_FREE = 1000;
-const ALIASED_PART_MAX = 0.99;
+export { YamlProblem };
 
 /** The only document that has content. @throws YamlProblem. */
 export function readYaml(bytes: Uint8Array): ParsedJson {
   const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
   try {
-    documents = parseAllDocuments(text, {
-      schema: 'failsafe',
-      uniqueKeys: false,
-      logLevel: 'silent',
-    }) as Document.Parsed[];
+    documents = parseAllDocuments(text, UNTYPED) as Document.Parsed[];
   } catch (error) {
     if (error instanceof RangeError) throw new YamlProblem(TOO_DEEP, { cause: error });
     throw error;
@@ -40,7 +25,7 @@ export function readYaml(bytes: Uint8Array): ParsedJson {
   if (filled.length > 1)
     throw new YamlProblem(`yaml: the text holds ${filled.length} documents; a request takes one, send each alone`);
   const [document] = filled;
-  return document === undefined ? { value: null, duplicates: [] } : new Reader(document).read();
+  return document === undefined ? { value: null, duplicates: [] } : readDocument(document);
 }
 
 const TOO_DEEP = 'yaml: the text is nested too deeply';
@@ -53,14 +38,6 @@ function inWords(message: string): string {
   return line === undefined ? `yaml: ${what}` : `yaml: line ${line}: ${what}`;
 }
 
-function isVoid(node: unknown): boolean {
-  return node === null || node === undefined || (isScalar(node) && isPlain(node) && node.source === '');
-}
-
-function isPlain(node: { type?: string | null; tag?: string | undefined }): boolean {
-  return node.type === 'PLAIN' && node.tag === undefined;
-}
-
 /** @throws YamlProblem for encodings other than UTF-8 and UTF-16. */
 export function decodeYamlText(bytes: Uint8Array): string {
   try {
@@ -71,171 +48,3 @@ export function decodeYamlText(bytes: Uint8Array): string {
   }
 }
 
-class Reader {
-  readonly #document: Document.Parsed;
-  readonly #duplicates: string[] = [];
-  readonly #path: (string | number)[] = [];
-  #nodes = 0;
-  #aliased = 0;
-  #inAlias = 0;
-
-  constructor(document: Document.Parsed) {
-    this.#document = document;
-  }
-
-  read(): ParsedJson {
-    return { value: this.#value(this.#document.contents), duplicates: this.#duplicates };
-  }
-
-  #value(node: unknown): unknown {
-    this.#count();
-    if (isAlias(node)) return this.#throughAlias(node.source, (target) => this.#value(target));
-    if (isScalar(node)) return scalarOf(node as Scalar);
-    if (isSeq(node)) return node.items.map((item, index) => this.#below(index, () => this.#value(item)));
-    if (isMap(node)) return this.#map(node.items);
-    return null;
-  }
-
-  #count(): void {
-    this.#nodes += 1;
-    if (this.#inAlias === 0) return;
-    this.#aliased += 1;
-    const isMost = this.#nodes > ALIASED_NODES_FREE && this.#aliased / this.#nodes > ALIASED_PART_MAX;
-    if (isMost || this.#aliased > ALIASED_NODES_MAX)
-      throw new YamlProblem('yaml: document contains excessive aliasing');
-  }
-
-  #throughAlias<T>(name: string, read: (target: unknown) => T): T {
-    const target = this.#anchors().get(name);
-    if (target === undefined) throw new YamlProblem(`yaml: unknown anchor '${name}' referenced`);
-    if (this.#inAlias > JSON_DEPTH_MAX) throw new YamlProblem(`yaml: anchor '${name}' value contains itself`);
-    this.#inAlias += 1;
-    const value = read(target);
-    this.#inAlias -= 1;
-    return value;
-  }
-
-  #known: Map<string, unknown> | undefined;
-
-  /** The last entry with a key counts. */
-  #anchors(): Map<string, unknown> {
-    if (this.#known !== undefined) return this.#known;
-    const known = new Map<string, unknown>();
-    const look = (node: unknown): void => {
-      const { anchor } = (node ?? {}) as { anchor?: string };
-      if (anchor !== undefined) known.set(anchor, node);
-      if (isSeq(node)) for (const item of node.items) look(item);
-      else if (isMap(node))
-        for (const { key, value } of node.items) {
-          look(key);
-          look(value);
-        }
-    };
-    look(this.#document.contents);
-    this.#known = known;
-    return known;
-  }
-
-  #below<T>(step: string | number, read: () => T): T {
-    if (this.#path.length >= JSON_DEPTH_MAX)
-      throw new YamlProblem(`yaml: the text is nested deeper than ${JSON_DEPTH_MAX} levels`);
-    this.#path.push(step);
-    const value = read();
-    this.#path.pop();
-    return value;
-  }
-
-  #map(pairs: readonly { key: unknown; value: unknown }[]): Record<string, unknown> {
-    const result = { __proto__: null } as unknown as Record<string, unknown>;
-    const merged: unknown[] = [];
-    for (const { key, value } of pairs) {
-      if (isScalar(key) && isPlain(key) && key.source === '<<') {
-        merged.push(value);
-        continue;
-      }
-      const name = this.#key(key);
-      if (name in result) this.#noteDuplicate(name);
-      result[name] = this.#below(name, () => this.#value(value));
-    }
-    // Entries of the mapping itself have precedence, then those of the first merged one.
-    for (const value of merged) this.#merge(result, value);
-    return result;
-  }
-
-  #merge(into: Record<string, unknown>, node: unknown): void {
-    this.#count();
-    if (isAlias(node)) return this.#throughAlias(node.source, (target) => this.#merge(into, target));
-    if (isSeq(node)) {
-      for (const item of node.items) this.#merge(into, item);
-      return;
-    }
-    if (!isMap(node)) throw new YamlProblem('yaml: map merge requires map or sequence of maps as the value');
-    for (const [key, value] of Object.entries(this.#map(node.items))) if (!(key in into)) into[key] = value;
-  }
-
-  /** A key that is a number or a word is written as JSON would write the value. */
-  #key(node: unknown): string {
-    const value = isAlias(node) ? this.#throughAlias(node.source, (target) => this.#value(target)) : this.#value(node);
-    if (typeof value === 'string') return value;
-    if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean') return String(value);
-    throw new YamlProblem('yaml: a key of a mapping must be text, a number or a boolean');
-  }
-
-  #noteDuplicate(name: string): void {
-    const path = [...this.#path, name].reduce<string>(
-      (text, step) => (typeof step === 'number' ? `${text}[${step}]` : text === '' ? step : `${text}.${step}`),
-      '',
-    );
-    if (this.#duplicates.length < JSON_DUPLICATES_MAX && !this.#duplicates.includes(path)) this.#duplicates.push(path);
-  }
-}
-
-type Scalar = Node & { value: unknown; source?: string; type?: string | null };
-
-const TAG = 'tag:yaml.org,2002:';
-
-function scalarOf(node: Scalar): unknown {
-  const text = typeof node.value === 'string' ? node.value : (node.source ?? '');
-  if (node.tag === undefined || node.tag === '!')
-    return node.type === 'PLAIN' && node.tag === undefined ? meaningOf(text) : text;
-  if (node.tag === `${TAG}binary`) return Buffer.from(text, 'base64').toString();
-  const wanted = /^(?:int|float|bool|null)$/.exec(node.tag.slice(TAG.length))?.[0];
-  if (wanted === undefined) return text;
-  const value = meaningOf(text);
-  const kinds: Record<string, boolean> = {
-    int: typeof value === 'bigint' || Number.isInteger(value),
-    float: typeof value === 'number' || typeof value === 'bigint',
-    bool: typeof value === 'boolean',
-    null: value === null,
-  };
-  if (kinds[wanted] !== true) throw new YamlProblem(`yaml: cannot decode !!str \`${text}\` as a !!${wanted}`);
-  return value;
-}
-
-const TRUE = /^(?:[yY]|yes|Yes|YES|true|True|TRUE|on|On|ON)$/;
-const FALSE = /^(?:[nN]|no|No|NO|false|False|FALSE|off|Off|OFF)$/;
-const NULL = /^(?:|~|null|Null|NULL)$/;
-const FLOAT = /^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/;
-const NOT_FINITE = /^(?:[-+]?\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN))$/;
-const INTEGER = /^([-+]?)(?:0[xX]([\da-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9]\d*))$/;
-
-/** Tries the types of a plain scalar in the order of Go's library. */
-function meaningOf(text: string): unknown {
-  if (NULL.test(text)) return null;
-  if (TRUE.test(text)) return true;
-  if (FALSE.test(text)) return false;
-  if (!/^[-+.\d]/.test(text)) return text;
-  if (NOT_FINITE.test(text)) throw new YamlProblem(`yaml: ${text} has no form in JSON`);
-  const digits = text.startsWith('.') ? text : text.replaceAll('_', '');
-  const integer = INTEGER.exec(digits);
-  if (integer !== null) {
-    const [, sign = '', hex, binary, octal, decimal = '0'] = integer;
-    const whole = hex ? `0x${hex}` : binary ? `0b${binary}` : octal ? `0o${octal}` : decimal;
-    // A longer number is no integer, and is read as a double as in JSON.
-    if (whole.length <= 66) return exactInteger(`${sign === '-' ? '-' : ''}${BigInt(whole)}`);
-  }
-  if (!FLOAT.test(digits)) return text;
-  const value = Number(digits);
-  if (!Number.isFinite(value)) throw new YamlProblem(`yaml: the number ${text} is out of range`);
-  return value === 0 ? 0 : value;
-}

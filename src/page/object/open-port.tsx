@@ -1,0 +1,67 @@
+/** The button that opens an HTTP port of a Pod or a Service in a new tab. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Door } from '#src/dashboard/answers.ts';
+import { kindOf } from '../cluster/kinds.ts';
+import { ask, wordsOf } from '../cluster/request.ts';
+import { may } from '../cluster/rights.ts';
+
+type Props = { namespace: string; port: number } & ({ pod: string } | { service: string; portName: string });
+
+export function OpenPort(props: Props): JSX.Element {
+  const { namespace, port } = props;
+  const [said, setSaid] = useState('');
+  const kind = kindOf('', 'pods');
+  const isAllowed =
+    kind === undefined || may({ verb: 'create', kind, subresource: 'portforward', namespace, name: 'pod' in props ? props.pod : '' });
+  const begin = async (): Promise<void> => {
+    setSaid('Connecting …');
+    try {
+      const target = 'pod' in props ? { pod: props.pod, port } : await endpointOf(props);
+      const query = new URLSearchParams({ namespace, pod: target.pod, port: String(target.port) });
+      const door = await ask<Door>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
+      const address = `https://${location.hostname}:${door.port}${door.path}`;
+      // Its page gets no way back to this one.
+      open(address, '_blank', 'noopener');
+      setSaid('');
+    } catch (error) {
+      setSaid(wordsOf(error));
+    }
+  };
+  return (
+    <>
+      <button
+        type="button"
+        disabled={!isAllowed}
+        aria-label={`Open port ${port} in the browser`}
+        title={isAllowed ? undefined : 'You may not forward ports here.'}
+        onClick={() => void begin()}
+      >
+        Open
+      </button>
+      {said !== '' && (
+        <span class="soft" role="status">
+          {' '}
+          {said}
+        </span>
+      )}
+    </>
+  );
+}
+
+interface EndpointSlice {
+  ports?: { name?: string; port?: number }[] | null;
+  endpoints?: { conditions?: { ready?: boolean }; targetRef?: { kind?: string; name?: string } }[] | null;
+}
+
+/** One ready Pod of a Service, as `kubectl port-forward` chooses one. */
+async function endpointOf(of: { namespace: string; service: string; portName: string }): Promise<{ pod: string; port: number }> {
+  const query = new URLSearchParams({ labelSelector: `kubernetes.io/service-name=${of.service}` });
+  const { items } = await ask<{ items: EndpointSlice[] }>(`/apis/discovery.k8s.io/v1/namespaces/${of.namespace}/endpointslices?${query.toString()}`);
+  for (const { ports, endpoints } of items) {
+    const port = ports?.find(({ name = '' }) => name === of.portName)?.port;
+    const pod = endpoints?.find(({ conditions, targetRef }) => conditions?.ready !== false && targetRef?.kind === 'Pod')?.targetRef?.name;
+    if (port !== undefined && pod !== undefined) return { pod, port };
+  }
+  throw new Error(`Service ${of.service} has no ready Pod for this port.`);
+}

@@ -1,0 +1,44 @@
+/** Starts a Job from a CronJob, as `kubectl create job --from=cronjob/NAME` does. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Kind } from '../cluster/kinds.ts';
+import type { KubeObject } from '../cluster/live-object.ts';
+import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { at } from './facts.tsx';
+
+/** With the suffix, the name of the Job still fits into a label value. */
+const PREFIX_CHARACTERS_MAX = 48;
+
+export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: () => void }): JSX.Element {
+  const { jobs, cronJob, close } = props;
+  const [object] = useState(() => jobOf(cronJob));
+  const { namespace, name } = object.metadata;
+  return (
+    <ChangeDialog
+      title={`Run ${cronJob.metadata.name} now`}
+      act="Run now"
+      done="Started"
+      steps={[{ kind: jobs, namespace, name, does: { by: 'create', object } }]}
+      stays
+      close={() => close()}
+    >
+      <p>Creates a Job from the template of this CronJob. The schedule does not change.</p>
+    </ChangeDialog>
+  );
+}
+
+function jobOf(cronJob: KubeObject): KubeObject {
+  const { namespace, name, uid = '' } = cronJob.metadata;
+  const { metadata, spec } = at(cronJob, 'spec', 'jobTemplate') as Partial<KubeObject>;
+  const suffix = crypto.getRandomValues(new Uint8Array(3)).toHex();
+  return {
+    ...{ apiVersion: 'batch/v1', kind: 'Job', spec },
+    metadata: {
+      name: `${name.slice(0, PREFIX_CHARACTERS_MAX).replace(/[.-]+$/, '')}-manual-${suffix}`,
+      namespace,
+      labels: metadata?.labels,
+      annotations: { 'cronjob.kubernetes.io/instantiate': 'manual', ...metadata?.annotations },
+      ownerReferences: [{ apiVersion: 'batch/v1', kind: 'CronJob', name, uid, controller: true }],
+    },
+  };
+}
