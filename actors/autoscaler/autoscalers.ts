@@ -78,7 +78,7 @@ export const autoscalers: Controller = {
 
 const STATES = {
   looking: { waitsFor: 'its metrics' },
-  waiting: { waitsFor: 'the next look at its metrics', isSettled: true },
+  waiting: { waitsFor: 'the next metrics check', isSettled: true },
 } as const satisfies StateTable;
 
 /** Pure. */

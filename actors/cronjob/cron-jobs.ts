@@ -48,9 +48,9 @@ interface Runs {
  * themselves.
  */
 const CRON_JOB_STATES = {
-  acting: { waitsFor: 'its Jobs to be made or to go' },
-  running: { waitsFor: ({ running }) => `${running} Jobs to end` },
-  waiting: { waitsFor: ({ nextMs }) => `its next time, ${formatTime(nextMs ?? 0)}` },
+  acting: { waitsFor: 'its Jobs to be created or deleted' },
+  running: { waitsFor: ({ running }) => `${running} Jobs to finish` },
+  waiting: { waitsFor: ({ nextMs }) => `its next scheduled run, ${formatTime(nextMs ?? 0)}` },
   idle: { isSettled: true },
 } as const satisfies StateTable<Runs>;
 

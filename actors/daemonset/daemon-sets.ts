@@ -38,9 +38,9 @@ export const daemonSetMachine = setup({ types: { meta: {} as AboutState<{ behind
         DELETED: 'deleting',
       },
       states: {
-        recording: { meta: { waitsFor: 'its history to be stored' } },
+        recording: { meta: { waitsFor: 'its ControllerRevision to be stored' } },
         claiming: {},
-        placing: { meta: { waitsFor: 'its Pods to be made or to go' } },
+        placing: { meta: { waitsFor: 'its Pods to be created or deleted' } },
         rolling: { meta: { waitsFor: 'old Pods to be replaced' } },
         waiting: { meta: { waitsFor: ({ behind }) => `its Pods on ${behind} nodes` } },
         idle: { meta: { isSettled: true } },

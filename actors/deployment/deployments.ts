@@ -66,9 +66,9 @@ export const deploymentMachine = setup({ types: { meta: {} as AboutState<Rollout
         creating: {},
         scaling: {},
         pruning: {},
-        paused: { meta: { waitsFor: 'spec.paused to go' } },
-        draining: { meta: { waitsFor: ({ draining }) => `${draining} old Pods to end` } },
-        stalled: { meta: { waitsFor: 'progress, past its deadline' } },
+        paused: { meta: { waitsFor: 'the rollout to be resumed' } },
+        draining: { meta: { waitsFor: ({ draining }) => `${draining} old Pods to terminate` } },
+        stalled: { meta: { waitsFor: 'progress; its progress deadline is exceeded' } },
         waiting: {
           meta: {
             waitsFor: ({ counts: { updatedReplicas = 0, availableReplicas = 0 } }) =>

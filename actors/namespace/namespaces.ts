@@ -202,11 +202,11 @@ export const namespaceMachine = setup({ types: { meta: {} as AboutState<Content>
       on: { CONTENT_REMAINS: 'waiting', EMPTY: 'finalizing' },
     },
     waiting: {
-      meta: { waitsFor: (content) => `its content to go: ${wordsOf(content)}` },
+      meta: { waitsFor: (content) => `its content to be deleted: ${wordsOf(content)}` },
       on: { TIME_TO_LOOK_AGAIN: 'emptying', EMPTY: 'finalizing' },
     },
     finalizing: {
-      meta: { waitsFor: 'its end to be written' },
+      meta: { waitsFor: 'its finalizer to be removed' },
       on: { CONTENT_FOUND: 'emptying', FINALIZED: 'finalized' },
     },
     finalized: { meta: { waitsFor: 'the finalizers that others have set on it' } },

@@ -328,10 +328,10 @@ export const nodeMachine = setup({ types: { meta: {} as AboutState<Waiting> } })
         markingPods: {},
         evicting: {},
         removingPods: {},
-        suspended: { meta: { waitsFor: 'any node to be heard of again' } },
+        suspended: { meta: { waitsFor: 'a heartbeat from any node' } },
         held: {
           meta: {
-            waitsFor: 'its turn: the nodes of a zone lose their Pods one by one, and none does while most are silent',
+            waitsFor: 'the eviction rate limit of its zone; nothing is evicted while most of its nodes are unreachable',
           },
         },
         notReady: { meta: { waitsFor: untilEviction } },

@@ -137,10 +137,10 @@ export const volumeMachine = setup({ types: { meta: {} as AboutState } }).create
     available: { meta: { waitsFor: 'a claim' }, on: { CLAIM_BOUND: 'bound', DELETED: 'ending' } },
     bound: { meta: { isSettled: true }, on: { CLAIM_GONE: 'released', UNBOUND: 'available', DELETED: 'ending' } },
     released: {
-      meta: { waitsFor: 'somebody to take its data and to free or delete it' },
+      meta: { waitsFor: 'an administrator to reclaim or delete it' },
       on: { CLAIM_FOUND: 'bound', UNBOUND: 'available', DELETED: 'ending' },
     },
-    ending: { meta: { waitsFor: 'its claim to go, and what it holds to be removed' } },
+    ending: { meta: { waitsFor: 'its claim and its data to be deleted' } },
   },
 });
 

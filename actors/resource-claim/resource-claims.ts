@@ -28,15 +28,15 @@ export const deviceClaimMachine = setup({ types: { meta: {} as AboutState } }).c
   initial: 'pending',
   states: {
     pending: {
-      meta: { waitsFor: 'a Pod that uses it to find a node' },
+      meta: { waitsFor: 'a Pod that uses it to be scheduled' },
       on: { DEVICES_ALLOCATED: 'allocated', DELETED: 'ending' },
     },
     allocated: { meta: { isSettled: true }, on: { POD_ENDED: 'releasing', DELETED: 'ending' } },
     releasing: {
-      meta: { waitsFor: 'its devices to be given back' },
+      meta: { waitsFor: 'its devices to be deallocated' },
       on: { RELEASED: 'pending', OTHERS_USE_IT: 'allocated', DELETED: 'ending' },
     },
-    ending: { meta: { waitsFor: 'the Pods that use it to end' } },
+    ending: { meta: { waitsFor: 'the Pods that use it to terminate' } },
   },
 });
 

@@ -208,15 +208,15 @@ export const signingRequestMachine = setup({ types: { meta: {} as AboutState } }
   initial: 'pending',
   states: {
     reviewing: {
-      meta: { waitsFor: 'leave to approve itself' },
+      meta: { waitsFor: 'automatic approval' },
       on: { LEFT_TO_OTHERS: 'pending', APPROVED: 'signing', DENIED: 'answered', EXPIRED: 'removing' },
     },
     pending: {
-      meta: { waitsFor: 'somebody to approve or deny it' },
+      meta: { waitsFor: 'an administrator to approve or deny it' },
       on: { MAY_APPROVE_ITSELF: 'reviewing', APPROVED: 'signing', DENIED: 'answered', EXPIRED: 'removing' },
     },
     signing: { on: { SIGNED: 'answered', EXPIRED: 'removing' } },
-    answered: { meta: { waitsFor: 'its time to go', isSettled: true }, on: { EXPIRED: 'removing' } },
+    answered: { meta: { waitsFor: 'garbage collection', isSettled: true }, on: { EXPIRED: 'removing' } },
     removing: {},
   },
 });

@@ -23,14 +23,14 @@ export const statefulSetMachine = setup({
       },
       states: {
         claiming: {},
-        recording: { meta: { waitsFor: 'its template to be on record' } },
-        scaling: { meta: { waitsFor: 'its Pods to be made or to go' } },
-        updating: { meta: { waitsFor: ({ waitsFor }) => waitsFor ?? 'old Pods to go' } },
+        recording: { meta: { waitsFor: 'its ControllerRevision to be stored' } },
+        scaling: { meta: { waitsFor: 'its Pods to be created or deleted' } },
+        updating: { meta: { waitsFor: ({ waitsFor }) => waitsFor ?? 'old Pods to be deleted' } },
         waiting: { meta: { waitsFor: ({ waitsFor }) => waitsFor ?? 'a change' } },
         idle: { meta: { isSettled: true } },
       },
     },
-    ending: { meta: { waitsFor: 'its Pods to end' } },
+    ending: { meta: { waitsFor: 'its Pods to terminate' } },
   },
 });
 

@@ -74,7 +74,7 @@ export const claimMachine = setup({ types: { meta: {} as AboutState } }).createM
   initial: 'pending',
   states: {
     pending: {
-      meta: { waitsFor: 'a volume that suits it' },
+      meta: { waitsFor: 'a matching volume' },
       on: { CLASS_WAITS_FOR_POD: 'waitingForPod', VOLUME_FOUND: 'binding', DELETED: 'ending' },
     },
     waitingForPod: {
@@ -91,7 +91,7 @@ export const claimMachine = setup({ types: { meta: {} as AboutState } }).createM
       on: { GROWN: 'bound', VOLUME_GONE: 'lost', DELETED: 'ending' },
     },
     lost: { meta: { waitsFor: 'its volume, which is gone' }, on: { VOLUME_FOUND: 'bound', DELETED: 'ending' } },
-    ending: { meta: { waitsFor: 'the Pods that use it to go' } },
+    ending: { meta: { waitsFor: 'the Pods that use it to be deleted' } },
   },
 });
 

@@ -334,7 +334,7 @@ $ kontiki wal dump .kontiki/n3 --limit 2
     text: `
 $ kontiki actors
 n1  pod default/hello-7b9c8f69df-kml6x  running
-      2026-12-21T06:02:24Z  creating → running  (hello.STARTED)
+      2026-12-21T06:02:24Z  creating → running  (hello: started)
 n2  Node n1  healthy  waits for its Lease to be renewed within 9 s
 …`,
   },
@@ -346,9 +346,9 @@ Deployment default/big: waiting
   …
     Pod default/big-855878987c-n9mwb: Pending
       waits for a node
-      refused by n1, n2, n3: Insufficient cpu
+      rejected by n1, n2, n3: Insufficient cpu
 
-What helps: a node with 500000m of cpu free, or a smaller request`,
+Suggested fix: a node with 500000m of cpu free, or a smaller request`,
   },
   changes: {
     about:
@@ -392,9 +392,9 @@ $ kontiki net why web-1 db:5432
   Pod default/db-0 10.64.1.3:5432: route 10.64.1.0/24 via 192.0.2.2, node b; NetworkPolicy default/closed has no rule for it (ingress of db-0)
 does not pass: NetworkPolicy default/closed has no rule for it (ingress of db-0)
 $ kontiki net why https://shop.example/goods
-  proxies take it at 10.110.0.1:443
+  proxies accept it at 10.110.0.1:443
   Ingress default/shop, rule for shop.example and /goods decides
-  passed over: Ingress default/shop, rule for shop.example and /, which is less exact
+  skipped: Ingress default/shop, rule for shop.example and /, which is less specific
   limits of each client: 20 requests a second, and 5 times as many in a burst
   certificate: Secret default/shop-tls, for shop.example, valid until 2027-03-21T09:06:25Z
   Service default/api: Pod api-5fb7798d54-xz7zx 10.110.0.2:3000, Pod api-5fb7798d54-xdm9f 10.110.0.3:3000

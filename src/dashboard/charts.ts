@@ -43,7 +43,7 @@ export function repositoriesIn(data: Readonly<Record<string, string>> = {}): Rep
     return { name, url };
   });
   if (all.length > REPOSITORIES_MAX)
-    throw new Error(`there are ${all.length} repositories; there may be ${REPOSITORIES_MAX}`);
+    throw new Error(`there are ${all.length} repositories; the limit is ${REPOSITORIES_MAX}`);
   return all;
 }
 
@@ -66,7 +66,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
       return repositoriesIn(found?.data);
     } catch {
       // Users may not read the object, and the reason has its text.
-      throw unavailable(`${found?.place} has a mistake, which its administrator sees on applying it`);
+      throw unavailable(`${found?.place} is invalid; an administrator sees the reason when applying it`);
     }
   }
 
@@ -75,7 +75,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
     const endMs = clock.monotonicMs() + timeoutMs;
     let url = first;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects += 1) {
-      if (!isWeb(url)) throw new Error(`${url.href} is no https:// or http:// address`);
+      if (!isWeb(url)) throw new Error(`${url.href} is not an https:// or http:// URL`);
       const { status, headers, body } = await http.fetch({
         ...{ method: 'GET', url: url.href, headers: { 'user-agent': 'Kontiki' }, systemAuthorities: true },
         ...{ timeoutMs: Math.max(1, endMs - clock.monotonicMs()), bodyBytesMax: bytesMax },
@@ -87,7 +87,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
         throw new Error(`${url.href} answers with status ${status}`);
       url = new URL(next, url);
     }
-    throw new Error(`${first.href} leads on more than ${REDIRECTS_MAX} times`);
+    throw new Error(`${first.href} redirects more than ${REDIRECTS_MAX} times`);
   }
 
   function indexOf({ url }: Repository): Promise<string> {
@@ -128,7 +128,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
               ...repository,
               versions: versions.map(({ version, appVersion }) => ({ version, ...(appVersion && { appVersion }) })),
               ...(versions.length < all.length && {
-                problem: 'it keeps archives in an OCI registry, which only Helm asks',
+                problem: 'some versions are in an OCI registry; use Helm for those',
               }),
             };
           } catch (error) {

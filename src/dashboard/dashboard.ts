@@ -286,7 +286,7 @@ export class UserTurns {
   async take<T>(user: string, answer: () => Promise<T>): Promise<T> {
     const own = this.#running.get(user) ?? 0;
     if (own >= ANSWERS_PER_USER_MAX || this.#all >= ANSWERS_MAX)
-      throw new ApiError(429, 'TooManyRequests', 'too many ask the dashboard at the moment; try again');
+      throw new ApiError(429, 'TooManyRequests', 'too many dashboard requests; try again');
     this.#running.set(user, own + 1);
     this.#all += 1;
     try {

@@ -118,7 +118,7 @@ export function createDoors(of: {
     } catch (error) {
       throw new ApiError(503, 'ServiceUnavailable', `port ${port} cannot be reached: ${messageOf(error)}`);
     }
-    throw new ApiError(400, 'BadRequest', `port ${port} does not speak HTTP; kubectl port-forward leads to it`);
+    throw new ApiError(400, 'BadRequest', `port ${port} does not speak HTTP; use kubectl port-forward`);
   }
 
   function closeUnused(): void {

@@ -101,7 +101,7 @@ export function createOpenId(of: {
     const query = new URL(request.url, 'https://node').searchParams;
     const [state, verifier, nonce] = attemptIn(request);
     if (state === undefined || verifier === undefined || nonce === undefined || query.get('state') !== state)
-      throw new Error('this attempt was not begun in this browser, or it took too long; begin again');
+      throw new Error('this sign-in was not started in this browser, or it timed out; start again');
     const refused = query.get('error');
     if (refused !== null) throw new Error([refused, query.get('error_description')].filter(Boolean).join(': '));
     const { clientId } = required();

@@ -77,7 +77,7 @@ function versionOf(set: Seen['replicaSets'][number]): Change[] {
   const revision = annotations?.[REVISION] ?? '1';
   if (owner?.kind !== 'Deployment' || revision === '1') return [];
   const images = (set.spec?.template?.spec?.containers ?? []).map(({ image }) => image).join(', ');
-  const what = `got version ${revision}: ${images}`;
+  const what = `was updated to revision ${revision} (image ${images})`;
   return [{ atMs: Date.parse(creationTimestamp), kind: 'Deployment', namespace, name: owner.name, what }];
 }
 
@@ -86,7 +86,7 @@ function endsOf({ metadata: { namespace = '', name = '' }, status }: Seen['pods'
     const ended = lastState?.terminated;
     if (ended === undefined) return [];
     const times = restartCount > 1 ? ` (${restartCount} times so far)` : '';
-    const what = `restarted ${container}${times}: it ended with ${ended.exitCode} (${ended.reason ?? 'Error'})`;
+    const what = `restarted ${container}${times}: exited with code ${ended.exitCode} (${ended.reason ?? 'Error'})`;
     return [{ atMs: Date.parse(ended.finishedAt ?? ''), kind: 'Pod', namespace, name, what }];
   });
 }
@@ -110,7 +110,7 @@ function nodeChanges({ metadata, spec, status }: Node): Change[] {
   const isNew = atMs - Date.parse(creationTimestamp) < BEGINNING_MS;
   const cordonedMs = Date.parse(spec?.taints?.find(({ key }) => key === CORDONED)?.timeAdded ?? '');
   const what =
-    ready?.status === 'True' ? 'is ready again' : ready?.status === 'False' ? 'is not ready' : 'was lost: it is silent';
+    ready?.status === 'True' ? 'is ready again' : ready?.status === 'False' ? 'is not ready' : 'became unreachable';
   return [
     ...(ready === undefined || (isNew && ready.status === 'True') ? [] : [{ atMs, kind: 'Node', name, what }]),
     ...(spec?.unschedulable === true ? [{ atMs: cordonedMs, kind: 'Node', name, what: 'was cordoned' }] : []),
@@ -120,9 +120,9 @@ function nodeChanges({ metadata, spec, status }: Node): Change[] {
 function saidBy({ reason, message = '', involvedObject, ...event }: Event): Change[] {
   const { kind = '', namespace, name = '' } = involvedObject;
   const atMs = timeOf(event);
-  if (reason === REMOVED) return [{ atMs, kind, name, what: 'has left' }];
+  if (reason === REMOVED) return [{ atMs, kind, name, what: 'was removed' }];
   if (reason !== RESCALED) return [];
-  return [{ atMs, kind, ...(namespace === undefined ? {} : { namespace }), name, what: `scaled. ${message}` }];
+  return [{ atMs, kind, ...(namespace === undefined ? {} : { namespace }), name, what: `was scaled. ${message}` }];
 }
 
 const timeOf = ({ lastTimestamp, eventTime, metadata }: Omit<Event, 'involvedObject'>): number =>

@@ -206,11 +206,11 @@ export function certificateTroubles(served: readonly Served[], events: readonly 
       return [{ severity, kind, namespace, name, state, reason: `${reason}${why}`, sinceMs }];
     };
     if (notAfterMs <= nowMs)
-      return tell('bad', 'Expired', `${its} ended on ${dayOf(notAfterMs)}: browsers refuse it`, notAfterMs);
+      return tell('bad', 'Expired', `${its} expired on ${dayOf(notAfterMs)}: browsers refuse it`, notAfterMs);
     if (notBeforeMs > nowMs)
-      return tell('bad', 'NotValidYet', `${its} begins on ${dayOf(notBeforeMs)}: browsers refuse it`, nowMs);
+      return tell('bad', 'NotValidYet', `${its} is not valid before ${dayOf(notBeforeMs)}: browsers refuse it`, nowMs);
     if (notAfterMs - nowMs > soonMs) return [];
-    return tell('wait', 'Expiring', `${its} ends on ${dayOf(notAfterMs)}`, notAfterMs - soonMs);
+    return tell('wait', 'Expiring', `${its} expires on ${dayOf(notAfterMs)}`, notAfterMs - soonMs);
   });
   const told = new Set(troubles.map(({ kind, namespace, name }) => `${kind}/${namespace}/${name}`));
   for (const [key, { about, message, atMs }] of refusals)

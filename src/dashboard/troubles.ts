@@ -67,7 +67,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
     const conditions = node.status?.conditions;
     const ready = findCondition(conditions, 'Ready');
     if (ready?.status !== 'True') {
-      const reason = ready?.message || 'it has not reported yet';
+      const reason = ready?.message || 'the kubelet has not reported yet';
       const state = ready?.status === 'False' ? 'NotReady' : 'Silent';
       return [{ ...named, severity: 'bad', state, reason, sinceMs: timeOf(ready?.lastTransitionTime, node) }];
     }
@@ -92,7 +92,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
       });
     if (node.spec?.unschedulable !== true) return [...problems, ...pressures];
     const { timeAdded } = node.spec.taints?.find(({ key }) => key === CORDONED) ?? {};
-    const reason = 'it takes no new Pods until somebody uncordons it';
+    const reason = 'no new Pods are scheduled until it is uncordoned';
     return [
       ...problems,
       ...pressures,
@@ -134,7 +134,7 @@ function troubleOf(pod: Pod, nowMs: number): PodTrouble | undefined {
   if (metadata.deletionTimestamp !== undefined) {
     const sinceMs = Date.parse(metadata.deletionTimestamp);
     if (nowMs - sinceMs < START_MS) return undefined;
-    return { severity: 'bad', state: 'Terminating', reason: 'it does not end within its time', sinceMs };
+    return { severity: 'bad', state: 'Terminating', reason: 'still terminating after its grace period', sinceMs };
   }
   const statuses = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   if (phase === 'Failed') {
@@ -157,14 +157,14 @@ const gatesOf = ({ spec }: Pod): string =>
   `it waits for its scheduling gates: ${(spec?.schedulingGates ?? []).map(({ name }) => name).join(', ')}`;
 
 /** A scheduler tells of each Pod that it looks at, so that one without a word was looked at by nobody. */
-export const untakenBy = ({ spec }: Pod): string => `no scheduler called ${spec?.schedulerName ?? ''} has taken it`;
+export const untakenBy = ({ spec }: Pod): string => `no scheduler named ${spec?.schedulerName ?? ''} has picked it up`;
 
 function containerTrouble(pod: Pod, statuses: readonly ContainerStatus[], nowMs: number): PodTrouble | undefined {
   for (const { name, state, lastState } of statuses) {
     const { reason = '', message = '' } = state?.waiting ?? {};
     if (reason !== '' && !UNDER_WAY.includes(reason)) {
       const last = lastState?.terminated;
-      const ended = last && `it ended with ${last.exitCode} (${last.reason ?? 'Error'})`;
+      const ended = last && `exited with code ${last.exitCode} (${last.reason ?? 'Error'})`;
       // For a container that fails again and again, the message only says so; how it ended says more.
       const why = reason === CRASHES ? (ended ?? message) : message || ended;
       return { severity: 'bad', state: reason, reason: `${name}: ${why || reason}`, sinceMs: timeOf(undefined, pod) };
@@ -175,7 +175,7 @@ function containerTrouble(pod: Pod, statuses: readonly ContainerStatus[], nowMs:
       return {
         severity: 'wait',
         state: 'Restarted',
-        reason: `${name} ended with ${exitCode} (${how})`,
+        reason: `${name} exited with code ${exitCode} (${how})`,
         sinceMs: endedMs,
       };
   }
@@ -193,7 +193,7 @@ function readinessTrouble(pod: Pod, nowMs: number): PodTrouble | undefined {
 const endOf = (statuses: readonly ContainerStatus[]): string | undefined => {
   const ended = statuses.find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason = 'Error' } = ended?.state?.terminated ?? {};
-  return ended && `${ended.name} ended with ${exitCode} (${reason})`;
+  return ended && `${ended.name} exited with code ${exitCode} (${reason})`;
 };
 
 /** Finds workloads that get no Pods, or have fewer than they want although no Pod shows a reason. */
@@ -212,7 +212,12 @@ function workloadTroubles({ deployments, statefulSets, daemonSets }: Seen, known
     else if (has < wanted && !told.has(`${kind}/${namespace}/${name}`))
       found.push({ ...named, severity: 'wait', state: 'Starting', reason: `${has} of ${wanted} Pods are available` });
     else if (all > wanted && !told.has(`${kind}/${namespace}/${name}`))
-      found.push({ ...named, severity: 'wait', state: 'Scaling', reason: `it has ${all} Pods, and wants ${wanted}` });
+      found.push({
+        ...named,
+        severity: 'wait',
+        state: 'Scaling',
+        reason: `scaling down from ${all} Pods to ${wanted}`,
+      });
   };
   for (const one of deployments) {
     const failure = findCondition(one.status?.conditions, 'ReplicaFailure');

@@ -21,7 +21,9 @@ export function readYamlFile(path: string): YamlDocument {
 export function readManifestFile(path: string): unknown {
   // Its messages name the line and the fix.
   readYamlFile(path);
-  return structuredClone(readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null);
+  return structuredClone(
+    readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null,
+  );
 }
 
 /** A file of settings, with its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */

@@ -61,7 +61,7 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
       <input
         type="text"
         role="combobox"
-        aria-label="A part of a name, also with the kind: web, svc web, shop/web"
+        aria-label="Search by name, kind or namespace: web, svc web, shop/web"
         aria-expanded={hits.length > 0}
         aria-controls={id}
         aria-activedescendant={hits.length > 0 ? `${id}-${chosen}` : undefined}
@@ -91,9 +91,7 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
         ))}
       </ul>
       {problem !== '' && <p class="soft">{problem}</p>}
-      {text.trim() !== '' && hits.length === 0 && problem === '' && (
-        <p class="soft">Nothing that you may see has this in its name.</p>
-      )}
+      {text.trim() !== '' && hits.length === 0 && problem === '' && <p class="soft">No matching objects.</p>}
     </Dialog>
   );
 }
@@ -107,7 +105,7 @@ function kindHits(text: string): Hit[] {
         (resource.startsWith(word) || kind.toLowerCase().startsWith(word) || shortNames.includes(word)),
     )
     .slice(0, KINDS_MAX)
-    .map((kind) => ({ href: listHref(kind), kind: kind.group || 'all of this kind', name: kind.kind }));
+    .map((kind) => ({ href: listHref(kind), kind: kind.group || 'list', name: kind.kind }));
 }
 
 const hitOf = (found: Found): Hit => ({

@@ -96,7 +96,7 @@ export function Menu(props: { find: () => void; toggle: () => void; isOpen: bool
       </div>
       {otherCluster !== undefined && (
         <p class="elsewhere">
-          You are in <b>{otherCluster}</b>. <a href={clusterHref()}>Back</a>
+          Viewing <b>{otherCluster}</b>. <a href={clusterHref()}>Back</a>
         </p>
       )}
       <div class="begin">
@@ -107,7 +107,7 @@ export function Menu(props: { find: () => void; toggle: () => void; isOpen: bool
           class="button"
           href={viewHref('new', { ns })}
           aria-current={view === 'new' ? 'page' : undefined}
-          title="New objects from a text (n)"
+          title="Create objects (n)"
         >
           New
         </a>
@@ -152,7 +152,7 @@ function Account(): JSX.Element {
       </span>
       <div class="row">
         <label class="look">
-          <span class="hidden">Colours</span>
+          <span class="hidden">Theme</span>
           <select value={look} onChange={({ currentTarget }) => change(currentTarget.value as Look)}>
             <option value="auto">auto</option>
             <option value="light">light</option>

@@ -107,12 +107,12 @@ function Frame(): JSX.Element {
   return (
     <div class={`frame${isMenuOpen ? ' menu-open' : ''}`}>
       <a class="skip" href="#main" onClick={skip}>
-        Skip the menu
+        Skip to content
       </a>
       <Menu find={() => setOpen('finder')} toggle={() => setMenuOpen(!isMenuOpen)} isOpen={isMenuOpen} />
       <main id="main" tabIndex={-1}>
         <Connection />
-        {served.length > 0 ? <View /> : <p class="opening">Asking what the cluster has …</p>}
+        {served.length > 0 ? <View /> : <p class="opening">Loading API resources …</p>}
       </main>
       {open === 'finder' && <Finder close={() => setOpen(undefined)} />}
       {open === 'keys' && <KeyList close={() => setOpen(undefined)} />}
@@ -137,7 +137,7 @@ function Connection(): JSX.Element | null {
 
 const KEYS: readonly [keys: string, what: string][] = [
   ['/', 'find any object'],
-  ['n', 'new objects, from a text'],
+  ['n', 'create objects'],
   ['?', 'this list'],
   ['g o', 'overview'],
   ['g p', 'Pods'],
@@ -151,18 +151,18 @@ const KEYS: readonly [keys: string, what: string][] = [
   ['g a', 'access'],
   ['f', 'in a list: filter; in the logs: search'],
   ['↓ ↑ or j k', 'in a list: next and previous row'],
-  ['x', 'in a list: choose the row, to change several at once'],
+  ['x', 'in a list: select the row'],
   ['Enter', 'open'],
-  ['1 … 6', 'of an object: its tabs'],
-  ['e', 'of an object: edit'],
-  ['Ctrl+Enter', 'in the editor: show what would change'],
+  ['1 … 6', 'on an object: switch tabs'],
+  ['e', 'on an object: edit'],
+  ['Ctrl+Enter', 'in the editor: preview changes'],
   ['Esc', 'close'],
 ];
 
 /** The list of keyboard shortcuts, which `?` opens. */
 function KeyList({ close }: { close: () => void }): JSX.Element {
   return (
-    <Dialog title="Keys" close={close}>
+    <Dialog title="Keyboard shortcuts" close={close}>
       <dl class="keys">
         {KEYS.map(([keys, what]) => (
           <div key={keys}>
@@ -217,7 +217,7 @@ function NoSuchPage(): JSX.Element {
   useEffect(() => void readKinds().catch(() => undefined), []);
   return (
     <Notice tone="wait">
-      There is no such page: <code>{location.hash}</code>. <a href={viewHref('overview')}>Overview</a>
+      Page not found: <code>{location.hash}</code>. <a href={viewHref('overview')}>Overview</a>
     </Notice>
   );
 }
@@ -277,7 +277,7 @@ function SignIn(): JSX.Element {
         <h1>Kontiki</h1>
         <CompanyLogin />
         <p>
-          The quickest way in is the command line. It opens this page and signs you in:
+          Run this command to open the dashboard and sign in:
           <code class="block">kontiki ui</code>
         </p>
         <TokenForm />
@@ -310,12 +310,12 @@ function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element
 function SignInAgain(): JSX.Element {
   const { user } = useStore(session);
   return (
-    <Dialog title="Your session has ended">
+    <Dialog title="Your session has expired">
       <p>
-        You were signed in as <b>{user?.name}</b>. Nothing that you have typed is lost: sign in here, and go on.
+        You were signed in as <b>{user?.name}</b>. Sign in again to continue. Your edits are kept.
       </p>
       <p>
-        With the command line: run <code>kontiki ui --print</code>, and paste the address here.
+        Run <code>kontiki ui --print</code>, and paste the address here.
       </p>
       <TokenForm label="Address or token" />
       <CompanyLogin isBeside />

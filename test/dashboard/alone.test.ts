@@ -67,13 +67,13 @@ async function seeAnother(t: ExecutionContext, page: Page): Promise<void> {
   await goTo(page, '#/clusters');
   await page.getByLabel('Name').fill('berlin');
   const buffer = Buffer.from(kubeconfigOf(far));
-  await page.getByLabel('Choose its kubeconfig').setInputFiles({ name: 'config', mimeType: 'text/plain', buffer });
+  await page.getByLabel('Upload kubeconfig').setInputFiles({ name: 'config', mimeType: 'text/plain', buffer });
   await page.getByRole('button', { name: 'Add', exact: true }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).last().click();
   await page.getByRole('row', { name: 'berlin' }).getByText('0/1').waitFor();
   await requireFair(t, page, 'clusters');
   await page.getByRole('link', { name: 'berlin' }).click();
-  await page.getByText('You are in berlin').waitFor();
+  await page.getByText('Viewing berlin').waitFor();
   await page.getByRole('link', { name: 'ConfigMaps' }).click();
   await page.getByRole('link', { name: 'there' }).click();
   await page.getByRole('heading', { name: 'there' }).waitFor();
@@ -82,10 +82,10 @@ async function seeAnother(t: ExecutionContext, page: Page): Promise<void> {
     'people can send each other the address',
   );
   await page.getByRole('link', { name: 'Back' }).click();
-  await page.getByText('You are in berlin').waitFor({ state: 'detached' });
+  await page.getByText('Viewing berlin').waitFor({ state: 'detached' });
   await far.stop();
   await goTo(page, '#/clusters');
-  await page.getByRole('row', { name: 'berlin' }).getByText('Not reached', { exact: true }).waitFor();
+  await page.getByRole('row', { name: 'berlin' }).getByText('Unreachable', { exact: true }).waitFor();
 }
 
 const PODS_MANY = 10_000;

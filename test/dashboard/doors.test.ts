@@ -105,6 +105,6 @@ test('the browser that asked gets in, with its own headers and cookies and not t
 test('a port that speaks something else is told', async (t) => {
   const f = await fixture();
   const other = createTcp((socket) => void socket.end('220 mail.example ESMTP\r\n'));
-  await t.throwsAsync(f.open(await portOf(t, other)), { message: /does not speak HTTP; kubectl port-forward/ });
+  await t.throwsAsync(f.open(await portOf(t, other)), { message: /does not speak HTTP; use kubectl port-forward/ });
   await t.throwsAsync(f.open(1), { message: /cannot be reached/ });
 });

@@ -154,7 +154,7 @@ test('a repository that is named gives the versions of a chart and its archive, 
   t.deepEqual(new Uint8Array(await take('2.0.0')), archive);
   t.deepEqual(new Uint8Array(await take('1.10')), archive);
   await t.throwsAsync(take('1.0.0'), { message: /repository shop: .* SHA-256 differs/ });
-  await t.throwsAsync(take('0.9.0'), { message: /oci:.* is no https:\/\/ or http:\/\/ address/ });
+  await t.throwsAsync(take('0.9.0'), { message: /oci:.* is not an https:\/\/ or http:\/\/ URL/ });
   await t.throwsAsync(take('7.0.0'), { message: 'the repository shop has no chart boat 7.0.0' });
   await t.throwsAsync(take('2.0.0', 'other'), { message: /there is no repository 'other'/ });
   await t.throwsAsync(charts.versions('../boat'), { message: /'chart' is '\.\.\/boat'/ });
@@ -177,7 +177,7 @@ test('an index leads to no local address of another server, by address, by name 
     /address of the node itself/,
     /address of the node itself/,
     /address of the node itself/,
-    /leads on/,
+    /redirects more than/,
     /more than/,
   ];
   for (const [at, message] of why.entries())

@@ -52,12 +52,12 @@ test('two results are compared in pairs of one seed; those of different worlds a
 });
 
 const wrong: [title: string, value: unknown, says: RegExp][] = [
-  ['no JSON', undefined, /x\.json is no JSON object/],
+  ['no JSON', undefined, /x\.json is not a JSON object/],
   ['another JSON', { kind: 'Pod' }, /x\.json has neither results nor a trace/],
   [
     'half of the results',
     { outcomes: [{}], experiment: { variants: [{ name: 'today' }] } },
-    /x\.json: the results are not whole/,
+    /x\.json: the results are incomplete/,
   ],
   [
     'a trace without steps',
@@ -79,7 +79,7 @@ const wrong: [title: string, value: unknown, says: RegExp][] = [
   [
     'results with a text for a number',
     { ...resultsWith([1]), outcomes: [{ ...outcome(1, 1), samples: { failoverMs: ['fast'] } }] },
-    /x\.json: the results are not whole/,
+    /x\.json: the results are incomplete/,
   ],
 ];
 for (const [title, value, says] of wrong)

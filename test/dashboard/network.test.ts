@@ -35,8 +35,8 @@ test('a Service names the Pods that answer, or the reason why none does', (t) =>
   const services = [service('db', { app: 'db' }), service('lost', { app: 'gone' }), service('bare', {})];
   const [db, lost, bare] = servicesNow({ services, slices: [slice('db', true)], pods });
   t.like(db, { count: { ready: 1, all: 1 }, endpoints: [{ pod: 'db-0', isReady: true }], trouble: undefined });
-  t.is(lost?.trouble, 'No Pod has the labels that it selects: app=gone.');
-  t.regex(bare?.trouble ?? '', /selects no Pods/);
+  t.is(lost?.trouble, 'No Pod matches its selector: app=gone.');
+  t.regex(bare?.trouble ?? '', /has no selector/);
   const [ill] = servicesNow({ services: [service('db', { app: 'db' })], slices: [slice('db', false)], pods: [] });
   t.like(ill, { count: { ready: 0, all: 1 } });
   const [unseen] = servicesNow({ services: [service('lost', { app: 'gone' })], slices: [], pods: undefined });

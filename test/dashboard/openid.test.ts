@@ -149,7 +149,7 @@ needs('chromium', CHROMIUM !== undefined)(
     const { exp } = JSON.parse(Buffer.from(token?.split('.')[1] ?? '', 'base64url').toString()) as { exp: number };
     t.true(exp <= Date.now() / 1000 + 300, 'the session ends with the ID token');
     await page.getByRole('button', { name: 'Sign out' }).click();
-    await page.getByText('The quickest way in').waitFor();
+    await page.getByText('Run this command to open').waitFor();
     t.is(await status(), 401, 'a copy of the token is worth nothing');
 
     await begin();
@@ -169,6 +169,6 @@ needs('chromium', CHROMIUM !== undefined)(
     const address = (await page.getByRole('link', { name: 'I am Jane' }).getAttribute('href')) ?? '';
     await context.clearCookies();
     await visit(page, address);
-    await page.getByText('this attempt was not begun in this browser').waitFor();
+    await page.getByText('this sign-in was not started in this browser').waitFor();
   },
 );

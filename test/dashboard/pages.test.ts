@@ -42,8 +42,8 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
     ['#/list/core/events', 'Scheduled'],
     // Can be listed, and not watched.
     ['#/list/core/componentstatuses', 'etcd-0'],
-    ['#/object/apps/deployments/default/huge', 'What helps:'],
-    [`#/object/core/pods/default/${pod}`, /waits for nothing/],
+    ['#/object/apps/deployments/default/huge', 'Suggested fix:'],
+    [`#/object/core/pods/default/${pod}`, 'No problems found.'],
     [`#/object/core/pods/default/${pod}/logs`, 'hello red <b>bold</b>'],
     [`#/object/core/pods/default/${pod}/files`, 'etc/'],
     [`#/object/core/pods/default/${pod}/life`, 'From running'],
@@ -51,25 +51,25 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
     ['#/object/core/configmaps/default/notes', '<img src=x'],
     // The line may reach the history of its node only now.
     ['#/logs?text=bold&labelSelector=app%3Dweb&follow=true', 'hello red <b>bold</b>'],
-    ['#/object/core/pods/default/gone/logs', 'No such lines.'],
-    ['#/members', 'leads'],
+    ['#/object/core/pods/default/gone/logs', 'No matching lines.'],
+    ['#/members', 'is the leader'],
     ['#/access', 'writer'],
     ['#/access/of?kind=ServiceAccount&name=default%2Fwriter', 'RoleBinding writer'],
-    ['#/network', 'No Pod has the labels that it selects: app=nobody.'],
+    ['#/network', 'No Pod matches its selector: app=nobody.'],
     ['#/network/ways', 'shop.example'],
     ['#/network/policies?from=web&to=nobody', 'there is no Service and no Pod default/nobody'],
     ['#/storage', 'StorageClass nowhere, which does not exist'],
     ['#/storage/volumes', 'There are no volumes.'],
     ['#/storage/classes', 'local-path'],
     ['#/kinds', 'CustomResourceDefinition'],
-    ['#/list/kontiki.example/boats', 'There are none'],
+    ['#/list/kontiki.example/boats', 'No objects found'],
     ['#/list/apps/deployments', 'huge'],
-    ['#/object/core/nodes/-/n1', 'Room left'],
-    ['#/object/core/services/default/lost', 'leads to port 80'],
+    ['#/object/core/nodes/-/n1', 'Free capacity'],
+    ['#/object/core/services/default/lost', 'target port 80'],
     ['#/object/core/secrets/default/key', 'Show'],
     ['#/object/core/configmaps/default/big', 'Show all'],
-    ['#/new', 'Those that exist already are changed'],
-    ['#/nowhere', 'There is no such page'],
+    ['#/new', 'Existing objects are updated'],
+    ['#/nowhere', 'Page not found'],
   ];
   for (const [hash, sees] of views) {
     await goTo(page, hash);
@@ -103,8 +103,8 @@ async function lookBack(t: ExecutionContext, lab: Lab, page: Page): Promise<void
     (await lab.kontiki('changes', '--since', then)).stdout,
     /ConfigMap default\/notes\n +data\.colour: blue → red/,
   );
-  await page.getByRole('button', { name: 'Put back notes' }).click();
-  await page.getByRole('button', { name: 'Put back', exact: true }).click();
+  await page.getByRole('button', { name: 'Restore notes' }).click();
+  await page.getByRole('button', { name: 'Restore', exact: true }).click();
   await page.locator('.differs').getByText('data.colour').waitFor({ state: 'detached' });
   t.is((await lab.kubectl('get', 'configmap', 'notes', '-o', 'jsonpath={.data.colour}')).stdout, 'blue');
   await page.getByRole('slider', { name: 'Moment' }).press('End');
@@ -143,13 +143,13 @@ async function useKeys(t: ExecutionContext, page: Page): Promise<void> {
 async function askWhatGoesAlong(page: Page): Promise<void> {
   await goTo(page, '#/object/apps/deployments/default/web');
   await page.getByRole('button', { name: 'Delete' }).click();
-  await page.getByText('Deleted with it:').waitFor();
-  await page.getByRole('button', { name: 'Keep it' }).click();
+  await page.getByText('Also deleted:').waitFor();
+  await page.getByRole('button', { name: 'Cancel' }).click();
   await page.route('**/ui/api/along*', (route) => route.abort());
   await page.getByRole('button', { name: 'Delete' }).click();
-  await page.getByText('What is deleted with it is not known').waitFor();
+  await page.getByText('Could not list the dependent objects').waitFor();
   await page.unroute('**/ui/api/along*');
-  await page.getByRole('button', { name: 'Keep it' }).click();
+  await page.getByRole('button', { name: 'Cancel' }).click();
 }
 
 const editor = (page: Page) => page.getByRole('textbox', { name: 'The object as YAML' });
@@ -167,11 +167,11 @@ async function editTogether(t: ExecutionContext, lab: Lab, page: Page): Promise<
   await editor(page).waitFor();
   await replaceInEditor(page, 'blue', 'green');
   await lab.kubectl('patch', 'configmap', 'notes', '--type=merge', '-p', '{"data":{"size":"large"}}');
-  await page.getByText('has changed this object while you edit').waitFor();
+  await page.getByText('changed this object while you were editing').waitFor();
   await page.keyboard.press('Control+Enter');
   const difference = page.getByLabel('What would change');
   t.regex((await difference.textContent()) ?? '', /- {3}colour: blue\n\+ {3}colour: green/);
-  await page.getByRole('button', { name: 'Write' }).click();
+  await page.getByRole('button', { name: 'Save' }).click();
   const written = await eventually('the change', 10_000, async () => {
     const { stdout } = await lab.kubectl('get', 'configmap', 'notes', '-o', 'jsonpath={.data}');
     return stdout.includes('green') && stdout;
@@ -191,11 +191,11 @@ async function goOn(lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/object/core/configmaps/default/notes');
   await page.getByRole('heading', { name: 'notes' }).waitFor();
   await lab.kontiki('ui', '--sign-out');
-  await page.getByText('Your session has ended').waitFor();
+  await page.getByText('Your session has expired').waitFor();
   const [address = ''] = (await lab.kontiki('ui', '--print')).stdout.split('\n');
   await page.getByLabel('Address or token').fill(address);
   await page.getByRole('button', { name: 'Sign in' }).click();
-  await page.getByText('Your session has ended').waitFor({ state: 'detached' });
+  await page.getByText('Your session has expired').waitFor({ state: 'detached' });
   await page.getByRole('heading', { name: 'notes' }).waitFor();
 }
 
@@ -218,12 +218,12 @@ async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<v
   await lab.kubectl('delete', 'serviceaccount', 'writer');
   await lab.kubectl('create', 'serviceaccount', 'writer');
   await page.keyboard.press('Control+Enter');
-  await page.getByText('Your session has ended').waitFor();
+  await page.getByText('Your session has expired').waitFor();
   await page.getByLabel('Address or token').fill(await token(lab));
   await page.getByRole('button', { name: 'Sign in' }).click();
-  await page.getByText('Your session has ended').waitFor({ state: 'detached' });
+  await page.getByText('Your session has expired').waitFor({ state: 'detached' });
   t.true((await editor(page).textContent())?.includes('colour: orange'), 'what was typed is still there');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
+  await page.getByRole('button', { name: 'Preview changes' }).click();
   await page.getByLabel('What would change').getByText('+   colour: orange').waitFor();
 }
 

@@ -170,7 +170,7 @@ test('people see the past of what they may list at present, and bad questions ar
   // Objects as they were before the history began are known to nobody; what has changed is told from its first moment on.
   const early = await f.ask({ url: '/ui/api/changed?since=2001-01-01T00:00:00Z&until=2001-01-02T00:00:00Z' });
   t.is(early.status, 410);
-  t.regex(early.text, /are known since/);
+  t.regex(early.text, /history starts at/);
   const whole = await f.changed({ since: '2001-01-01T00:00:00Z' });
   t.like(whole, { isShort: true, fromMs: whole.sinceMs });
   t.regex(

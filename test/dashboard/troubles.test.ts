@@ -81,7 +81,7 @@ test('a Pod that no scheduler takes is a trouble after its first half minute; on
     reason,
   ]);
   t.deepEqual(told, [
-    ['lonely', 'bad', 'NotScheduled', 'no scheduler called defualt-scheduler has taken it'],
+    ['lonely', 'bad', 'NotScheduled', 'no scheduler named defualt-scheduler has picked it up'],
     ['gated', 'wait', 'SchedulingGated', 'it waits for its scheduling gates: '],
   ]);
   t.deepEqual(troublesIn({ ...none, pods: pods.slice(0, 1) }, Date.parse(OLD) + 10_000), []);
@@ -106,7 +106,7 @@ test('a cordoned node is told, with the time since it is', (t) => {
   const silent = [{ ...nodes[0]!, spec: {}, status: { conditions: [lost] } }];
   t.deepEqual(
     changesOf({ ...none, nodes: silent }, NOW).map(({ what }) => what),
-    ['was lost: it is silent'],
+    ['became unreachable'],
   );
 });
 
@@ -136,7 +136,7 @@ test('certificates that have ended or end soon, with what the authority said of 
   );
   t.is(
     told[0]?.reason,
-    'its certificate for shop.example (Secret tls) ended on 2026-12-20: browsers refuse it. the authority refuses it',
+    'its certificate for shop.example (Secret tls) expired on 2026-12-20: browsers refuse it. the authority refuses it',
   );
   const [change] = changesOf(none, NOW, [served('ended', -0.01)]);
   t.is(change?.what, 'has an expired certificate (Secret tls)');
@@ -237,7 +237,7 @@ test('changes of the last hour: new versions and restarts, not what is older', (
       kind: 'Deployment',
       namespace: 'shop',
       name: 'web',
-      what: 'got version 3: web:3',
+      what: 'was updated to revision 3 (image web:3)',
     },
   ]);
 });

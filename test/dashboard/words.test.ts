@@ -70,10 +70,10 @@ test('a container in words', (t) => {
   t.is(commandText(container), "sh -c 'echo '\\''hi'\\'''");
   t.is(commandText({ name: 'a', args: ['--fast'] }), '… --fast');
   t.deepEqual(mountsOf(container, [{ name: 'v', persistentVolumeClaim: { claimName: 'db' } }]), [
-    { path: '/data', from: { kind: 'PersistentVolumeClaim', name: 'db' }, notes: 'read only' },
+    { path: '/data', from: { kind: 'PersistentVolumeClaim', name: 'db' }, notes: 'read-only' },
     { path: '/x', from: 'nothing', notes: '' },
   ]);
-  t.deepEqual(probesOf(container), ['Is restarted when this fails once, tried every 10 s: HTTP GET :80/']);
+  t.deepEqual(probesOf(container), ['Liveness probe, every 10 s, restarts after failing once: HTTP GET :80/']);
   const pod = { metadata: { name: 'p', labels: { app: 'web' } }, status: { podIP: '10.0.0.1' } };
   const field = (fieldPath: string) => variableOf({ name: 'A', valueFrom: { fieldRef: { fieldPath } } }, pod).value;
   t.is(field('status.podIP'), '10.0.0.1');

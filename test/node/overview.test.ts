@@ -50,8 +50,8 @@ test.serial("whoever is asked tells the leader's view, and a voter that has just
   t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
   const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
   const [link] = (why.body as Explanation).chain;
-  t.is(link?.state, 'silent', 'its condition is still Ready');
-  t.regex(link?.waitsFor ?? '', /^a sign of life, for [3-9] s now$/);
+  t.is(link?.state, 'not responding', 'its condition is still Ready');
+  t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s now$/);
   cluster.start(dead);
   await stage.until('ready', () => stage.status(dead)?.ready === true);
   t.is((await overviewOf(stage, asked)).survival, '3 voters: survives the loss of 1');

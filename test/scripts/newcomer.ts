@@ -92,7 +92,7 @@ export const WISHES: readonly Wish[] = [
     wish: 'find out why a Pod does not start',
     async fulfil(hand) {
       const { page } = hand;
-      await hand.click(page.locator('.troubles a', { hasText: 'search' }), page.getByText('What helps:'));
+      await hand.click(page.locator('.troubles a', { hasText: 'search' }), page.getByText('Suggested fix:'));
     },
   },
   {
@@ -101,7 +101,7 @@ export const WISHES: readonly Wish[] = [
       const { page } = hand;
       const secret = page.getByRole('link', { name: 'api-key' });
       await hand.click(menu(page, 'Secrets'), secret);
-      const who = page.getByRole('link', { name: 'Who may read it?' });
+      const who = page.getByRole('link', { name: 'Who can read it?' });
       await hand.click(secret, who);
       await hand.click(who, page.locator('.people a', { hasText: 'ann' }));
     },
@@ -144,12 +144,12 @@ export const WISHES: readonly Wish[] = [
     wish: 'restart three workloads at once',
     async fulfil(hand) {
       const { page } = hand;
-      const all = page.getByLabel('Choose all');
+      const all = page.getByLabel('Select all');
       await hand.click(menu(page, 'Deployments'), all);
       const restart = page.getByRole('button', { name: 'Restart', exact: true });
       await hand.click(all, restart);
       const now = page.getByRole('dialog').getByRole('button', { name: 'Restart' });
-      await hand.click(restart, page.getByText('would change').first());
+      await hand.click(restart, page.getByText('will be updated').first());
       await hand.click(now, page.getByText(/^Restarted \d/).first());
     },
   },
@@ -175,9 +175,9 @@ export const WISHES: readonly Wish[] = [
       const field = page.getByRole('textbox', { name: 'MODE' });
       await hand.click(edit, field);
       await field.fill('fast');
-      const write = page.getByRole('dialog').getByRole('button', { name: 'Write', exact: true });
-      await hand.click(page.getByRole('button', { name: 'Show what would change' }), write);
-      await hand.click(write, page.getByText(/^Changed/).first());
+      const write = page.getByRole('dialog').getByRole('button', { name: 'Save', exact: true });
+      await hand.click(page.getByRole('button', { name: 'Preview changes' }), write);
+      await hand.click(write, page.getByText(/^Saved/).first());
     },
   },
   {
@@ -225,15 +225,15 @@ export const WISHES: readonly Wish[] = [
     wish: 'give a colleague rights',
     async fulfil(hand) {
       const { page } = hand;
-      const of = page.getByRole('link', { name: 'What may … do?' });
+      const of = page.getByRole('link', { name: 'What can … do?' });
       await hand.click(menu(page, 'Access'), of);
       const ann = page.getByRole('link', { name: 'ann', exact: true });
       await hand.click(of, ann);
-      const give = page.getByRole('button', { name: 'Give this right' });
+      const give = page.getByRole('button', { name: 'Grant role' });
       await hand.click(ann, give);
-      const now = page.getByRole('dialog').getByRole('button', { name: 'Give', exact: true });
+      const now = page.getByRole('dialog').getByRole('button', { name: 'Grant', exact: true });
       await hand.click(give, now);
-      await hand.click(now, page.getByText(/^Gave ann a role/).first());
+      await hand.click(now, page.getByText(/^Granted ann a role/).first());
     },
   },
   {
@@ -245,7 +245,7 @@ export const WISHES: readonly Wish[] = [
       await hand.click(page.locator('.room a').last(), drain);
       const now = page.getByRole('dialog').getByRole('button', { name: 'Drain' });
       await hand.click(drain, now);
-      await hand.click(now, page.getByText('All have gone'));
+      await hand.click(now, page.getByText('All Pods were evicted'));
     },
   },
 ];

@@ -37,6 +37,6 @@ export async function actorsCommand(args: string[]): Promise<number> {
     );
     for (const step of row.transitions.slice(-3)) console.log(`      ${stepText(step)}`);
   }
-  if (rows.length === 0) console.log('no live actors: every object has settled');
+  if (rows.length === 0) console.log('no active actors: no object has pending work');
   return 0;
 }

@@ -189,7 +189,7 @@ export function servicesNow(of: {
 
 function addressOf({ spec }: Service): string {
   if (spec?.type === 'ExternalName') return spec.externalName ?? '';
-  return spec?.clusterIP === 'None' ? 'those of its Pods' : (spec?.clusterIP ?? '');
+  return spec?.clusterIP === 'None' ? 'headless' : (spec?.clusterIP ?? '');
 }
 
 function portOf({ port, name, protocol = 'TCP', targetPort, nodePort }: ServicePort): ServiceNow['ports'][number] {
@@ -229,15 +229,13 @@ function troubleOf({ spec }: Service, known: number, pods: readonly Pod[] | unde
   if (spec?.type === 'ExternalName') return undefined;
   const { selector = {} } = spec ?? {};
   if (Object.keys(selector).length === 0)
-    return known === 0
-      ? 'It selects no Pods, and nobody made EndpointSlices for it.'
-      : 'None of its endpoints is ready.';
+    return known === 0 ? 'It has no selector and no EndpointSlices.' : 'None of its endpoints is ready.';
   if (pods === undefined) return known === 0 ? 'It has no endpoints.' : 'None of its endpoints is ready.';
   const matcher = labelMapMatcher(selector);
   const selected = pods.filter(({ metadata }) => matcher.matches(metadata.labels));
-  if (selected.length === 0) return `No Pod has the labels that it selects: ${formatLabels(selector)}.`;
+  if (selected.length === 0) return `No Pod matches its selector: ${formatLabels(selector)}.`;
   const isAnyReady = selected.some(isReady);
-  return isAnyReady ? 'Its Pods have no port of the name that it asks for.' : 'None of its Pods is ready.';
+  return isAnyReady ? 'Its Pods have no port with the name in targetPort.' : 'None of its Pods is ready.';
 }
 
 /** The workloads of one side that the page names. */

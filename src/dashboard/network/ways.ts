@@ -28,7 +28,8 @@ function waysOfIngress(ingress: Ingress): Way[] {
   const namespace = ingress.metadata.namespace ?? '';
   const entries = status?.loadBalancer?.ingress ?? [];
   const common = { by: placeOf('Ingress', ingress), addresses: entries.map(addressText) };
-  const trouble = entries.length === 0 ? { trouble: 'No controller has taken it, or no node takes requests.' } : {};
+  const trouble =
+    entries.length === 0 ? { trouble: 'No controller serves it, or no node accepts external traffic.' } : {};
   const servicesOf = ({ service }: IngressBackend): Way['services'] =>
     service === undefined
       ? []
@@ -130,9 +131,7 @@ function troubleOf(route: AnyRoute, parent: ParentReference, gateway: Gateway | 
   );
   // Who sees one namespace only may not see the Gateway; the route itself tells whether it is served.
   if (own === undefined)
-    return gateway === undefined
-      ? `There is no Gateway ${parent.name} that you may see.`
-      : 'No controller has taken it.';
+    return gateway === undefined ? `There is no Gateway ${parent.name} that you may see.` : 'No controller serves it.';
   const refused = ['Accepted', 'ResolvedRefs']
     .map((type) => findCondition(own.conditions, type))
     .find((condition) => condition?.status === 'False');

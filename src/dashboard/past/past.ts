@@ -87,16 +87,16 @@ export function createPast(options: PastOptions): Past {
       throw new ApiError(
         410,
         'Gone',
-        'no node keeps the objects of the past, or none has begun yet; see telemetry.maxObjectsMb',
+        'no node records object history, or recording has not started; see telemetry.maxObjectsMb',
       );
     const { node, sinceMs } = best;
     if (sinceMs > latestMs)
-      throw new ApiError(410, 'Expired', `the objects of the past are known since ${new Date(sinceMs).toISOString()}`);
+      throw new ApiError(410, 'Expired', `object history starts at ${new Date(sinceMs).toISOString()}`);
     const fromMs = Math.max(atMs, sinceMs);
     const { answers, away } = await askAll(question, bodyAt(fromMs), { timeoutMs: ASK_MS_MAX, nodes: [node] });
     const [found] = answers;
     if (found === undefined)
-      throw new ApiError(503, 'ServiceUnavailable', `${node} does not tell the past: ${away[0]?.why ?? ''}`);
+      throw new ApiError(503, 'ServiceUnavailable', `${node} did not return its object history: ${away[0]?.why ?? ''}`);
     return { answer: found.answer, fromMs, sinceMs };
   }
 

@@ -55,18 +55,16 @@ function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => voi
       <SubjectForm roles={roles} />
       {name === '' && <Known roles={roles} />}
       {name !== '' && !isMaster && <GiveRights subject={subject} namespace={ns} roles={roles} given={again} />}
-      {isMaster && <p>The group {MASTERS} may do everything, always.</p>}
+      {isMaster && <p>The group {MASTERS} always has full access.</p>}
       {name !== '' && roles !== undefined && !isMaster && (
         <section class="card wide">
           {rights.length === 0 ? (
-            <p>No binding that you may see names {subject.name}, or a group that every such login is in.</p>
+            <p>No binding visible to you names {subject.name} or one of its built-in groups.</p>
           ) : (
             <RightTable rights={rights} />
           )}
           {kind === 'User' && (
-            <p class="soft">
-              The groups of a user are told by each login: a certificate, or the service that signs in.
-            </p>
+            <p class="soft">A user’s groups come from the client certificate or the identity provider.</p>
           )}
         </section>
       )}
@@ -87,7 +85,7 @@ function Known({ roles }: { roles: Roles | undefined }): JSX.Element {
   return (
     <>
       <p class="soft">
-        Name somebody to see what they may do, and why{people.length > 0 && ', or choose one of these'}.
+        Enter a user, group or ServiceAccount to see its permissions{people.length > 0 && ', or choose one of these'}.
       </p>
       {people.length > 0 && (
         <section class="card wide">
@@ -179,18 +177,18 @@ interface RightRule {
 
 function RightTable({ rights }: { rights: readonly Right[] }): JSX.Element {
   const columns: readonly Column<RightRule>[] = [
-    { title: 'May', value: ({ rule }: RightRule) => (rule === undefined ? 'not known' : verbsText(rule)) },
+    { title: 'Verbs', value: ({ rule }: RightRule) => (rule === undefined ? 'unknown' : verbsText(rule)) },
     {
-      title: 'What',
+      title: 'Resources',
       value: ({ rule }) => rule?.resources?.join(),
-      cell: ({ rule }) => (rule === undefined ? 'You may not read this role.' : <What rule={rule} />),
+      cell: ({ rule }) => (rule === undefined ? 'You do not have permission to read this role.' : <What rule={rule} />),
     },
-    { title: 'Where', value: ({ right }) => right.binding.namespace ?? 'everywhere' },
-    { title: 'By', value: ({ right }) => right.role.name, cell: ({ right }) => <By right={right} /> },
+    { title: 'Namespace', value: ({ right }) => right.binding.namespace ?? 'all namespaces' },
+    { title: 'Granted by', value: ({ right }) => right.role.name, cell: ({ right }) => <By right={right} /> },
   ];
   return (
     <Table
-      label="Rights"
+      label="Permissions"
       rows={rights.flatMap((right) => (right.rules ?? [undefined]).map((rule) => ({ right, rule })))}
       columns={columns}
       keyOf={(_, at) => String(at)}
@@ -198,7 +196,7 @@ function RightTable({ rights }: { rights: readonly Right[] }): JSX.Element {
   );
 }
 
-const verbsText = ({ verbs }: Rule): string => (verbs.includes('*') ? 'do everything with' : verbs.join(', '));
+const verbsText = ({ verbs }: Rule): string => (verbs.includes('*') ? 'all verbs' : verbs.join(', '));
 
 function What({ rule }: { rule: Rule }): JSX.Element {
   const { apiGroups = [], resources = [], resourceNames = [], nonResourceURLs = [] } = rule;
@@ -220,7 +218,7 @@ function By({ right: { binding, role, group } }: { right: Right }): JSX.Element 
       <ObjectLink kind={role.kind} namespace={role.namespace} name={role.name} withKind />
       <div class="soft">
         <ObjectLink kind={binding.kind} namespace={binding.namespace} name={binding.name} withKind />
-        {group !== undefined && `, as one of ${group}`}
+        {group !== undefined && `, as a member of ${group}`}
       </div>
     </div>
   );
@@ -252,21 +250,21 @@ function WhoMay({ roles }: { roles: Roles | undefined }): JSX.Element {
         <section class="card wide">
           <ul class="people">
             <li>
-              <b>system:masters</b> <span class="soft">the group of administrators: may do everything, always</span>
+              <b>system:masters</b> <span class="soft">the administrators’ group: always has full access</span>
             </li>
             {[...people.values()].map((own) => (
               <Person key={JSON.stringify(own[0]?.subject)} grants={own} />
             ))}
           </ul>
-          <p class="soft">Nodes and the parts of the cluster itself have rights of their own, and are not listed.</p>
+          <p class="soft">Nodes and system components have their own permissions and are not listed.</p>
         </section>
       )}
       {roles !== undefined && isMountable({ verb, group, resource }) && (
         <section class="card wide">
           <h2>Through a Pod</h2>
           <p>
-            Whoever may make Pods {ns === '' ? 'in its namespace' : `in ${ns}`} can mount {kind?.kind ?? resource}s
-            there, and read them. {mounting.length === 0 ? 'Nobody else may.' : 'So may these, beside those above:'}
+            Anyone who can create Pods {ns === '' ? 'in its namespace' : `in ${ns}`} can mount {kind?.kind ?? resource}s
+            there and read them. {mounting.length === 0 ? 'Nobody else can.' : 'That also includes:'}
           </p>
           <ul class="people">
             {mounting.map((own) => (
@@ -352,12 +350,12 @@ function Person({ grants }: { grants: readonly Grant[] }): JSX.Element | null {
       <span class="soft">{isAccount ? `ServiceAccount in ${subject.namespace}` : subject.kind.toLowerCase()}</span>
       {grants.map(({ binding, role, isUnsure, only }) => (
         <p key={binding.kind + (binding.namespace ?? '') + binding.name}>
-          {isUnsure && <b>perhaps, </b>}
-          by <ObjectLink kind={binding.kind} namespace={binding.namespace} name={binding.name} withKind />, which gives{' '}
+          {isUnsure && <b>possibly, </b>}
+          by <ObjectLink kind={binding.kind} namespace={binding.namespace} name={binding.name} withKind />, which grants{' '}
           <ObjectLink kind={role.kind} namespace={role.namespace} name={role.name} withKind />
           {binding.namespace !== undefined && `, only in ${binding.namespace}`}
-          {only !== undefined && ` (${only.join(' and ')}: the answer has the whole content)`}
-          {isUnsure && ': you may not read this role'}
+          {only !== undefined && ` (${only.join(' and ')}: the response includes the full content)`}
+          {isUnsure && ': you cannot read this role'}
         </p>
       ))}
     </li>
@@ -365,8 +363,8 @@ function Person({ grants }: { grants: readonly Grant[] }): JSX.Element | null {
 }
 
 const PARTS = [
-  { id: '', title: 'Who may …?', show: WhoMay },
-  { id: 'of', title: 'What may … do?', show: RightsOf },
+  { id: '', title: 'Who can …?', show: WhoMay },
+  { id: 'of', title: 'What can … do?', show: RightsOf },
 ] as const;
 
 export function AccessView(): JSX.Element {
@@ -393,10 +391,9 @@ export function AccessView(): JSX.Element {
       {problem !== '' && <Notice>{problem}</Notice>}
       {hidden.length > 0 && (
         <Notice tone="wait">
-          This answer is not whole: you may not list {hidden.join(', ')} of the whole cluster.{' '}
-          {ns === '' && 'Choose a namespace in which you may. '}
-          An administrator sees all: somebody in the group <code>system:masters</code>, or with the role{' '}
-          <code>cluster-admin</code>.
+          This answer is incomplete: you cannot list {hidden.join(', ')} cluster-wide.{' '}
+          {ns === '' && 'Select a namespace that you have access to. '}
+          The full answer needs the group <code>system:masters</code> or the role <code>cluster-admin</code>.
         </Notice>
       )}
       <part.show roles={roles} again={() => setCount(count + 1)} />

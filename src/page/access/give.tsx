@@ -11,9 +11,9 @@ import type { Named, Roles } from './who-may.ts';
 
 /** The roles for people that every cluster has, in the words of what they allow. */
 const USUAL = [
-  { role: 'view', title: 'look at everything but Secrets' },
-  { role: 'edit', title: 'run and change programs' },
-  { role: 'admin', title: 'also give rights to others' },
+  { role: 'view', title: 'view everything except Secrets' },
+  { role: 'edit', title: 'create and edit workloads' },
+  { role: 'admin', title: 'edit workloads and grant roles' },
 ];
 const GROUP = 'rbac.authorization.k8s.io';
 
@@ -49,7 +49,7 @@ export function GiveRights(props: {
       <TakeBack kind={kind} />
       <div class="tools">
         <label>
-          {subject.name} may{' '}
+          {subject.name} can{' '}
           <select value={role} onChange={({ currentTarget }) => setRole(currentTarget.value)}>
             {USUAL.map((one) => (
               <option key={one.role} value={one.role}>
@@ -70,7 +70,7 @@ export function GiveRights(props: {
           title={isAllowed ? undefined : `You may not create ${kind.resource} here.`}
           onClick={begin}
         >
-          Give this right
+          Grant role
         </button>
       </div>
       {steps !== undefined && (
@@ -78,9 +78,9 @@ export function GiveRights(props: {
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
             ...{
-              title: `Give ${subject.name} the role ${role}`,
-              act: 'Give',
-              done: `Gave ${subject.name} a role`,
+              title: `Grant ${subject.name} the role ${role}`,
+              act: 'Grant',
+              done: `Granted ${subject.name} a role`,
               steps,
             },
             close(outcomes?: readonly Outcome[]) {

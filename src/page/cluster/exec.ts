@@ -82,7 +82,7 @@ export function runIn(
       if (channel === STDOUT) {
         bytes += content.length;
         parts.push(content);
-        if (bytes > outputBytesMax) fail('this is too large for the browser; take `kubectl cp`');
+        if (bytes > outputBytesMax) fail('the file is too large for the browser; use `kubectl cp`');
       } else if (channel === STDERR) said += new TextDecoder().decode(content);
       else if (channel === STATUS) {
         const end = JSON.parse(new TextDecoder().decode(content)) as { status?: string; message?: string };
@@ -91,7 +91,8 @@ export function runIn(
         else reject(new Error(said.trim() || end.message));
       }
     };
-    socket.onclose = () => reject(new Error('the container does not run, or you may not run commands in it'));
+    socket.onclose = () =>
+      reject(new Error('the container is not running, or you do not have permission to exec into it'));
   });
 }
 

@@ -121,6 +121,6 @@ export async function* linesOf(answer: Response): AsyncGenerator<string[]> {
 
 export function wordsOf(error: unknown): string {
   if (error instanceof Refusal) return error.message;
-  if (error instanceof TypeError) return 'the node does not answer';
+  if (error instanceof TypeError) return 'the node is not responding';
   return error instanceof Error ? error.message : String(error);
 }

@@ -83,7 +83,7 @@ export async function signIn(given: string): Promise<void> {
     const text = given.includes(LOGIN) ? await sessionFor(given.trim()) : given;
     token.set(text.trim());
     const user = await whoAmI();
-    if (user === undefined) throw new Error('the cluster does not know this token');
+    if (user === undefined) throw new Error('the token is not valid');
     if (user.name !== before.user?.name) {
       forgetTables();
       lastChange.set(undefined);
@@ -93,7 +93,7 @@ export async function signIn(given: string): Promise<void> {
   } catch (error) {
     forget();
     const isRefused = error instanceof Refusal && error.status === 401;
-    const problem = isRefused ? 'The cluster does not accept this token. It may have ended.' : wordsOf(error);
+    const problem = isRefused ? 'The token was rejected. It may have expired.' : wordsOf(error);
     session.set({ ...before, state: before.state === 'ended' ? 'ended' : 'out', problem });
   }
 }

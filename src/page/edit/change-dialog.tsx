@@ -73,7 +73,10 @@ export function ChangeDialog(props: {
   const [trials, setTrials] = useState(0);
   const [isForced, setForced] = useState(false);
   const [state, setState] = useState<'trial' | 'tried' | 'writing' | 'written'>('trial');
-  const of = JSON.stringify(steps.map(({ kind: _kind, ...step }) => step), exactNumber);
+  const of = JSON.stringify(
+    steps.map(({ kind: _kind, ...step }) => step),
+    exactNumber,
+  );
   const run = async (isTrial: boolean, isOpen = (): boolean => true): Promise<void> => {
     const how = { isTrial, isForced, isWhole, ...(state === 'written' && !isTrial && { earlier: outcomes }) };
     const found = await runSteps(steps, how, (some) => isOpen() && setOutcomes(some));
@@ -89,7 +92,9 @@ export function ChangeDialog(props: {
       lastChange.set({
         said: isComplete ? done : `${done} (incomplete: ${written.length} of ${steps.length} objects)`,
         ...{ atMs: Date.now(), of: written, isQuick: false },
-        ...(release === undefined ? { back: undoOf(written) } : { release: release.key, back: isComplete ? release.back : [] }),
+        ...(release === undefined
+          ? { back: undoOf(written) }
+          : { release: release.key, back: isComplete ? release.back : [] }),
       });
     if (!stays && isComplete) close(found);
   };
@@ -112,13 +117,18 @@ export function ChangeDialog(props: {
   return (
     <Dialog title={isIncomplete ? 'Not completed' : isDone && stays ? done : title} close={() => close()} size="large">
       {children}
-      {isIncomplete && steps.length > 1 && <Notice tone="wait">Not all changes were saved. Try again sends only the remaining ones.</Notice>}
+      {isIncomplete && steps.length > 1 && (
+        <Notice tone="wait">Not all changes were saved. Try again sends only the remaining ones.</Notice>
+      )}
       {only !== undefined && <Only outcome={only} />}
-      {only === undefined && outcomes.length > 0 && <Outcomes outcomes={outcomes} isDone={isDone || state === 'writing'} />}
+      {only === undefined && outcomes.length > 0 && (
+        <Outcomes outcomes={outcomes} isDone={isDone || state === 'writing'} />
+      )}
       {outcomes.length < steps.length && <p class="soft">{state === 'writing' ? 'Saving …' : 'Running a dry run …'}</p>}
       {(has('conflict') || isForced) && !isDone && (
         <label>
-          <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} /> Force conflicts: take ownership of these fields
+          <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} /> Force conflicts: take
+          ownership of these fields
         </label>
       )}
       <footer class="buttons">
@@ -156,7 +166,7 @@ export function Conflicts({ fields }: { fields: readonly string[] }): JSX.Elemen
   if (fields.length === 0) return null;
   return (
     <Notice tone="bad">
-      Somebody else has changed the same fields meanwhile: {fields.join(', ')}. If you write now, yours replace theirs.
+      Someone else has changed these fields since you started: {fields.join(', ')}. Saving overwrites their values.
     </Notice>
   );
 }
@@ -164,7 +174,7 @@ export function Conflicts({ fields }: { fields: readonly string[] }): JSX.Elemen
 function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX.Element | null {
   if (state === 'unknown') return <Notice>The cluster did not confirm the request: {problem}.</Notice>;
   if (problem !== '') return <Notice>{problem}</Notice>;
-  if (state === 'same') return <p class="soft">Nothing would change.</p>;
+  if (state === 'same') return <p class="soft">No changes.</p>;
   return lines.length > 0 ? <Difference label="What would change" lines={lines} /> : null;
 }
 

@@ -58,7 +58,7 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
     const { object, mistakes } = parseText(editor.current?.text() ?? '');
     editor.current?.mark(mistakes);
     if (object === undefined) {
-      setProblem(mistakes[0]?.message ?? 'this is no object');
+      setProblem(mistakes[0]?.message ?? 'the YAML does not describe an object');
       return;
     }
     const path = pathOf(kind, namespace, name);
@@ -103,17 +103,17 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
           title={mayWrite ? 'Ctrl+Enter' : 'You may not change this object.'}
           onClick={() => void propose()}
         >
-          Show what would change
+          Preview changes
         </button>
         <button type="button" disabled={!isChanged} onClick={() => editor.current?.setText(textOf(base.current))}>
-          Undo all
+          Discard changes
         </button>
-        {!mayWrite && <span class="soft">You may read this object, and not change it.</span>}
+        {!mayWrite && <span class="soft">You have read-only access to this object.</span>}
       </div>
       {isOvertaken && (
         <Notice tone="wait">
-          {managerOf(live)} has changed this object while you edit. Go on: your changes are put on top, and you see the
-          result first.
+          {managerOf(live)} changed this object while you were editing. Your changes will be merged, and you can preview
+          the result.
         </Notice>
       )}
       {problem !== '' && <Notice>{problem}</Notice>}
@@ -121,8 +121,8 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
       {proposal !== undefined && (
         <ChangeDialog
           title={`Change ${name}`}
-          act="Write"
-          done="Changed"
+          act="Save"
+          done="Saved"
           steps={[{ kind, namespace, name, does: { by: 'replace', object: proposal.object, before: proposal.before } }]}
           close={(outcomes) => done(outcomes?.[0]?.after)}
           refused={refused}
@@ -145,5 +145,5 @@ function managerOf({ metadata: { managedFields = [] } }: KubeObject): string {
   const newest = managedFields
     .filter(({ subresource }) => subresource !== 'status')
     .toSorted((a, b) => ((a.time ?? '') < (b.time ?? '') ? 1 : -1))[0];
-  return newest?.manager ?? 'Somebody';
+  return newest?.manager ?? 'Someone';
 }

@@ -66,8 +66,8 @@ export const asBefore = (typed: string, before: string): string =>
 
 /** Returns why the cluster would refuse this name; undefined: it does not. */
 export function nameTrouble(name: string, entries: readonly Entry[]): string | undefined {
-  if (entries.some((entry) => entry.name === name)) return `There is an entry ${name} already.`;
+  if (entries.some((entry) => entry.name === name)) return `The key ${name} already exists.`;
   if (name.length > 253 || !/^[-._a-zA-Z0-9]+$/.test(name) || name === '.' || name.startsWith('..'))
-    return 'A name has letters, digits, -, _ and . only, as that of a file.';
+    return 'A key can contain only letters, digits, -, _ and dots.';
   return undefined;
 }

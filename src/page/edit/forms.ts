@@ -30,7 +30,7 @@ export interface Form {
 const NAME = /^[a-z]([-a-z0-9]{0,48}[a-z0-9])?$/;
 const HOST = /^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)+$/;
 const nameTrouble = (text: string): string | undefined =>
-  NAME.test(text) ? undefined : 'small letters, digits and -, beginning with a letter, 50 at most';
+  NAME.test(text) ? undefined : 'lowercase letters, digits and -, starting with a letter, at most 50 characters';
 const hostTrouble = (text: string): string | undefined =>
   HOST.test(text) ? undefined : 'a name such as shop.example.org, without https://';
 const numberTrouble =
@@ -39,33 +39,33 @@ const numberTrouble =
     /^\d+$/.test(text) && Number(text) >= least && Number(text) <= most
       ? undefined
       : `a number from ${least} to ${most}`;
-const someTrouble = (text: string): string | undefined => (text.trim() === '' ? 'this is missing' : undefined);
+const someTrouble = (text: string): string | undefined => (text.trim() === '' ? 'required' : undefined);
 
 const name = (begins: string): Field => ({ name: 'name', title: 'Name', begins, trouble: nameTrouble });
 const image = (begins: string): Field => ({ name: 'image', title: 'Image', begins, trouble: someTrouble });
 
 const SITE: Form = {
   id: 'site',
-  title: 'A web site',
+  title: 'Website',
   fields: [
     name('site'),
     image('nginx'),
-    { name: 'port', title: 'Port in the container', as: 'number', begins: '80', trouble: numberTrouble(1, 65_535) },
+    { name: 'port', title: 'Container port', as: 'number', begins: '80', trouble: numberTrouble(1, 65_535) },
     { name: 'pods', title: 'Pods', as: 'number', begins: '2', trouble: numberTrouble(0, 1_000) },
-    { name: 'host', title: 'Address', hint: 'leads to this cluster', begins: 'site.example.org', trouble: hostTrouble },
+    { name: 'host', title: 'Host name', hint: 'shop.example.org', begins: 'site.example.org', trouble: hostTrouble },
     {
       name: 'tls',
       title: 'HTTPS',
       begins: 'acme',
       as: [
-        ['acme', 'with a certificate that the cluster asks for'],
-        ['own', 'with a certificate from a Secret'],
-        ['none', 'no'],
+        ['acme', 'automatic certificate (ACME)'],
+        ['own', 'certificate from a Secret'],
+        ['none', 'off'],
       ],
     },
     {
       name: 'secret',
-      title: 'Secret with the certificate',
+      title: 'TLS Secret',
       begins: 'site-tls',
       trouble: someTrouble,
       when: ({ tls }) => tls === 'own',
@@ -140,7 +140,7 @@ const SYSTEMS: Readonly<Record<string, System>> = {
     ready: ['healthcheck.sh', '--connect', '--innodb_initialized'],
   },
   valkey: {
-    ...{ title: 'Valkey, for what Redis does', image: 'valkey/valkey:8', port: 6379, folder: '/data', user: 'default' },
+    ...{ title: 'Valkey (Redis-compatible)', image: 'valkey/valkey:8', port: 6379, folder: '/data', user: 'default' },
     env: (secret) => [passwordFrom('PASSWORD', secret)],
     args: ['valkey-server', '--appendonly', 'yes', '--requirepass', '$(PASSWORD)'],
     ready: ['sh', '-c', 'valkey-cli -a "$PASSWORD" ping'],
@@ -154,19 +154,19 @@ const newPassword = (): string =>
 
 const DATABASE: Form = {
   id: 'database',
-  title: 'A database',
+  title: 'Database',
   fields: [
     {
       name: 'system',
-      title: 'System',
+      title: 'Engine',
       begins: 'postgres',
       as: Object.entries(SYSTEMS).map(([id, { title }]) => [id, title] as const),
       sets: (system) => ({ image: systemOf({ system }).image }),
     },
     name('database'),
     image(systemOf({}).image),
-    { name: 'size', title: 'Gigabytes for its data', as: 'number', begins: '10', trouble: numberTrouble(1, 100_000) },
-    { name: 'class', title: 'Storage class', hint: 'the default one', begins: '' },
+    { name: 'size', title: 'Volume size (GiB)', as: 'number', begins: '10', trouble: numberTrouble(1, 100_000) },
+    { name: 'class', title: 'Storage class', hint: 'default', begins: '' },
     { name: 'password', title: 'Password', begins: '', trouble: someTrouble },
   ],
   objects(values, namespace) {
@@ -204,7 +204,7 @@ const DATABASE: Form = {
   says(values, namespace) {
     const { port, user } = systemOf(values);
     const { name: own = '' } = values;
-    return `Pods reach it at ${own}.${namespace}.svc, port ${port}, as ${user}, with the password in Secret ${own}. Its data stays when the StatefulSet is deleted.`;
+    return `Pods connect to ${own}.${namespace}.svc, port ${port}, as user ${user}. The password is in Secret ${own}. Deleting the StatefulSet keeps the data.`;
   },
 };
 
@@ -216,11 +216,11 @@ const DAYS = [
 
 const JOB: Form = {
   id: 'job',
-  title: 'A nightly job',
+  title: 'Scheduled job',
   fields: [
     name('nightly'),
     image('busybox'),
-    { name: 'command', title: 'Command', hint: 'as in a shell', begins: 'date', trouble: someTrouble },
+    { name: 'command', title: 'Command', hint: 'shell command', begins: 'date', trouble: someTrouble },
     { name: 'time', title: 'At', as: 'time', begins: '02:30', trouble: someTrouble },
     { name: 'days', title: 'On', as: DAYS, begins: '*' },
     { name: 'zone', title: 'Time zone', begins: '', trouble: someTrouble },
@@ -244,7 +244,7 @@ const JOB: Form = {
     ];
   },
   says: ({ time, zone }) =>
-    `It runs at ${time} by the clock of ${zone}. Its logs are at its Pods, and a failure stands in the overview.`,
+    `The job runs at ${time} (${zone}). Its Pods keep the logs, and failures appear in the overview.`,
 };
 
 export const FORMS: readonly Form[] = [SITE, DATABASE, JOB];

@@ -25,11 +25,15 @@ export function NewView(): JSX.Element {
     <section class="edit">
       <header class="title">
         <h1>New</h1>
-        <p class="soft">{form ? 'A form only creates new objects. It never changes existing ones.' : 'Type or paste YAML, with --- between objects. Existing objects are updated, as with kubectl apply.'}</p>
+        <p class="soft">
+          {form
+            ? 'A form only creates new objects. It never changes existing ones.'
+            : 'Type or paste YAML, with --- between objects. Existing objects are updated, as with kubectl apply.'}
+        </p>
       </header>
       <Tabs
-        label="How to begin"
-        tabs={[{ id: '', title: 'Text' }, ...FORMS].map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
+        label="YAML or form"
+        tabs={[{ id: '', title: 'YAML' }, ...FORMS].map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
         current={form ?? ''}
       />
       <NewObjects key={form} form={FORMS.find(({ id }) => id === form)} />
@@ -87,7 +91,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
     <>
       <div class="tools">
         <button type="button" class="main" title="Ctrl+Enter" disabled={!isWhole} onClick={begin}>
-          Show what would change
+          Preview changes
         </button>
         {form === undefined && (
           <FileButton accept=".yaml,.yml,.json" open={([file]) => void open(file)}>
@@ -96,9 +100,9 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
         )}
         {isLeft && (
           <>
-            <span class="soft">You have changed the text.</span>
+            <span class="soft">You have edited the YAML.</span>
             <button type="button" onClick={() => setLeft(false)}>
-              Write it from the form again
+              Regenerate from the form
             </button>
           </>
         )}
@@ -202,9 +206,9 @@ function parseObjects(text: string, namespace: string): { steps: Step[]; mistake
     }
   }
   if (steps.length > OBJECTS_MAX)
-    mistakes.push({ from: 0, to: 1, message: `these are ${steps.length} objects; at most ${OBJECTS_MAX} go at once` });
+    mistakes.push({ from: 0, to: 1, message: `the YAML has ${steps.length} objects; the limit is ${OBJECTS_MAX}` });
   if (steps.length === 0 && mistakes.length === 0)
-    mistakes.push({ from: 0, to: 1, message: 'there is no object in this text' });
+    mistakes.push({ from: 0, to: 1, message: 'the YAML contains no object' });
   return { steps, mistakes };
 }
 

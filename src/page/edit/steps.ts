@@ -100,7 +100,12 @@ export async function runSteps(
   return outcomes;
 }
 
-async function runStep(step: Step, run: Run, all: readonly Step[], attempt: Attempt = { isSent: false }): Promise<Outcome> {
+async function runStep(
+  step: Step,
+  run: Run,
+  all: readonly Step[],
+  attempt: Attempt = { isSent: false },
+): Promise<Outcome> {
   const outcome = (state: Outcome['state'], rest: Partial<Outcome> = {}): Outcome => ({
     ...{ step, state, lines: [], problem: '' },
     ...rest,
@@ -125,7 +130,11 @@ async function runStep(step: Step, run: Run, all: readonly Step[], attempt: Atte
 }
 
 /** Can be called again after an error: it then finds out whether the earlier write has happened. */
-async function write(step: Step, run: Run, attempt: Attempt): Promise<{ before?: KubeObject | undefined; after?: KubeObject | undefined }> {
+async function write(
+  step: Step,
+  run: Run,
+  attempt: Attempt,
+): Promise<{ before?: KubeObject | undefined; after?: KubeObject | undefined }> {
   const { kind, namespace, name, does } = step;
   const subresource = 'subresource' in does && does.subresource !== undefined ? `/${does.subresource}` : '';
   const path = pathOf(kind, namespace, name) + subresource;
@@ -150,7 +159,9 @@ function noneIfMissing(error: unknown): undefined {
 /** Patches and applies can simply be sent again; these three would be refused the second time. */
 function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeObject | undefined): boolean {
   if (does.by === 'delete')
-    return live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined;
+    return (
+      live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined
+    );
   if (live === undefined) return false;
   if (does.by === 'replace') return differenceOf(does.object, live).length === 0;
   if (does.by !== 'create') return false;
@@ -163,7 +174,9 @@ function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeO
 function contains(stored: unknown, sent: unknown): boolean {
   if (sent === null || sent === undefined) return true;
   if (typeof sent !== 'object') return stored === sent;
-  return Object.entries(sent).every(([key, value]) => contains((stored as Record<string, unknown> | undefined)?.[key], value));
+  return Object.entries(sent).every(([key, value]) =>
+    contains((stored as Record<string, unknown> | undefined)?.[key], value),
+  );
 }
 
 async function send(

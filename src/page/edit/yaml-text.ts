@@ -36,7 +36,11 @@ export const EDITED = { ...UNTYPED, prettyErrors: false } as const;
 
 /** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are mistakes. */
 export function readEdited(document: Document.Parsed): { value: unknown; mistakes: Mistake[] } {
-  const mistakes = document.errors.map(({ pos: [from, to], message }) => ({ from, to: Math.max(to, from + 1), message }));
+  const mistakes = document.errors.map(({ pos: [from, to], message }) => ({
+    from,
+    to: Math.max(to, from + 1),
+    message,
+  }));
   if (mistakes.length > 0) return { value: null, mistakes };
   try {
     const { value, duplicates } = readDocument(document);

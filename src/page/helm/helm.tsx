@@ -29,7 +29,7 @@ export function HelmView(): JSX.Element {
     return (
       <>
         <Title namespace={namespace} />
-        <p class="soft">Helm keeps its releases in Secrets.</p>
+        <p class="soft">Helm stores its releases in Secrets.</p>
         <Refused verb="list" kind={secrets} namespace={namespace} why={table.problem} />
       </>
     );
@@ -39,14 +39,14 @@ export function HelmView(): JSX.Element {
     if (table.state === 'live')
       return (
         <Notice tone="wait">
-          There is no release {name} in {namespace}. <a href={viewHref('helm')}>Those that there are</a>
+          There is no release {name} in {namespace}. <a href={viewHref('helm')}>Back to the list</a>
         </Notice>
       );
   }
   return (
     <div class="list">
       <Title namespace={namespace} />
-      {table.state === 'loading' ? <p class="opening">Reading …</p> : <Releases revisions={revisions} />}
+      {table.state === 'loading' ? <p class="opening">Loading …</p> : <Releases revisions={revisions} />}
     </div>
   );
 }
@@ -85,15 +85,15 @@ function Releases({ revisions }: { revisions: readonly Revision[] }): JSX.Elemen
         cell: ({ status }) => <State state={status} tone={toneOfRelease(status)} />,
       },
       { title: 'Chart', width: 24, value: (one) => [chart(one)?.name, chart(one)?.version].filter(Boolean).join(' ') },
-      { title: 'App', width: 12, value: (one) => chart(one)?.appVersion },
+      { title: 'App version', width: 12, value: (one) => chart(one)?.appVersion },
       { title: 'Revision', width: 10, isNumber: true, value: ({ version }) => version },
-      { title: 'Since', width: 8, value: ({ atMs }) => -atMs, cell: ({ atMs }) => <Age since={atMs} /> },
+      { title: 'Age', width: 8, value: ({ atMs }) => -atMs, cell: ({ atMs }) => <Age since={atMs} /> },
     ];
   }, [records]);
   if (newest.length === 0)
     return (
       <p class="soft">
-        There are none. <code>helm install NAME CHART</code> makes one.
+        No releases. Install one with <code>helm install NAME CHART</code>.
       </p>
     );
   return <LongTable label="Helm releases" columns={columns} rows={newest} keyOf={({ record }) => record} />;

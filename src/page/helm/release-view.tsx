@@ -24,7 +24,7 @@ import { changeOf, hasHooks, objectsOf, rolledBack, type ReleaseChange } from '.
 import { toneOfRelease, useRecords, type Revision } from './revisions.ts';
 
 const TABS = [
-  { id: '', title: 'Now' },
+  { id: '', title: 'Summary' },
   { id: 'values', title: 'Values' },
   { id: 'history', title: 'History' },
 ];
@@ -59,7 +59,7 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
         }))}
         current={TABS.some(({ id }) => id === tab) ? tab : ''}
       />
-      {now === undefined && <p class="opening">Reading its record …</p>}
+      {now === undefined && <p class="opening">Loading the release …</p>}
       {now !== undefined && tab === 'values' && <Values release={now} />}
       {now !== undefined && tab === 'history' && <History {...{ revisions, records, now }} />}
       {now !== undefined && !['values', 'history'].includes(tab) && (
@@ -76,11 +76,11 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
   const { objects, unknown } = objectsOf(release);
   const facts: [string, JSX.Element | string | undefined][] = [
     ['Chart', `${name} ${chartVersion}`],
-    ['Version of the app', appVersion],
-    ['About', description],
+    ['App version', appVersion],
+    ['Description', description],
     ['Revision', String(version)],
     ['Deployed', info.last_deployed && <Age since={info.last_deployed} />],
-    ['Said', info.description],
+    ['Message', info.description],
   ];
   return (
     <div class="columns">
@@ -102,7 +102,7 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
               </li>
             ))}
           </ul>
-          {unknown.length > 0 && <p class="soft">The cluster has no such kind: {unknown.join(', ')}</p>}
+          {unknown.length > 0 && <p class="soft">Kinds unknown to this cluster: {unknown.join(', ')}</p>}
         </section>
         {info.notes !== undefined && info.notes.trim() !== '' && (
           <section class="card entry">
@@ -112,40 +112,40 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
         )}
       </div>
       <div>
-      <section class="card">
-        <h2>Details</h2>
-        <dl class="facts">
-          {facts.map(
-            ([title, value]) =>
-              value && (
-                <div key={title}>
-                  <dt>{title}</dt>
-                  <dd>{value}</dd>
-                </div>
-              ),
+        <section class="card">
+          <h2>Details</h2>
+          <dl class="facts">
+            {facts.map(
+              ([title, value]) =>
+                value && (
+                  <div key={title}>
+                    <dt>{title}</dt>
+                    <dd>{value}</dd>
+                  </div>
+                ),
+            )}
+          </dl>
+        </section>
+        <section class="card upgrade">
+          <h2>Upgrade</h2>
+          <p class="soft">
+            Use a chart archive from <code>helm pull</code> or <code>helm package</code>, or a configured repository.
+          </p>
+          <p>
+            <FileButton accept=".tgz,.gz" open={([archive]) => setOpened(archive && { archive })}>
+              Upgrade from an archive
+            </FileButton>
+          </p>
+          <FromRepositories chart={name} open={setOpened} />
+          <p class="soft">For any other repository, use Helm:</p>
+          <Command text={`helm upgrade -n ${release.namespace} ${release.name} REPOSITORY/${name} --reuse-values`} />
+          {opened !== undefined && (
+            <Later
+              load={async () => (await import('./upgrade.tsx')).Upgrade}
+              props={{ now: release, deployed, ...opened, close: () => setOpened(undefined) }}
+            />
           )}
-        </dl>
-      </section>
-      <section class="card upgrade">
-        <h2>Upgrade</h2>
-        <p class="soft">
-          A chart in an archive, as <code>helm pull {name}</code> brings it, or <code>helm package</code> makes it:
-        </p>
-        <p>
-          <FileButton accept=".tgz,.gz" open={([archive]) => setOpened(archive && { archive })}>
-            Upgrade from an archive
-          </FileButton>
-        </p>
-        <FromRepositories chart={name} open={setOpened} />
-        <p class="soft">From any other repository, Helm does it:</p>
-        <Command text={`helm upgrade -n ${release.namespace} ${release.name} REPOSITORY/${name} --reuse-values`} />
-        {opened !== undefined && (
-          <Later
-            load={async () => (await import('./upgrade.tsx')).Upgrade}
-            props={{ now: release, deployed, ...opened, close: () => setOpened(undefined) }}
-          />
-        )}
-      </section>
+        </section>
       </div>
     </div>
   );
@@ -187,13 +187,13 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
       {found === undefined && (
         <p>
           <button type="button" disabled={isBusy} onClick={() => void attempt(look)}>
-            Look for versions in repositories
+            Search repositories
           </button>
         </p>
       )}
       {found?.length === 0 && (
         <p class="soft">
-          An administrator names a repository:{' '}
+          No repository is configured. An administrator can add one:{' '}
           <Command
             text={`kubectl patch settings cluster --type=merge -p '{"spec":{"helmRepositories":{"NAME":"URL"}}}'`}
           />
@@ -221,7 +221,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
         ({ name, versions, problem: why }) =>
           (why !== undefined || versions.length === 0) && (
             <p key={name} class="soft">
-              {name}: {why ?? `it has no chart ${chart}`}
+              {name}: {why ?? `no chart named ${chart}`}
             </p>
           ),
       )}
@@ -240,11 +240,11 @@ function Values({ release }: { release: Release }): JSX.Element {
     <section>
       <div class="tools">
         <label>
-          <input type="checkbox" checked={isWhole} onChange={() => setWhole(!isWhole)} /> with those of the chart
+          <input type="checkbox" checked={isWhole} onChange={() => setWhole(!isWhole)} /> Include the chart’s defaults
         </label>
       </div>
       {text === '' ? (
-        <p class="soft">Its user has set none.</p>
+        <p class="soft">No user-supplied values.</p>
       ) : (
         <pre class="log" tabIndex={0} aria-label="Values">
           {text}
@@ -275,9 +275,9 @@ function History(props: {
       cell: ({ status }) => <State state={status} tone={toneOfRelease(status)} />,
     },
     { title: 'Chart', value: chartOf },
-    { title: 'App', value: (one) => releaseOf(one)?.chart?.metadata?.appVersion },
-    { title: 'Since', value: ({ atMs }) => -atMs, cell: ({ atMs }) => <Age since={atMs} /> },
-    { title: 'Said', isText: true, value: (one) => releaseOf(one)?.info.description },
+    { title: 'App version', value: (one) => releaseOf(one)?.chart?.metadata?.appVersion },
+    { title: 'Age', value: ({ atMs }) => -atMs, cell: ({ atMs }) => <Age since={atMs} /> },
+    { title: 'Message', isText: true, value: (one) => releaseOf(one)?.info.description },
     {
       title: '',
       cell(one) {
@@ -317,7 +317,11 @@ function History(props: {
 
 function Compared({ before, after }: { before: string; after: string }): JSX.Element {
   const lines = changedLines(before, after);
-  return lines.length === 0 ? <p>They are the same.</p> : <Difference label="What has changed since" lines={lines} />;
+  return lines.length === 0 ? (
+    <p>The values are the same.</p>
+  ) : (
+    <Difference label="What has changed since" lines={lines} />
+  );
 }
 
 function Rollback(props: {
@@ -331,12 +335,14 @@ function Rollback(props: {
   const [problem, setProblem] = useState('');
   const title = `Roll back ${now.name} to revision ${target.version}`;
   useEffect(() => {
-    changeOf({ now, next: rolledBack(target), deployed }, Date.now()).then(setChange, (error: unknown) => setProblem(wordsOf(error)));
+    changeOf({ now, next: rolledBack(target), deployed }, Date.now()).then(setChange, (error: unknown) =>
+      setProblem(wordsOf(error)),
+    );
   }, []);
   if (hasHooks(target, 'rollback'))
     return (
       <Dialog title={title} close={close}>
-        <p>This chart has programs that run when it is rolled back. Only Helm itself runs them:</p>
+        <p>This chart has rollback hooks, which the dashboard cannot run. Use Helm:</p>
         <Command text={`helm rollback -n ${now.namespace} ${now.name} ${target.version}`} />
       </Dialog>
     );
@@ -357,8 +363,7 @@ function Rollback(props: {
       close={close}
     >
       <p>
-        The objects get what revision {target.version} had, beside what others have changed since. Helm’s history tells
-        of it as revision {now.version + 1}.
+        Restores the objects of revision {target.version} and records the result as revision {now.version + 1}.
       </p>
     </ChangeDialog>
   );

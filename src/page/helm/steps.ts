@@ -58,7 +58,9 @@ export async function releaseSteps(
   if (secrets === undefined) return [];
   const after = objectsOf(next).objects;
   // After a failed upgrade, objects of both revisions exist.
-  const old = new Map([now, ...deployed].flatMap((one) => objectsOf(one).objects).map((object) => [keyOf(object), object]));
+  const old = new Map(
+    [now, ...deployed].flatMap((one) => objectsOf(one).objects).map((object) => [keyOf(object), object]),
+  );
   const wanted = new Set(after.map(keyOf));
   const placeOf = (object: KubeObject) => ({
     kind: kindNamed(object.kind ?? '', object.apiVersion)!,
@@ -83,7 +85,10 @@ export async function releaseSteps(
         ...placeOf(object),
         check: (live) => live === undefined || since !== undefined || isOwned(live, now) || notOwned(live, now),
         // Each release is written the way that Helm wrote it. Both ways keep the fields that others have added.
-        does: next.apply_method === 'ssa' ? { by: 'apply', object: wants } : { by: 'back', before: wants, after: since ?? emptied(object), isMade: true },
+        does:
+          next.apply_method === 'ssa'
+            ? { by: 'apply', object: wants }
+            : { by: 'back', before: wants, after: since ?? emptied(object), isMade: true },
       };
     }),
     ...[...old.values()]
@@ -117,7 +122,10 @@ export interface ReleaseChange {
   release: { key: string; back: Step[] };
 }
 
-export async function changeOf(of: { now: Release; next: Release; deployed: readonly Release[] }, nowMs: number): Promise<ReleaseChange> {
+export async function changeOf(
+  of: { now: Release; next: Release; deployed: readonly Release[] },
+  nowMs: number,
+): Promise<ReleaseChange> {
   const { now, next } = of;
   const then = { ...next, version: now.version + 1 };
   const canUndo = now.info.status === 'deployed' && !hasHooks(now, 'rollback');

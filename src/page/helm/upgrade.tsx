@@ -49,7 +49,7 @@ export function Upgrade(props: {
         throw new ChartProblem(`another operation on this release is in progress (${now.info.status})`);
       const next = await nextOf(now, chart, text);
       const { unknown } = objectsOf(next);
-      if (unknown.length > 0) throw new ChartProblem(`the cluster has no such kind: ${unknown.join(', ')}`);
+      if (unknown.length > 0) throw new ChartProblem(`kinds unknown to this cluster: ${unknown.join(', ')}`);
       setMade({ next, change: await changeOf({ now, next, deployed }, Date.now()) });
     } catch (error) {
       setProblem(reasonOf(error));
@@ -59,7 +59,7 @@ export function Upgrade(props: {
   if (made !== undefined && hasHooks(made.next, 'upgrade'))
     return (
       <Dialog title={title} close={close}>
-        <p>This chart has programs that run when it is upgraded. Only Helm itself runs them:</p>
+        <p>This chart has upgrade hooks, which the dashboard cannot run. Use Helm:</p>
         <Command text={command} />
       </Dialog>
     );
@@ -73,7 +73,7 @@ export function Upgrade(props: {
         isWhole
         close={close}
       >
-        <p>What others have changed in the objects stays. Helm’s history tells of it as revision {now.version + 1}.</p>
+        <p>The upgrade is recorded as revision {now.version + 1}. Fields that others have added are kept.</p>
       </ChangeDialog>
     );
   return (
@@ -82,18 +82,18 @@ export function Upgrade(props: {
       {chart !== undefined && (
         <p>
           {before?.name} {before?.version} → <b>{`${name} ${version}`}</b>
-          {before?.name !== undefined && before.name !== name && ': this is another chart'}
+          {before?.name !== undefined && before.name !== name && ' (a different chart)'}
         </p>
       )}
       {problem !== '' && (
         <Notice>
-          {problem}. Where this page cannot do it, Helm can:
+          {problem}. You can upgrade with Helm instead:
           <Command text={command} />
         </Notice>
       )}
       {chart !== undefined && (
         <label>
-          Values over those of the chart
+          Overrides
           <textarea
             rows={12}
             spellcheck={false}
@@ -107,7 +107,7 @@ export function Upgrade(props: {
           Cancel
         </button>
         <button type="button" class="main" disabled={chart === undefined || isBusy} onClick={() => void show()}>
-          Show what would change
+          Preview changes
         </button>
       </footer>
     </Dialog>
@@ -119,7 +119,7 @@ const reasonOf = (error: unknown): string =>
 
 /** The next revision, with its objects. @throws ChartProblem */
 async function nextOf(now: Release, chart: Chart, text: string): Promise<Release> {
-  const config = readFields(text, 'the text of the values');
+  const config = readFields(text, 'the overrides');
   const { name, namespace, version } = now;
   const { manifest, hooks, notes } = await renderChart({
     ...withValues(chart, config),

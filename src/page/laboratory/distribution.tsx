@@ -31,10 +31,7 @@ export function Distribution(props: {
     return isLog ? 10 ** place : place;
   });
   const told = series
-    .map(
-      ({ name, points }) =>
-        `${name}: half of them up to ${tell(points[Math.floor(points.length / 2)]?.[0] ?? 0)} ${unit}`,
-    )
+    .map(({ name, points }) => `${name}: median ${tell(points[Math.floor(points.length / 2)]?.[0] ?? 0)} ${unit}`)
     .join('; ');
   return (
     <svg class="distribution" viewBox={`0 0 ${width} ${height}`} role="img" aria-label={told}>

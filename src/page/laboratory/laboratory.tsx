@@ -28,9 +28,7 @@ export function LaboratoryView(): JSX.Element {
     if (files.length === 0) return;
     try {
       if (files.reduce((sum, { size }) => sum + size, 0) > BYTES_MAX)
-        throw new Error(
-          'these files have more than 256 MB: fewer seeds, or a shorter time of a trace, are enough to see',
-        );
+        throw new Error('the files are larger than 256 MB; use fewer seeds or a shorter trace');
       const texts = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
       const next = openTexts(texts);
       // Another trace begins at its own first step, also one with the same title.
@@ -69,7 +67,7 @@ export function LaboratoryView(): JSX.Element {
 }
 
 const FILES: readonly [command: string, shows: string][] = [
-  ['kontiki lab run experiment.yaml --json results.json', 'the figures of an experiment, with their spread'],
+  ['kontiki lab run experiment.yaml --json results.json', 'the results of an experiment, with their distribution'],
   ['kontiki lab trace experiment.yaml --seed 37 --json trace.json', 'one run, step by step, with its faults'],
 ];
 
@@ -87,7 +85,7 @@ function Start(): JSX.Element {
           </div>
         ))}
       </dl>
-      <p class="soft">Two results of the same world are compared, seed by seed: before a change and after it.</p>
+      <p class="soft">Open two result files of the same experiment to compare them seed by seed.</p>
     </section>
   );
 }
@@ -113,14 +111,14 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
       {differences.length > 1 && (
         <section class="card">
           <h2>
-            Differences <span class="soft">in pairs of one seed, which met the same world</span>
+            Differences <span class="soft">between runs with the same seed</span>
           </h2>
           <Figures label="Differences" rows={differences} />
         </section>
       )}
       <section class="card">
         <h2>
-          Spread <span class="soft">the part of all values that are at most as large</span>
+          Distribution <span class="soft">cumulative</span>
         </h2>
         <p class="row">
           {names.map((name, at) => (
@@ -144,7 +142,7 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
         </div>
       </section>
       <section class="card">
-        <h2>Figures</h2>
+        <h2>Results</h2>
         <Figures label="Figures" rows={figures} />
       </section>
     </>
@@ -217,7 +215,7 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
           rows={[states]}
           columns={trace.members.map((member) => ({
             title: member,
-            cell: (its: typeof states) => (its.has(member) ? tellState(its.get(member)) : 'not told yet'),
+            cell: (its: typeof states) => (its.has(member) ? tellState(its.get(member)) : 'unknown'),
           }))}
           keyOf={() => 'now'}
         />

@@ -53,7 +53,7 @@ export function openTexts(texts: readonly Text[]): Opened {
   } catch (error) {
     // Faults of the laboratory say what to do; anything else comes from a field that is missing or wrong.
     if (error instanceof Error && 'code' in error) throw error;
-    throw new Error(`${texts.map(({ name }) => name).join(', ')}: the results are not whole`, { cause: error });
+    throw new Error(`${texts.map(({ name }) => name).join(', ')}: the results are incomplete`, { cause: error });
   }
 }
 
@@ -62,14 +62,15 @@ function parse(name: string, text: string): Record<string, unknown> {
     const value: unknown = JSON.parse(text);
     if (typeof value === 'object' && value !== null) return value as Record<string, unknown>;
   } catch {
-    // The message below says the same of every text that is no JSON object.
+    // The message below says the same of every text that is not a JSON object.
   }
-  throw new Error(`${name} is no JSON object: choose a file that \`kontiki lab\` wrote with --json`);
+  throw new Error(`${name} is not a JSON object: choose a file that \`kontiki lab\` wrote with --json`);
 }
 
 function numbersOf(results: Results, variant: string, measure: string): number[] {
   const values = valuesOf(outcomesOf(results, variant), measure);
-  if (!values.every((value) => typeof value === 'number')) throw new TypeError(`${measure} has values that are none`);
+  if (!values.every((value) => typeof value === 'number'))
+    throw new TypeError(`${measure} has values that are not numbers`);
   return values;
 }
 

@@ -19,7 +19,7 @@ type Query = Readonly<Record<string, string>>;
 /** As the route has them (docs/metrics.md). */
 const LIMIT = { default: 1000, max: 100_000, factor: 10 };
 
-const TIMES = 'so long ago, such as 30m, 2h or 1d, or a time such as 2026-01-31T09:00:00Z';
+const TIMES = 'a duration such as 30m, 2h or 1d, or a time such as 2026-01-31T09:00:00Z';
 
 const FIELDS: readonly { name: string; title: string; hint: string; help?: string }[] = [
   { name: 'labelSelector', title: 'Labels', hint: 'app=web' },
@@ -67,8 +67,8 @@ function Question({ query }: { query: Query }): JSX.Element {
         ref={text}
         type="search"
         name="text"
-        aria-label="Text in the lines"
-        placeholder="text in the lines"
+        aria-label="Search text"
+        placeholder="search text"
         spellcheck={false}
         value={query['text'] ?? ''}
       />
@@ -108,12 +108,12 @@ function Answer({ query }: { query: Query }): JSX.Element {
     <>
       <p class="soft" role="status">
         {countOf(found)}
-        {isCut && ' There are older ones. '}
+        {isCut && ' Older lines exist. '}
         {isCut && more > limit && <a href={viewHref('logs', { ...query, limit: String(more) })}>Show more</a>}
       </p>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
       {rows.length > 0 && <LogRows rows={rows} isEverywhere={!query['ns']} />}
-      {state === 'following' && rows.length === 0 && <p class="soft">None yet.</p>}
+      {state === 'following' && rows.length === 0 && <p class="soft">No lines yet.</p>}
     </>
   );
 }
@@ -122,7 +122,7 @@ function countOf({ state, rows, problem }: Found): string {
   if (state === 'reading') return 'Searching …';
   const lines = rows.filter(({ kind }) => kind === 'line').length;
   if (problem !== '' && lines === 0) return '';
-  if (rows.length === 0 && state === 'done') return 'No such lines.';
+  if (rows.length === 0 && state === 'done') return 'No matching lines.';
   return `${lines.toLocaleString('en')} ${lines === 1 ? 'line' : 'lines'}${state === 'following' ? ' so far' : ''}.`;
 }
 
@@ -236,7 +236,11 @@ function rowOf(entry: Entry): Row {
   const { kind, type, reason, why, time = new Date().toISOString() } = entry;
   const said = withoutCodes((entry.text ?? '').slice(0, LINE_CHARACTERS_MAX)).replaceAll(LINE_SEPARATOR, ' ↵ ');
   const text =
-    kind === 'away' ? `Its lines are missing: ${why}` : kind === 'event' ? `${type} ${reason}: ${said}` : said;
+    kind === 'away'
+      ? `Logs of this node are unavailable: ${why}`
+      : kind === 'event'
+        ? `${type} ${reason}: ${said}`
+        : said;
   lastId += 1;
   return { ...entry, id: lastId, time, text };
 }

@@ -23,10 +23,10 @@ interface Part {
 
 const PARTS: readonly [Part, ...Part[]] = [
   { id: '', title: 'Services', needs: 'services', show: ({ services }) => <ServiceList services={services} /> },
-  { id: 'ways', title: 'From outside', needs: 'ingresses', show: ({ ways }) => <WayList ways={ways} /> },
+  { id: 'ways', title: 'External access', needs: 'ingresses', show: ({ ways }) => <WayList ways={ways} /> },
   {
     id: 'policies',
-    title: 'Who may talk to whom?',
+    title: 'Network policies',
     needs: 'networkpolicies',
     show: (now, ns) => (
       <>
@@ -52,7 +52,7 @@ export function NetworkView(): JSX.Element {
         <NamespaceChoice chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
       </header>
       <Tabs
-        label="Parts of the network"
+        label="Network views"
         tabs={PARTS.map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
         current={part.id}
       />
@@ -67,7 +67,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   return (
     <>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
-      {value === undefined && problem === '' && <p class="opening">Reading …</p>}
+      {value === undefined && problem === '' && <p class="opening">Loading …</p>}
       {value !== undefined && !value.hidden.includes(part.needs) && part.show(value, ns)}
       {value !== undefined && <Missing now={value} needs={part.needs} namespace={ns} />}
     </>
@@ -80,10 +80,10 @@ const TALK_COLUMNS: readonly Column<Talk>[] = [
   {
     title: 'Ports',
     value: ({ from, to, ports }) =>
-      from.text === 'nobody' || to.text === 'nowhere' ? '' : ports.join(', ') || 'every port',
+      from.text === 'nobody' || to.text === 'nowhere' ? '' : ports.join(', ') || 'all ports',
   },
   {
-    title: 'Decided by',
+    title: 'Policy',
     value: ({ policy }) => policy?.name,
     cell: ({ policy, direction }) =>
       policy === undefined ? (
@@ -91,7 +91,7 @@ const TALK_COLUMNS: readonly Column<Talk>[] = [
       ) : (
         <>
           <ObjectLink kind="NetworkPolicy" namespace={policy.namespace} name={policy.name} />
-          <div class="soft">{direction === 'ingress' ? 'what they receive' : 'what they send'}</div>
+          <div class="soft">{direction === 'ingress' ? 'ingress' : 'egress'}</div>
         </>
       ),
   },
@@ -102,11 +102,11 @@ function TalkList({ talks }: { talks: readonly Talk[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Rules</h2>
-      {talks.length === 0 && <p class="soft">There are no NetworkPolicies and no Pods that they could limit.</p>}
+      {talks.length === 0 && <p class="soft">No NetworkPolicies and no Pods.</p>}
       {talks.length > 0 && <Table label="Rules" columns={TALK_COLUMNS} rows={talks} keyOf={(_, at) => String(at)} />}
       <p class="soft">
-        Rules add up. A connection must be allowed on both sides: in what the sender may send, and in what the receiver
-        may receive.
+        Rules are additive. A connection must be allowed by both the source’s egress rules and the destination’s ingress
+        rules.
       </p>
     </section>
   );
@@ -133,17 +133,16 @@ function Side({ party: { text, workloads, more } }: { party: Party }): JSX.Eleme
 
 /** The ways into the cluster: addresses that open in the browser, and the Services behind them. */
 function WayList({ ways }: { ways: readonly Way[] }): JSX.Element {
-  if (ways.length === 0)
-    return <p class="soft">No Ingress and no route of a Gateway leads into the cluster from outside.</p>;
+  if (ways.length === 0) return <p class="soft">No Ingresses or Gateway routes.</p>;
   return (
     <section class="card">
       <Table
-        label="Ways from outside"
+        label="External routes"
         columns={WAY_COLUMNS}
         rows={ways}
         keyOf={({ by, host, path }) => `${by.kind}/${by.namespace}/${by.name}/${host}${path}`}
       />
-      <p class="soft">The name of a host must lead to one of the addresses at which requests arrive.</p>
+      <p class="soft">The DNS record of each host must point to one of its entry addresses.</p>
     </section>
   );
 }
@@ -171,7 +170,7 @@ const WAY_COLUMNS: readonly Column<Way>[] = [
     ),
   },
   {
-    title: 'Leads to',
+    title: 'Backend',
     value: ({ services: [first] }) => first?.name,
     cell: ({ services }) =>
       services.length === 0 ? (
@@ -186,7 +185,7 @@ const WAY_COLUMNS: readonly Column<Way>[] = [
       ),
   },
   {
-    title: 'By',
+    title: 'Defined by',
     value: ({ by }) => `${by.kind} ${by.name}`,
     cell: ({ by, gateway }) => (
       <>
@@ -199,7 +198,7 @@ const WAY_COLUMNS: readonly Column<Way>[] = [
       </>
     ),
   },
-  { title: 'Arrives at', value: ({ addresses }) => addresses.join(', ') },
+  { title: 'Entry addresses', value: ({ addresses }) => addresses.join(', ') },
 ];
 
 /** Each Service with its ports, and the Pods that answer. */
@@ -238,7 +237,7 @@ const SERVICE_COLUMNS: readonly Column<ServiceNow>[] = [
         {address}
         <div class="soft">
           {type}
-          {outside.length > 0 && `, outside: ${outside.join(', ')}`}
+          {outside.length > 0 && `, external: ${outside.join(', ')}`}
         </div>
       </>
     ),
@@ -257,7 +256,7 @@ const SERVICE_COLUMNS: readonly Column<ServiceNow>[] = [
       )),
   },
   {
-    title: 'Who answers',
+    title: 'Endpoints',
     isText: 'wide',
     value: ({ count }) => count.ready,
     cell: (service) => <Endpoints service={service} />,
@@ -266,8 +265,8 @@ const SERVICE_COLUMNS: readonly Column<ServiceNow>[] = [
 
 function Endpoints({ service }: { service: ServiceNow }): JSX.Element {
   const { namespace, type, endpoints, count, isAtNodes, trouble } = service;
-  if (isAtNodes) return <State state="Every node, by itself" tone="good" />;
-  if (type === 'ExternalName') return <span class="soft">the name leads out of the cluster</span>;
+  if (isAtNodes) return <State state="Served by every node" tone="good" />;
+  if (type === 'ExternalName') return <span class="soft">external name</span>;
   const rest = count.all - endpoints.length;
   return (
     <>

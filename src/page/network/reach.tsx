@@ -31,7 +31,7 @@ export function ReachForm({ now, namespace }: { now: NetworkNow; namespace: stri
     <section class="card">
       <form class="question" onSubmit={ask}>
         <label>
-          May
+          Can
           <input name="from" value={from} list="senders" placeholder="shop/web" required spellcheck={false} />
         </label>
         <label>
@@ -40,16 +40,14 @@ export function ReachForm({ now, namespace }: { now: NetworkNow; namespace: stri
         </label>
         <label>
           at port
-          <input name="port" value={port} placeholder="its only one" spellcheck={false} class="short" />
+          <input name="port" value={port} placeholder="default" spellcheck={false} class="short" />
         </label>
-        <button type="submit">Ask</button>
+        <button type="submit">Check</button>
         <Choices id="senders" names={senders} />
         <Choices id="receivers" names={receivers} />
       </form>
       {isAsked && <Answer key={asked} question={asked} />}
-      {!isAsked && (
-        <p class="soft">Name a Pod or a workload, and whom it wants to reach: a Service, a Pod or a workload.</p>
-      )}
+      {!isAsked && <p class="soft">Enter a source (Pod or workload) and a destination (Service, Pod or workload).</p>}
     </section>
   );
 }
@@ -57,7 +55,7 @@ export function ReachForm({ now, namespace }: { now: NetworkNow; namespace: stri
 function Answer({ question }: { question: string }): JSX.Element {
   const { value, problem } = usePolled<Reach>(`/ui/api/reach?${question}`, EVERY_MS);
   if (problem !== '') return <Notice tone="wait">{problem}</Notice>;
-  return value === undefined ? <p class="soft">Looking at both sides …</p> : <Verdict reach={value} />;
+  return value === undefined ? <p class="soft">Checking …</p> : <Verdict reach={value} />;
 }
 
 function Verdict({ reach: { passes, steps, decides, from } }: { reach: Reach }): JSX.Element {

@@ -61,7 +61,7 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
   };
   return (
     <section class="card entries">
-      <h2>Entries</h2>
+      <h2>Data</h2>
       {entries.length === 0 && <p class="soft">None.</p>}
       {entries.map((entry) => (
         <EntryView
@@ -74,29 +74,29 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
           take={() => save(new Blob([bytesOf(shown, entry.name)]), entry.name)}
         />
       ))}
-      {isFixed && <p class="soft">It is immutable: nobody can change it, only delete it and make a new one.</p>}
+      {isFixed && <p class="soft">This object is immutable. To change it, delete it and create it again.</p>}
       {mayWrite && <NewEntry entries={entries} put={put} bring={(files) => void bring(files)} />}
       {size > BYTES_MAX && (
         <Notice>
-          These entries have {bytesText(size)}. The cluster takes {bytesText(BYTES_MAX)} in one object: split them.
+          The data is {bytesText(size)}, and the limit is {bytesText(BYTES_MAX)}. Split it into several objects.
         </Notice>
       )}
       {problem !== '' && <Notice>{problem}</Notice>}
       {edited !== undefined && (
         <footer class="buttons">
           <button type="button" onClick={() => setEdited(undefined)}>
-            Undo all
+            Discard changes
           </button>
           <button type="button" class="main" onClick={() => void propose()}>
-            Show what would change
+            Preview changes
           </button>
         </footer>
       )}
       {proposal !== undefined && (
         <ChangeDialog
           title={`Change ${name}`}
-          act="Write"
-          done="Changed"
+          act="Save"
+          done="Saved"
           steps={[{ kind, namespace, name, does: { by: 'replace', object: proposal.object, before: proposal.before } }]}
           close={(outcomes) => {
             setProposal(undefined);
@@ -106,8 +106,7 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
         >
           <Conflicts fields={proposal.conflicts} />
           <p class="soft">
-            Pods that mount it see the new files within a minute or two. Those that read it into variables see them
-            after a restart.
+            Mounted files are updated within a minute or two. Environment variables change only when the Pod restarts.
           </p>
         </ChangeDialog>
       )}
@@ -138,7 +137,7 @@ function EntryView(props: {
         <b>{name}</b>{' '}
         <span class="soft">
           {bytesText(bytes)}
-          {text === undefined ? ', not a text' : ''}
+          {text === undefined ? ', binary' : ''}
           {isChanged ? ', changed' : ''}
         </span>
         <span class="row acts">
@@ -162,7 +161,7 @@ function EntryView(props: {
           </button>
           {mayWrite && (
             <>
-              <FileButton label={`Replace ${name} by a file`} isQuiet open={([file]) => void bring(file)}>
+              <FileButton label={`Replace ${name} with a file`} isQuiet open={([file]) => void bring(file)}>
                 Replace
               </FileButton>
               <button type="button" class="quiet" aria-label={`Remove ${name}`} onClick={() => put(undefined)}>
@@ -199,7 +198,7 @@ function TextField(props: { label: string; text: string; change: (text: string) 
         onInput={({ currentTarget }) => change(currentTarget.value)}
       />
       {/^[^\n]+\n$/.test(text) && (
-        <p class="soft">It ends with a line break, which many programs take as a part of a password.</p>
+        <p class="soft">The value ends with a newline, which many programs treat as part of the password.</p>
       )}
     </>
   );
@@ -239,7 +238,7 @@ function NewEntry(props: {
             Add
           </button>
           <FileButton isMany open={bring}>
-            Bring files
+            Upload files
           </FileButton>
         </div>
         <textarea

@@ -120,7 +120,7 @@ export function mountsOf({ volumeMounts = [] }: Container, volumes: readonly Vol
   return volumeMounts.map(({ name, mountPath, subPath, readOnly }) => ({
     path: mountPath,
     from: sourceOf(volumes.find((volume) => volume.name === name)),
-    notes: [readOnly && 'read only', subPath && `only ${subPath}`].filter(Boolean).join(', '),
+    notes: [readOnly && 'read-only', subPath && `subPath ${subPath}`].filter(Boolean).join(', '),
   }));
 }
 
@@ -129,19 +129,18 @@ function sourceOf(volume: Volume | undefined): From | string {
   if (configMap) return { kind: 'ConfigMap', name: configMap.name ?? '' };
   if (secret) return { kind: 'Secret', name: secret.secretName };
   if (persistentVolumeClaim) return { kind: 'PersistentVolumeClaim', name: persistentVolumeClaim.claimName };
-  if (hostPath) return `${hostPath.path} of the node`;
-  if (emptyDir) return emptyDir.medium === 'Memory' ? 'memory, gone with the Pod' : 'a folder that goes with the Pod';
+  if (hostPath) return `hostPath ${hostPath.path}`;
+  if (emptyDir) return emptyDir.medium === 'Memory' ? 'emptyDir in memory' : 'emptyDir';
   if (nfs) return `${nfs.server}:${nfs.path}`;
-  if (csi) return `a volume of ${csi.driver}`;
-  if (projected?.sources?.some(({ serviceAccountToken }) => serviceAccountToken))
-    return 'the token of its ServiceAccount';
-  if (projected) return 'several ConfigMaps and Secrets';
-  return volume?.ephemeral ? 'a claim of its own, which goes with the Pod' : (volume?.name ?? 'nothing');
+  if (csi) return `CSI volume (${csi.driver})`;
+  if (projected?.sources?.some(({ serviceAccountToken }) => serviceAccountToken)) return 'ServiceAccount token';
+  if (projected) return 'projected volume';
+  return volume?.ephemeral ? 'ephemeral volume' : (volume?.name ?? 'nothing');
 }
 
 function checkOf({ httpGet, tcpSocket, grpc, exec }: Handler): string {
   if (httpGet) return `${httpGet.scheme === 'HTTPS' ? 'HTTPS' : 'HTTP'} GET :${httpGet.port}${httpGet.path ?? '/'}`;
-  if (tcpSocket) return `a connection to port ${tcpSocket.port}`;
+  if (tcpSocket) return `TCP port ${tcpSocket.port}`;
   if (grpc) return `gRPC health on port ${grpc.port}`;
   return (exec?.command ?? []).map(quoted).join(' ');
 }
@@ -152,9 +151,9 @@ export function probesOf({ startupProbe, readinessProbe, livenessProbe }: Contai
   const times = ({ failureThreshold = 3 }: Probe): string =>
     failureThreshold === 1 ? 'once' : `${failureThreshold} times in a row`;
   return [
-    startupProbe && `Has started when this succeeds, tried ${rhythm(startupProbe)}: ${checkOf(startupProbe)}`,
-    readinessProbe && `Gets traffic while this succeeds, tried ${rhythm(readinessProbe)}: ${checkOf(readinessProbe)}`,
+    startupProbe && `Startup probe, ${rhythm(startupProbe)}: ${checkOf(startupProbe)}`,
+    readinessProbe && `Readiness probe, ${rhythm(readinessProbe)}: ${checkOf(readinessProbe)}`,
     livenessProbe &&
-      `Is restarted when this fails ${times(livenessProbe)}, tried ${rhythm(livenessProbe)}: ${checkOf(livenessProbe)}`,
+      `Liveness probe, ${rhythm(livenessProbe)}, restarts after failing ${times(livenessProbe)}: ${checkOf(livenessProbe)}`,
   ].filter((one) => typeof one === 'string');
 }

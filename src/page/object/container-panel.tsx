@@ -28,17 +28,17 @@ export function ContainerFacts(props: {
     <dl class="facts container">
       <div>
         <dt>Command</dt>
-        <dd>{command === undefined ? <span class="soft">that of the image</span> : <code>{command}</code>}</dd>
+        <dd>{command === undefined ? <span class="soft">image default</span> : <code>{command}</code>}</dd>
       </div>
       {workingDir !== undefined && (
         <div>
-          <dt>Folder</dt>
+          <dt>Working directory</dt>
           <dd>
             <code>{workingDir}</code>
           </dd>
         </div>
       )}
-      <Amount title="Processor" of="cpu" {...{ resources, used: used?.cores, text: coresText }} />
+      <Amount title="CPU" of="cpu" {...{ resources, used: used?.cores, text: coresText }} />
       <Amount title="Memory" of="memory" {...{ resources, used: used?.bytes, text: bytesText }} />
       {probes.length > 0 && (
         <div>
@@ -52,7 +52,7 @@ export function ContainerFacts(props: {
       )}
       {mounts.length > 0 && (
         <div>
-          <dt>Files from</dt>
+          <dt>Mounts</dt>
           <dd>
             {mounts.map(({ path, from, notes }) => (
               <p key={path}>
@@ -91,8 +91,8 @@ function Amount(props: {
   const part = used === undefined || whole === 0 ? undefined : Math.min(1, used / whole);
   const words = [
     used !== undefined && `uses ${text(used)}`,
-    asked !== undefined && `asks for ${asked}`,
-    most === undefined ? 'no limit' : `at most ${most}`,
+    asked !== undefined && `request ${asked}`,
+    most === undefined ? 'no limit' : `limit ${most}`,
   ];
   return (
     <div>
@@ -165,7 +165,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
   ];
   return (
     <div class="variables">
-      <dt>Variables</dt>
+      <dt>Environment</dt>
       <dd>
         <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
           <summary>

@@ -39,7 +39,7 @@ export function DeleteDialog(props: {
   useEffect(() => {
     alongWith(kind, objects).then(setAlong, (error: unknown) => {
       setAlong({ kinds: [] });
-      setProblem(`What is deleted with ${isOne ? 'it' : 'them'} is not known: ${wordsOf(error)}`);
+      setProblem(`Could not list the dependent objects: ${wordsOf(error)}`);
     });
   }, []);
   const owner = isOne ? first?.ownerReferences?.find(({ controller }) => controller) : undefined;
@@ -49,16 +49,16 @@ export function DeleteDialog(props: {
       title={`Delete ${what}?`}
       act="Delete"
       done={`Deleted ${what}`}
-      keep={isOne ? 'Keep it' : 'Keep them'}
+
       isDanger
       isHeld={along === undefined || (isHeavy && typed !== word)}
       steps={objects.map(({ namespace, name, uid }) => ({ kind, namespace, name, does: { by: 'delete', uid } }))}
       close={close}
     >
-      {along === undefined && <p class="soft">Looking at what goes along …</p>}
+      {along === undefined && <p class="soft">Looking for dependent objects …</p>}
       {along !== undefined && along.kinds.length > 0 && (
         <>
-          <p>Deleted with {isOne ? 'it' : 'them'}:</p>
+          <p>Also deleted:</p>
           <ul class="along">
             {along.kinds.map((one) => (
               <li key={one.kind}>
@@ -72,19 +72,19 @@ export function DeleteDialog(props: {
           </ul>
         </>
       )}
-      {along?.kinds.length === 0 && problem === '' && <p>Nothing else is deleted with {isOne ? 'it' : 'them'}.</p>}
-      {along?.isInPart && <p class="soft">There may be more, of kinds that you may not list.</p>}
+      {along?.kinds.length === 0 && problem === '' && <p>No dependent objects.</p>}
+      {along?.isInPart && <p class="soft">There may be more objects that you cannot list.</p>}
       {owner !== undefined && (
         <Notice tone="wait">
-          {owner.kind} {owner.name} will make a new one in its place.
+          {owner.kind} {owner.name} will create a replacement.
         </Notice>
       )}
-      {finalizers.length > 0 && <p class="soft">It stays until these have done their work: {finalizers.join(', ')}</p>}
+      {finalizers.length > 0 && <p class="soft">Deletion waits for these finalizers: {finalizers.join(', ')}</p>}
       {isHeavy && (
         <>
-          <Notice tone="wait">This cannot be undone: what goes with {isOne ? 'it' : 'them'} does not come back.</Notice>
+          <Notice tone="wait">This cannot be undone. Dependent objects and data are lost.</Notice>
           <label>
-            Type {isOne ? 'its name' : <b>{word}</b>} to go on
+            Type {isOne ? 'its name' : <b>{word}</b>} to confirm
             <input value={typed} spellcheck={false} onInput={({ currentTarget }) => setTyped(currentTarget.value)} />
           </label>
         </>

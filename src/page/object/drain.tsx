@@ -13,7 +13,7 @@ import { at } from './facts.tsx';
 
 const MERGE = 'application/merge-patch+json';
 const AGAIN_MS = 1_000;
-const GONE = 'has gone';
+const GONE = 'evicted';
 const MIRROR = 'kubernetes.io/config.mirror';
 
 interface Fate {
@@ -60,7 +60,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
     while (!work.current.signal.aborted) {
       try {
         await request(path, { method: 'POST', body, signal: work.current.signal });
-        tell('ends …');
+        tell('terminating …');
         await untilGone(pod, work.current.signal);
         tell(GONE);
         return;
@@ -78,10 +78,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
   const isDone = hasBegun && !isRunning;
   return (
     <Dialog title={`Drain ${name}`} close={close} size="large">
-      <p>
-        New Pods are kept away, and these Pods go. Pods of DaemonSets stay. Pods without a controller are not made again
-        elsewhere.
-      </p>
+      <p>Cordons the node and evicts these Pods. DaemonSet Pods stay. Pods without a controller are not recreated.</p>
       {problem !== '' && <Notice>{problem}</Notice>}
       <ul class="along">
         {fates?.map(({ pod, state }) => (
@@ -91,7 +88,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
             <span class="soft">{state}</span>
           </li>
         ))}
-        {fates?.length === 0 && <li>There are none to move.</li>}
+        {fates?.length === 0 && <li>No Pods to evict.</li>}
       </ul>
       {hasBegun && problem === '' && (
         <p role="status">
@@ -116,8 +113,8 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
 }
 
 function saidOf(left: number, isRunning: boolean): string {
-  if (left === 0) return 'All have gone. The node takes no new Pods until somebody uncordons it.';
-  return isRunning ? `${countText(left, 'Pod')} left` : `${countText(left, 'Pod')} did not go`;
+  if (left === 0) return 'All Pods were evicted. The node stays cordoned until you uncordon it.';
+  return isRunning ? `${countText(left, 'Pod')} left` : `${countText(left, 'Pod')} not evicted`;
 }
 
 /** A Pod gets time to end; one of a StatefulSet comes back under the same name. */

@@ -21,33 +21,33 @@ const text = (value: unknown): string | undefined =>
 const BY_KIND: Record<string, (object: KubeObject) => [string, ComponentChildren][]> = {
   Pod: (pod) => [
     ['Node', link('Node', pod, at(pod, 'spec', 'nodeName'))],
-    ['Address', text(at(pod, 'status', 'podIP'))],
-    ['Account', link('ServiceAccount', pod, at(pod, 'spec', 'serviceAccountName'))],
-    ['Quality of service', text(at(pod, 'status', 'qosClass'))],
+    ['Pod IP', text(at(pod, 'status', 'podIP'))],
+    ['ServiceAccount', link('ServiceAccount', pod, at(pod, 'spec', 'serviceAccountName'))],
+    ['QoS class', text(at(pod, 'status', 'qosClass'))],
     ['Priority class', link('PriorityClass', pod, at(pod, 'spec', 'priorityClassName'))],
     ['Started', age(at(pod, 'status', 'startTime'))],
   ],
   Deployment: (one) => [
-    ['Pods wanted', text(at(one, 'spec', 'replicas'))],
+    ['Replicas', text(at(one, 'spec', 'replicas'))],
     ['Available', text(at(one, 'status', 'availableReplicas') ?? 0)],
-    ['New version', text(at(one, 'status', 'updatedReplicas') ?? 0)],
+    ['Up to date', text(at(one, 'status', 'updatedReplicas') ?? 0)],
     ['Images', imagesOf(one)],
-    ['Update', text(at(one, 'spec', 'strategy', 'type'))],
+    ['Strategy', text(at(one, 'spec', 'strategy', 'type'))],
     ['Paused', at(one, 'spec', 'paused') === true ? 'yes' : undefined],
   ],
   StatefulSet: (one) => [
-    ['Pods wanted', text(at(one, 'spec', 'replicas'))],
+    ['Replicas', text(at(one, 'spec', 'replicas'))],
     ['Available', text(at(one, 'status', 'availableReplicas') ?? 0)],
     ['Images', imagesOf(one)],
     ['Service', link('Service', one, at(one, 'spec', 'serviceName'))],
   ],
   DaemonSet: (one) => [
-    ['Nodes wanted', text(at(one, 'status', 'desiredNumberScheduled'))],
+    ['Desired Pods', text(at(one, 'status', 'desiredNumberScheduled'))],
     ['Available', text(at(one, 'status', 'numberAvailable') ?? 0)],
     ['Images', imagesOf(one)],
   ],
   Job: (one) => [
-    ['Wanted', text(at(one, 'spec', 'completions') ?? 1)],
+    ['Completions', text(at(one, 'spec', 'completions') ?? 1)],
     ['Succeeded', text(at(one, 'status', 'succeeded') ?? 0)],
     ['Failed', text(at(one, 'status', 'failed') ?? 0)],
     ['Images', imagesOf(one)],
@@ -59,15 +59,15 @@ const BY_KIND: Record<string, (object: KubeObject) => [string, ComponentChildren
   ],
   Service: (one) => [
     ['Type', text(at(one, 'spec', 'type'))],
-    ['Address', text(at(one, 'spec', 'clusterIP'))],
-    ['Name in the cluster', `${one.metadata.name}.${one.metadata.namespace}.svc`],
+    ['Cluster IP', text(at(one, 'spec', 'clusterIP'))],
+    ['DNS name', `${one.metadata.name}.${one.metadata.namespace}.svc`],
   ],
   Node: (node) => [
     ['Address', text(at(node, 'status', 'addresses', 0, 'address'))],
-    ['System', text(at(node, 'status', 'nodeInfo', 'osImage'))],
+    ['OS', text(at(node, 'status', 'nodeInfo', 'osImage'))],
     ['Kernel', text(at(node, 'status', 'nodeInfo', 'kernelVersion'))],
     ['Runtime', text(at(node, 'status', 'nodeInfo', 'containerRuntimeVersion'))],
-    ['New Pods', at(node, 'spec', 'unschedulable') === true ? 'kept away (cordoned)' : 'welcome'],
+    ['Scheduling', at(node, 'spec', 'unschedulable') === true ? 'disabled (cordoned)' : 'enabled'],
   ],
   PersistentVolumeClaim: (claim) => [
     ['State', text(at(claim, 'status', 'phase'))],
@@ -109,7 +109,7 @@ function imagesOf(object: KubeObject): string {
 }
 
 export function FactList({ facts }: { facts: Facts }): JSX.Element {
-  if (facts.length === 0) return <p class="soft">None that are short. The tab YAML has everything.</p>;
+  if (facts.length === 0) return <p class="soft">See the YAML tab for all fields.</p>;
   return (
     <dl class="facts">
       {facts.map(([name, value]) => (

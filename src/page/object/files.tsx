@@ -77,7 +77,7 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
         <button
           type="button"
           class="link"
-          title={file.isFolder ? undefined : 'Save it'}
+          title={file.isFolder ? undefined : 'Download'}
           onClick={() => (file.isFolder ? setFolder(`${folder}${file.name}/`) : void take(file))}
         >
           {file.name}
@@ -91,7 +91,7 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
       cell: ({ isFolder, bytes }) => (isFolder ? '' : bytesText(bytes)),
     },
     {
-      title: 'Changed',
+      title: 'Modified',
       value: ({ changedMs }) => -changedMs,
       cell: ({ changedMs }) => <Age since={changedMs} />,
     },
@@ -101,12 +101,12 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
       {asked !== undefined && replaced !== undefined && (
         <Dialog title={`Replace ${asked.name}?`} close={() => setAsked(undefined)}>
           <p>
-            The file in the container has {bytesText(replaced.bytes)}, yours {bytesText(asked.size)}. The old one does
-            not come back: save it first if you may need it.
+            The existing file ({bytesText(replaced.bytes)}) will be overwritten with yours ({bytesText(asked.size)}).
+            This cannot be undone.
           </p>
           <footer class="buttons">
             <button type="button" onClick={() => void take(replaced)}>
-              Save the old one
+              Download the existing file
             </button>
             <button type="button" onClick={() => setAsked(undefined)}>
               Cancel
@@ -128,15 +128,15 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
         <ContainerChoice names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
         <Path folder={folder} open={setFolder} />
         <FileButton open={([file]) => file && (known(file.name) ? setAsked(file) : void bring(file))}>
-          Bring a file
+          Upload a file
         </FileButton>
         <span class="soft" role="status">
           {busy}
         </span>
       </div>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
-      {read === undefined && problem === '' && <p class="soft">Reading …</p>}
-      {read?.length === 0 && <p class="soft">This folder is empty, or closed to the container’s user.</p>}
+      {read === undefined && problem === '' && <p class="soft">Loading …</p>}
+      {read?.length === 0 && <p class="soft">This directory is empty, or the container’s user cannot read it.</p>}
       {read !== undefined && read.length > 0 && (
         <div class="card files">
           <Table isTight label="Files" rows={read.slice(0, SHOWN_MAX)} columns={columns} keyOf={({ name }) => name} />
@@ -152,7 +152,7 @@ function Path({ folder, open }: { folder: string; open: (folder: string) => void
   const names = folder.split('/').slice(1, -1);
   return (
     <span class="path">
-      <button type="button" class="link" aria-label="The first folder" onClick={() => open('/')}>
+      <button type="button" class="link" aria-label="Root directory" onClick={() => open('/')}>
         /
       </button>
       {names.map((name, at) => (

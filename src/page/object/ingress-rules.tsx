@@ -24,7 +24,9 @@ interface Rule {
 export function IngressRules({ ingress }: { ingress: KubeObject }): JSX.Element {
   const { namespace } = ingress.metadata;
   const { rules = [], tls = [], defaultBackend } = (ingress.spec ?? {}) as Spec;
-  const rows: Rule[] = rules.flatMap(({ host = '*', http }) => (http?.paths ?? []).map(({ path = '/', backend }) => ({ host, path, backend })));
+  const rows: Rule[] = rules.flatMap(({ host = '*', http }) =>
+    (http?.paths ?? []).map(({ path = '/', backend }) => ({ host, path, backend })),
+  );
   if (defaultBackend !== undefined) rows.push({ host: '*', path: '(default)', backend: defaultBackend });
   const columns: Column<Rule>[] = [
     { title: 'Host', isText: true, value: ({ host }) => host },
@@ -33,16 +35,27 @@ export function IngressRules({ ingress }: { ingress: KubeObject }): JSX.Element 
       title: 'Service',
       cell: ({ backend: { service, resource } }) =>
         service === undefined ? (
-          <>{resource?.kind} {resource?.name}</>
+          <>
+            {resource?.kind} {resource?.name}
+          </>
         ) : (
-          <><ObjectLink kind="Service" namespace={namespace} name={service.name} />:{service.port?.number ?? service.port?.name}</>
+          <>
+            <ObjectLink kind="Service" namespace={namespace} name={service.name} />:
+            {service.port?.number ?? service.port?.name}
+          </>
         ),
     },
     {
       title: 'TLS Secret',
       cell({ host }) {
-        const name = tls.find(({ hosts = [] }) => hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, '*')))?.secretName;
-        return name === undefined ? <span class="soft">none</span> : <ObjectLink kind="Secret" namespace={namespace} name={name} />;
+        const name = tls.find(
+          ({ hosts = [] }) => hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, '*')),
+        )?.secretName;
+        return name === undefined ? (
+          <span class="soft">none</span>
+        ) : (
+          <ObjectLink kind="Secret" namespace={namespace} name={name} />
+        );
       },
     },
   ];

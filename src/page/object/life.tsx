@@ -16,7 +16,7 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
   const { value } = useWhy(kind, object);
   const graph = lives[kind.kind];
   const link = value?.chain[0];
-  if (graph === undefined) return <p class="soft">This kind has no life of its own.</p>;
+  if (graph === undefined) return <p class="soft">This kind has no lifecycle.</p>;
   const names = new Set(graph.states.map(({ name }) => name));
   const steps = link?.transitions ?? [];
   // An object that needs nothing has no running actor, so it is in the settled state.
@@ -30,12 +30,12 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
       <section class="card">
         <p>
           {current === undefined ? (
-            'Its state is not known now.'
+            'The current state is unknown.'
           ) : (
             <>
-              It is <b>{plain(current)}</b>
-              {state?.isSettled && link?.actor === undefined && ': nothing is to be done until something changes'}
-              {link?.actor !== undefined && link.actor.waitsFor !== '' && `, and waits for ${link.actor.waitsFor}`}.
+              Current state: <b>{plain(current)}</b>
+              {state?.isSettled && link?.actor === undefined && ' (no work pending)'}
+              {link?.actor !== undefined && link.actor.waitsFor !== '' && `, waiting for ${link.actor.waitsFor}`}.
             </>
           )}
         </p>
@@ -50,7 +50,7 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
 const plain = (name: string): string => name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 
 const eventText = (events: readonly string[]): string =>
-  events.map((event) => event.replace('TIMER.', 'time for ').replaceAll('_', ' ').toLowerCase()).join(', ');
+  events.map((event) => event.replace('TIMER.', 'timer: ').replaceAll('_', ' ').toLowerCase()).join(', ');
 
 function Chart({ graph, current }: { graph: Graph; current: string | undefined }): JSX.Element {
   const layout = layoutOf(graph);
@@ -97,7 +97,7 @@ function Chart({ graph, current }: { graph: Graph; current: string | undefined }
             <b>{plain(to)}</b> <span class="soft">{eventText(events)}</span>
           </li>
         ))}
-        {leaving.length === 0 && <li class="soft">nothing follows</li>}
+        {leaving.length === 0 && <li class="soft">no further transitions</li>}
       </ul>
     </>
   );
@@ -147,7 +147,7 @@ function Steps({ steps }: { steps: readonly Step[] }): JSX.Element | null {
   if (steps.length === 0) return null;
   return (
     <section class="card">
-      <h2>Its last steps</h2>
+      <h2>Recent transitions</h2>
       <ol class="changes">
         {steps.toReversed().map(({ at, event, from, to, cause }) => (
           <li key={at + event + to}>

@@ -149,8 +149,8 @@ function timed(line: string): [time: string, text: string] {
 
 function sentenceOf(error: unknown, { isPrevious, hasBegun }: { isPrevious: boolean; hasBegun: boolean }): string {
   const words = wordsOf(error);
-  if (isPrevious && words.includes('previous')) return 'It has not been restarted, so there is no earlier log.';
-  return hasBegun ? `The log has stopped for now: ${words}` : `No log yet: ${words}`;
+  if (isPrevious && words.includes('previous')) return 'The container has not restarted, so there is no previous log.';
+  return hasBegun ? `The log stream was interrupted: ${words}` : `No log yet: ${words}`;
 }
 
 /** What is read for a file: all lines of all containers. */
@@ -175,8 +175,7 @@ export async function fileOf(
     const answer = await request(`${pathOf(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*' });
     const text = await answer.text();
     bytes += text.length;
-    if (bytes > FILE_BYTES_MAX)
-      throw new Error('these logs have more than 256 MB; choose one Pod, or use kubectl logs');
+    if (bytes > FILE_BYTES_MAX) throw new Error('the logs are larger than 256 MB; select one Pod, or use kubectl logs');
     if (isOne) return new Blob([text]);
     for (const whole of text.split('\n')) {
       const [time, line] = timed(whole);

@@ -39,7 +39,7 @@ function WorkloadLogs({ object }: { object: KubeObject }): JSX.Element {
   // The newest come first, since they are read if there are too many.
   const names = table.rows.toSorted((a, b) => b.createdMs - a.createdMs).map(({ name }) => name);
   const template = at(object, 'spec', 'template') as KubeObject | undefined;
-  if (names.length === 0) return <p class="soft">{table.state === 'loading' ? 'Reading …' : 'It has no Pods now.'}</p>;
+  if (names.length === 0) return <p class="soft">{table.state === 'loading' ? 'Loading …' : 'No Pods.'}</p>;
   return <Logs pods={names} of={object} template={template} />;
 }
 
@@ -80,7 +80,7 @@ function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeOb
     return lines.filter((one) => (has?.includes(one.level) ?? true) && one.text.toLowerCase().includes(word));
   }, [lines, text, level]);
   const take = async (): Promise<void> => {
-    setSaid('Reading …');
+    setSaid('Loading …');
     try {
       save(await fileOf(sources, { isPrevious, hasTimes }), `${name}.log`);
       setSaid('');
@@ -118,7 +118,7 @@ function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeOb
         </select>
         <Check is={hasTimes} change={setTimes} text="times" />
         <Check is={isWrapped} change={setWrapped} text="wrap" />
-        <Check is={isPrevious} change={setPrevious} text="before the last restart" />
+        <Check is={isPrevious} change={setPrevious} text="previous container" />
         <button type="button" onClick={() => void take()}>
           Download
         </button>
@@ -247,7 +247,7 @@ function LogLines(props: {
         role="log"
         aria-live="off"
         aria-label="Log"
-        title="A click on a line shows it whole; so do the arrow keys and Enter"
+        title="Click a line, or use the arrow keys and Enter, to see it in full"
         onScroll={scrolled}
         onClick={click}
         onKeyDown={press}

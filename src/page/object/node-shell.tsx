@@ -91,7 +91,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
     const own = new AbortController();
     work.current = own;
     setProblem('');
-    setState('Asking whether such a Pod is allowed …');
+    setState('Checking admission …');
     try {
       setPod(await startedOn(node, image, { signal: own.signal, tell: setState }));
       setState('');
@@ -107,12 +107,12 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
       {pod === undefined && (
         <>
           <p>
-            This makes a Pod on {name}, in {NAMESPACE}, with all rights on the machine that the node can give. It is
-            gone when you leave this page.
+            Starts a privileged Pod on {name} in {NAMESPACE}, with full access to the machine. The Pod is deleted when
+            you leave this page.
           </p>
           <div class="tools">
             <label>
-              Image, with a shell{' '}
+              Image (must contain a shell){' '}
               <input value={image} onInput={({ currentTarget }) => setImage(currentTarget.value.trim())} />
             </label>
             <button
@@ -133,7 +133,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
       {problem !== '' && <Notice>{problem}</Notice>}
       {pod !== undefined && (
         <div class="tools">
-          <span class="soft">You are on the machine {name}. Ctrl+D ends it.</span>
+          <span class="soft">Connected to node {name}. Press Ctrl+D to exit.</span>
           <button type="button" onClick={() => end('The shell has ended.')}>
             End
           </button>
@@ -183,7 +183,7 @@ async function startedOn(
     const hasPodEnded = ['Failed', 'Succeeded'].includes(String(at(pod, 'status', 'phase')));
     if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
       throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
-    tell(pod === undefined ? 'Waiting for its Pod …' : (waitingIn(pod) ?? 'Starting …'));
+    tell(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
     await pause(LOOK_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);

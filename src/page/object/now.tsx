@@ -78,7 +78,7 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
       </div>
       <div>
         <section class="card">
-          <h2>Facts</h2>
+          <h2>Details</h2>
           <FactList facts={factsOf(object)} />
         </section>
         {hasUsage(object) && (
@@ -125,8 +125,8 @@ function Labels({ object }: { object: KubeObject }): JSX.Element {
   const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = all;
   return (
     <section class="card">
-      <h2>Belongs to</h2>
-      {ownerReferences.length === 0 && <p class="soft">nothing else</p>}
+      <h2>Owner</h2>
+      {ownerReferences.length === 0 && <p class="soft">None.</p>}
       {ownerReferences.map(({ apiVersion, kind, name, uid }) => (
         <p key={uid}>
           <ObjectLink kind={kind} apiVersion={apiVersion} namespace={namespace} name={name} withKind />
@@ -203,7 +203,9 @@ function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
           <li key={`${one.protocol}${one.port}`}>
             <b>{one.port}</b> {one.name} <span class="soft">{one.protocol}</span> → target port {one.targetPort}
             {one.nodePort !== undefined && <>, node port {one.nodePort}</>}{' '}
-            {(one.protocol ?? 'TCP') === 'TCP' && <OpenPort namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />}
+            {(one.protocol ?? 'TCP') === 'TCP' && (
+              <OpenPort namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />
+            )}
             <Command text={`kubectl port-forward -n ${namespace} service/${name} ${one.port}`} />
           </li>
         ))}
@@ -236,7 +238,7 @@ function SmallTable(props: {
     return (
       <section class="card">
         <h2>{title}</h2>
-        <p class="soft">You may not see them.</p>
+        <p class="soft">You do not have permission to list them.</p>
       </section>
     );
   return (
@@ -244,7 +246,7 @@ function SmallTable(props: {
       <h2>
         {title} <span class="soft">{rows.length || ''}</span>
       </h2>
-      {rows.length === 0 && <p class="soft">{table.state === 'loading' ? 'Reading …' : 'None.'}</p>}
+      {rows.length === 0 && <p class="soft">{table.state === 'loading' ? 'Loading …' : 'None.'}</p>}
       {rows.length > 0 && (
         <Table
           isTight

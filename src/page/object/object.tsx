@@ -36,7 +36,7 @@ function tabsOf(kind: Kind, object: KubeObject): Tab[] {
   const isPod = kind.kind === 'Pod' && kind.group === '';
   const common = { kind };
   return [
-    { id: '', title: 'Now', show: (now) => <NowTab {...common} object={now} /> },
+    { id: '', title: 'Summary', show: (now) => <NowTab {...common} object={now} /> },
     ...(isPod || podSelectorOf(object) !== undefined
       ? [
           {
@@ -78,7 +78,7 @@ function tabsOf(kind: Kind, object: KubeObject): Tab[] {
         ]
       : []),
     ...(hasLife(kind)
-      ? [{ id: 'life', title: 'Life', show: (now: KubeObject) => <LifeTab {...common} object={now} /> }]
+      ? [{ id: 'life', title: 'Lifecycle', show: (now: KubeObject) => <LifeTab {...common} object={now} /> }]
       : []),
     {
       id: 'yaml',
@@ -120,7 +120,7 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
     );
   }
   if (object === undefined)
-    return state === 'lost' ? <Notice>{problem}</Notice> : <p class="opening">Reading {place.name} …</p>;
+    return state === 'lost' ? <Notice>{problem}</Notice> : <p class="opening">Loading {place.name} …</p>;
   const current = tabs.find(({ id }) => id === tab) ?? tabs[0];
   return (
     <div class="object">
@@ -139,13 +139,13 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
               name: place.name,
             })}
           >
-            Who may read it?
+            Who can read it?
           </a>
           {kind.kind === 'ServiceAccount' && (
             <>
               {' · '}
               <a href={viewHref('access/of', { kind: kind.kind, name: `${place.namespace}/${place.name}` })}>
-                What may it do?
+                What can it do?
               </a>
             </>
           )}
@@ -153,10 +153,11 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
         <h1>{place.name}</h1>
         <Actions kind={kind} object={object} />
       </header>
-      {state === 'deleted' && <Notice tone="wait">This object has been deleted. You see its last state.</Notice>}
+      {state === 'deleted' && <Notice tone="wait">This object was deleted. This is its last known state.</Notice>}
       {state !== 'deleted' && object.metadata.deletionTimestamp !== undefined && (
         <Notice tone="wait">
-          It is being deleted, since <Age since={object.metadata.deletionTimestamp} />.
+          This object is terminating (<Age since={object.metadata.deletionTimestamp} />
+          ).
         </Notice>
       )}
       {state !== 'deleted' && <TakeBack kind={kind} uid={object.metadata.uid ?? ''} />}
@@ -191,9 +192,9 @@ function NotFound(props: { kind: Kind; place: Place; logs: string | undefined; i
     <Notice tone="wait">
       There is no {kind.kind} {place.name}
       {place.namespace === '' ? '' : ` in ${place.namespace}`}.{' '}
-      <a href={listHref(kind, { ns: place.namespace || undefined })}>Those that there are</a>
+      <a href={listHref(kind, { ns: place.namespace || undefined })}>Back to the list</a>
       {logs !== undefined && ' · '}
-      {logs !== undefined && <a href={logs}>Its logs</a>}
+      {logs !== undefined && <a href={logs}>Search its logs</a>}
     </Notice>
   );
 }
@@ -257,7 +258,10 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
         <Later load={async () => (await import('./drain.tsx')).DrainDialog} props={{ node: object, close }} />
       )}
       {open?.what === 'run' && jobs !== undefined && (
-        <Later load={async () => (await import('./run-now.tsx')).RunNowDialog} props={{ jobs, cronJob: object, close }} />
+        <Later
+          load={async () => (await import('./run-now.tsx')).RunNowDialog}
+          props={{ jobs, cronJob: object, close }}
+        />
       )}
       {open?.what === 'undo' && (
         <Later load={async () => (await import('./undo.tsx')).UndoDialog} props={{ kind, object, close }} />

@@ -13,7 +13,8 @@ export function OpenPort(props: Props): JSX.Element {
   const [said, setSaid] = useState('');
   const kind = kindOf('', 'pods');
   const isAllowed =
-    kind === undefined || may({ verb: 'create', kind, subresource: 'portforward', namespace, name: 'pod' in props ? props.pod : '' });
+    kind === undefined ||
+    may({ verb: 'create', kind, subresource: 'portforward', namespace, name: 'pod' in props ? props.pod : '' });
   const begin = async (): Promise<void> => {
     setSaid('Connecting …');
     try {
@@ -55,12 +56,19 @@ interface EndpointSlice {
 }
 
 /** One ready Pod of a Service, as `kubectl port-forward` chooses one. */
-async function endpointOf(of: { namespace: string; service: string; portName: string }): Promise<{ pod: string; port: number }> {
+async function endpointOf(of: {
+  namespace: string;
+  service: string;
+  portName: string;
+}): Promise<{ pod: string; port: number }> {
   const query = new URLSearchParams({ labelSelector: `kubernetes.io/service-name=${of.service}` });
-  const { items } = await ask<{ items: EndpointSlice[] }>(`/apis/discovery.k8s.io/v1/namespaces/${of.namespace}/endpointslices?${query.toString()}`);
+  const { items } = await ask<{ items: EndpointSlice[] }>(
+    `/apis/discovery.k8s.io/v1/namespaces/${of.namespace}/endpointslices?${query.toString()}`,
+  );
   for (const { ports, endpoints } of items) {
     const port = ports?.find(({ name = '' }) => name === of.portName)?.port;
-    const pod = endpoints?.find(({ conditions, targetRef }) => conditions?.ready !== false && targetRef?.kind === 'Pod')?.targetRef?.name;
+    const pod = endpoints?.find(({ conditions, targetRef }) => conditions?.ready !== false && targetRef?.kind === 'Pod')
+      ?.targetRef?.name;
     if (port !== undefined && pod !== undefined) return { pod, port };
   }
   throw new Error(`Service ${of.service} has no ready Pod for this port.`);

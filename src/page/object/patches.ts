@@ -19,7 +19,7 @@ export function patchesOf({ group, kind }: Kind, object: KubeObject): Patch[] {
   if (group === 'apps' && ['Deployment', 'StatefulSet', 'DaemonSet'].includes(kind))
     patches.push({
       title: 'Restart',
-      meaning: 'Its Pods are replaced by new ones, step by step, as in an update.',
+      meaning: 'Replaces the Pods with new ones, following the update strategy.',
       body: () => ({
         spec: { template: { metadata: { annotations: { [RESTARTED]: new Date().toISOString() } } } },
       }),
@@ -36,19 +36,18 @@ export function patchesOf({ group, kind }: Kind, object: KubeObject): Patch[] {
     toggle(
       'paused',
       ['Pause', 'Resume'],
-      ['A change of its template has no effect until somebody resumes it.', 'A waiting change of its template begins.'],
+      [
+        'Changes to the Pod template are not rolled out until you resume.',
+        'Rolls out pending changes to the Pod template.',
+      ],
     );
   if (group === 'batch' && (kind === 'Job' || kind === 'CronJob'))
-    toggle(
-      'suspend',
-      ['Suspend', 'Resume'],
-      ['No Pods are started until somebody resumes it.', 'Pods are started again.'],
-    );
+    toggle('suspend', ['Suspend', 'Resume'], ['No Pods are started until you resume.', 'Pods are started again.']);
   if (group === '' && kind === 'Node')
     toggle(
       'unschedulable',
       ['Cordon', 'Uncordon'],
-      ['New Pods are kept away. Those on it stay.', 'New Pods may come again.'],
+      ['No new Pods are scheduled to this node. Running Pods stay.', 'New Pods can be scheduled to this node again.'],
     );
   return patches;
 }

@@ -25,8 +25,8 @@ const FIELDS = ['containers', 'initContainers', 'ephemeralContainers'] as const;
 /** What a container is for that is none of the usual ones. */
 const ROLES: Readonly<Record<(typeof FIELDS)[number], string>> = {
   containers: '',
-  initContainers: 'runs before the others',
-  ephemeralContainers: 'to look for a mistake',
+  initContainers: 'init container',
+  ephemeralContainers: 'ephemeral container',
 };
 
 export const containersOf = (pod: KubeObject): Container[] =>
@@ -104,7 +104,7 @@ function Containers(props: {
         {FIELDS.flatMap((field) =>
           ((at(template, 'spec', field) ?? []) as Container[]).map((container) => {
             const { state, more } = children(container);
-            const role = container.restartPolicy === 'Always' ? 'runs beside the others' : ROLES[field];
+            const role = container.restartPolicy === 'Always' ? 'sidecar' : ROLES[field];
             return (
               <li key={container.name}>
                 <div class="row">
@@ -125,4 +125,3 @@ function Containers(props: {
     </section>
   );
 }
-

@@ -44,8 +44,8 @@ export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () =
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />
         </label>
-        <p class="soft">{isRight ? `From ${now} to ${wanted}.` : `It has ${now} now.`}</p>
-        {wanted === 0 && now > 0 && <Notice tone="wait">With none, it serves nobody.</Notice>}
+        <p class="soft">{isRight ? `From ${now} to ${wanted}.` : `Current replicas: ${now}.`}</p>
+        {wanted === 0 && now > 0 && <Notice tone="wait">Scaling to 0 stops all Pods.</Notice>}
         {problem !== '' && <Notice>{problem}</Notice>}
         <footer class="buttons">
           <button type="button" onClick={close}>

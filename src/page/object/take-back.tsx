@@ -42,7 +42,14 @@ export function TakeBack(place: Place): JSX.Element | null {
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            ...{ title: `Undo: ${summaryOf(taken)}`, act: 'Undo', done: 'Undone', steps: taken.back, listsObjects: true, close },
+            ...{
+              title: `Undo: ${summaryOf(taken)}`,
+              act: 'Undo',
+              done: 'Undone',
+              steps: taken.back,
+              listsObjects: true,
+              close,
+            },
             ...(taken.release !== undefined && { isWhole: true, release: { key: taken.release, back: [] } }),
           }}
         />
@@ -69,7 +76,9 @@ const NAMES_MAX = 3;
 /** What was done, and to which objects. */
 function summaryOf({ said, of, release }: LastChange): string {
   if (release !== undefined) return said;
-  const names = of.map(({ step: { kind, namespace, name } }) => `${kind.kind} ${namespace ? `${namespace}/` : ''}${name}`);
+  const names = of.map(
+    ({ step: { kind, namespace, name } }) => `${kind.kind} ${namespace ? `${namespace}/` : ''}${name}`,
+  );
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
   return `${said} (${names.slice(0, NAMES_MAX).join(', ')}${more})`;
 }

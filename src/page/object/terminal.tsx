@@ -33,13 +33,13 @@ export function TerminalTab({ object }: { object: KubeObject }): JSX.Element {
     <section class="terminal">
       <div class="tools">
         <ContainerChoice names={containers.map(({ name: one }) => one)} chosen={container} choose={setContainer} />
-        <span class="soft">A shell in {container}. Ctrl+D ends it.</span>
+        <span class="soft">Shell in {container}. Press Ctrl+D to exit.</span>
       </div>
       {end !== '' && (
         <Notice tone="wait">
           {end}{' '}
           <button type="button" onClick={() => setRun(run + 1)}>
-            Open another
+            Reconnect
           </button>
         </Notice>
       )}
@@ -83,7 +83,9 @@ export function openShell(place: HTMLElement, connect: () => WebSocket, ended: (
   socket.onclose = ({ wasClean }) =>
     ended(
       why ||
-        (wasClean ? 'The shell has ended.' : 'There is no shell here, the container does not run, or you may not.'),
+        (wasClean
+          ? 'The shell has ended.'
+          : 'Could not open a shell: the image has none, the container is not running, or you lack permission.'),
     );
   terminal.onData((text) => send(STDIN, text));
   terminal.onResize(resize);

@@ -49,7 +49,7 @@ function RestartAll(props: Props): JSX.Element {
       steps={steps}
       close={(outcomes) => props.close(outcomes !== undefined)}
     >
-      <p>Their Pods are replaced by new ones, step by step, as in an update.</p>
+      <p>Replaces the Pods with new ones, following the update strategy.</p>
     </ChangeDialog>
   );
 }
@@ -75,7 +75,7 @@ function ScaleAll(props: Props): JSX.Element {
       close={(outcomes) => props.close(outcomes !== undefined)}
     >
       <label>
-        Pods of each
+        Replicas for each
         <input
           type="number"
           min="0"
@@ -84,7 +84,7 @@ function ScaleAll(props: Props): JSX.Element {
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
       </label>
-      {typed === '0' && <Notice tone="wait">With none, they serve nobody.</Notice>}
+      {typed === '0' && <Notice tone="wait">Scaling to 0 stops all Pods.</Notice>}
     </ChangeDialog>
   );
 }

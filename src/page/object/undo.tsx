@@ -34,23 +34,23 @@ export function UndoDialog(props: { kind: Kind; object: KubeObject; close: () =>
     const patch = [{ op: 'replace', path: '/spec/template', value: templateOf(chosen) }];
     return (
       <ChangeDialog
-        title={`Roll back to version ${numberOf(chosen)}`}
-        act={`Deploy version ${numberOf(chosen)}`}
-        done={`Rolled back to version ${numberOf(chosen)}`}
+        title={`Roll back to revision ${numberOf(chosen)}`}
+        act={`Deploy revision ${numberOf(chosen)}`}
+        done={`Rolled back to revision ${numberOf(chosen)}`}
         steps={[{ kind, namespace, name, does: { by: 'json', patch } }]}
         close={() => close()}
       />
     );
   }
   return (
-    <Dialog title={`Earlier versions of ${name}`} close={close}>
+    <Dialog title={`Previous revisions of ${name}`} close={close}>
       {problem !== '' && <Notice>{problem}</Notice>}
-      {versions?.length === 0 && <p>There is no earlier version.</p>}
+      {versions?.length === 0 && <p>There is no previous revision.</p>}
       <ul class="versions">
         {versions?.map((set) => (
           <li key={set.metadata.uid}>
             <button type="button" onClick={() => setChosen(set)}>
-              <b>Version {numberOf(set)}</b> <Age since={set.metadata.creationTimestamp} />
+              <b>Revision {numberOf(set)}</b> <Age since={set.metadata.creationTimestamp} />
               <br />
               <code>{imagesOf(set)}</code>
             </button>

@@ -18,16 +18,16 @@ export function UsagePanel({ object }: { object: KubeObject }): JSX.Element | nu
   if (!isMeasured)
     return (
       <section class="card usage">
-        <h2>Uses</h2>
+        <h2>Usage</h2>
         <p class="soft">Not measured {hasHistory ? 'in the last hour' : 'yet'}.</p>
       </section>
     );
   return (
     <section class="card usage">
       <h2>
-        Uses <span class="soft">{hasHistory ? 'last hour' : 'since you look'}</span>
+        Usage <span class="soft">{hasHistory ? 'last hour' : 'since you opened this page'}</span>
       </h2>
-      <Chart title="Processor" times={times} values={cores} text={coresText} />
+      <Chart title="CPU" times={times} values={cores} text={coresText} />
       <Chart title="Memory" times={times} values={bytes} text={bytesText} />
     </section>
   );

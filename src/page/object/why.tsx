@@ -64,7 +64,8 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
       </section>
     );
   // So is a Job whose Pods are at work.
-  const isRunningJob = chain.at(-1)?.kind === 'Job' && value?.remedy === undefined && chain.at(-1)?.warning === undefined;
+  const isRunningJob =
+    chain.at(-1)?.kind === 'Job' && value?.remedy === undefined && chain.at(-1)?.warning === undefined;
   return (
     <section class="card why">
       <h2>Why?</h2>
@@ -73,7 +74,10 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
           <li key={`${type}/${name}`} class={at === chain.length - 1 ? 'cause' : ''}>
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
-              <State state={wordsOf(state, waitsFor)} tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'} />
+              <State
+                state={wordsOf(state, waitsFor)}
+                tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
+              />
             </div>
             {waitsFor !== undefined && <p>waits for {plainWords(waitsFor)}</p>}
             {warning !== undefined && !isEmptyWarning(warning) && <p class="soft">{plainWords(warning)}</p>}
@@ -98,7 +102,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
       ))}
       {value?.remedy !== undefined && (
         <p class="remedy">
-          <b>What helps:</b> <Code text={value.remedy} />
+          <b>Suggested fix:</b> <Code text={value.remedy} />
         </p>
       )}
     </section>
@@ -107,7 +111,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
 
 /** A Pod's state is also Running while its containers fail again and again; then another text is shown. */
 const wordsOf = (state: string, waitsFor?: string): string =>
-  state === 'Running' && waitsFor !== undefined ? 'Not ready' : state || 'known';
+  state === 'Running' && waitsFor !== undefined ? 'Not ready' : state || 'Unknown';
 
 const COMMAND = /^(kubectl|kontiki) /;
 
@@ -126,7 +130,7 @@ export function Code({ text }: { text: string }): JSX.Element {
 const LINES = 8;
 /** These patterns match how `why` describes a container that restarts again and again, and one that has ended for good. */
 const AGAIN = /container (\S+): CrashLoopBackOff/;
-const ENDED = /container (\S+) ended with/;
+const ENDED = /container (\S+) (?:exited with code|ended with)/;
 
 /** Shows the last log lines of a container that has ended, since they usually name the reason. */
 function LastWords(props: { namespace: string; pod: string; state: string; waitsFor: string }): JSX.Element | null {
@@ -146,7 +150,7 @@ function LastWords(props: { namespace: string; pod: string; state: string; waits
   if (text.trim() === '') return null;
   return (
     <div class="entry">
-      <p class="soft">Before it ended, it said:</p>
+      <p class="soft">Last log lines:</p>
       <pre tabIndex={0}>{withoutCodes(text.trimEnd())}</pre>
     </div>
   );

@@ -23,9 +23,9 @@ export function Later<Props extends object>(of: {
   if (isLost)
     return (
       <Notice tone="wait">
-        This part of the page is missing: the node may have a newer release.{' '}
+        This part of the page failed to load. The node may have been upgraded.{' '}
         <button type="button" onClick={() => location.reload()}>
-          Load the page again
+          Reload
         </button>
       </Notice>
     );

@@ -26,7 +26,7 @@ export function Missing(props: {
       {now.hidden.includes(needs) && (
         <Notice tone="wait">
           You may not list {needs}{' '}
-          {namespace === '' ? 'in all namespaces. Choose one in which you may.' : `in ${namespace}.`}
+          {namespace === '' ? 'in all namespaces. Select one that you have access to.' : `in ${namespace}.`}
         </Notice>
       )}
       {Object.entries(now.cut).map(([list, all]) => (
@@ -34,9 +34,7 @@ export function Missing(props: {
           There are {countText(all, 'row')} of {list}; choose a namespace to see the others.
         </p>
       ))}
-      {others.length > 0 && (
-        <p class="soft">You see only what you may list. Not shown, or in part: {others.join(', ')}.</p>
-      )}
+      {others.length > 0 && <p class="soft">Hidden or incomplete because of your permissions: {others.join(', ')}.</p>}
     </>
   );
 }

@@ -6,7 +6,7 @@ const BACK_OFF = /back-off (\d+\w*) restarting failed container=\S+ pod=[^;\s]+/
 const PREEMPTION = / (?:no new claims to deallocate, )?preemption: .*$/;
 
 export const plainWords = (text: string): string =>
-  text.replace(BACK_OFF, 'it is started again after $1').replace(PREEMPTION, '');
+  text.replace(BACK_OFF, 'next restart after $1').replace(PREEMPTION, '');
 
 /** Whether an Event's message says no more than the state beside it. */
 export const isEmptyWarning = (text: string): boolean => text.startsWith('Back-off restarting failed container');

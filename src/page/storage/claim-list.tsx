@@ -59,7 +59,7 @@ export function ClaimList(props: {
       cell: ({ hasBytes, askedBytes }) => (
         <>
           {bytesText(hasBytes ?? askedBytes)}
-          {hasBytes !== undefined && askedBytes > hasBytes && <div class="soft">asks for {bytesText(askedBytes)}</div>}
+          {hasBytes !== undefined && askedBytes > hasBytes && <div class="soft">requested {bytesText(askedBytes)}</div>}
         </>
       ),
     },
@@ -96,10 +96,7 @@ export function ClaimList(props: {
         keyOf={({ namespace: its, name }) => `${its}/${name}`}
       />
       {spaces.state === 'refused' && (
-        <p class="soft">
-          How full volumes are is told by the cluster's metrics, or by its nodes. You may read neither, or there are
-          none.
-        </p>
+        <p class="soft">Volume usage is unavailable: it needs access to the cluster’s metrics or to node statistics.</p>
       )}
     </section>
   );
@@ -116,7 +113,7 @@ function WaitsFor({ claim: { namespace, name } }: { claim: ClaimNow }): JSX.Elem
       waits for {plainWords(waits.waitsFor)}
       {value?.remedy !== undefined && (
         <>
-          . What helps: <Code text={value.remedy} />
+          . Suggested fix: <Code text={value.remedy} />
         </>
       )}
     </p>
@@ -138,7 +135,7 @@ function Free(props: { space: Space | undefined; isMeasurable: boolean; isShared
       <span>
         {bytesText(space.freeBytes)} of {bytesText(space.bytes)}
       </span>
-      {isShared && <span class="soft">the disk of its node</span>}
+      {isShared && <span class="soft">shared with the node’s disk</span>}
     </div>
   );
 }

@@ -51,7 +51,7 @@ export function StorageView(): JSX.Element {
         <NamespaceChoice chosen={ns} hrefOf={(namespace) => hrefOf(part.id, namespace)} />
       </header>
       <Tabs
-        label="Parts of the storage"
+        label="Storage views"
         tabs={PARTS.map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
         current={part.id}
       />
@@ -66,7 +66,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   return (
     <>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
-      {value === undefined && problem === '' && <p class="opening">Reading …</p>}
+      {value === undefined && problem === '' && <p class="opening">Loading …</p>}
       {value !== undefined && !value.hidden.includes(part.needs) && part.show(value, ns)}
       {value !== undefined && <Missing now={value} needs={part.needs} namespace={ns} />}
     </>
@@ -75,7 +75,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
 
 /** What happens when the claim is deleted. */
 const afterText = (policy: string): string =>
-  policy === 'Delete' ? 'deleted with its claim' : policy === 'Retain' ? 'kept after its claim' : policy;
+  policy === 'Delete' ? 'Delete (with the claim)' : policy === 'Retain' ? 'Retain' : policy;
 
 const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
   {
@@ -91,7 +91,7 @@ const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
     value: ({ claim }) => claim?.name,
     cell: ({ claim }) =>
       claim === undefined ? (
-        <span class="soft">free</span>
+        <span class="soft">unclaimed</span>
       ) : (
         <>
           <ObjectLink kind="PersistentVolumeClaim" namespace={claim.namespace} name={claim.name} />
@@ -100,7 +100,7 @@ const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
       ),
   },
   {
-    title: 'From',
+    title: 'Source',
     value: ({ source }) => source,
     cell: ({ source, storageClass }) => (
       <>
@@ -110,12 +110,12 @@ const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
     ),
   },
   {
-    title: 'Where',
+    title: 'Nodes',
     value: ({ nodes }) => nodes.join(', ') || 'any node',
     cell: ({ nodes, replicated }) =>
       replicated === undefined ? nodes.join(', ') || 'any node' : <Copies of={replicated} />,
   },
-  { title: 'Data', value: ({ afterwards }) => afterText(afterwards) },
+  { title: 'Reclaim policy', value: ({ afterwards }) => afterText(afterwards) },
 ];
 
 /** Volumes with their claims, and the classes that make them. */
@@ -132,7 +132,7 @@ function VolumeList({ volumes }: { volumes: readonly VolumeNow[] }): JSX.Element
 function Copies({ of: { copies, wanted, loss, snapshots } }: { of: CopiesNow }): JSX.Element {
   const noted = copies.map(({ node, state, isThere }) => ({
     node,
-    note: isThere ? (state === 'whole' ? '' : 'is being filled') : 'no answer',
+    note: isThere ? (state === 'whole' ? '' : 'resyncing') : 'unreachable',
   }));
   const missing = wanted - copies.length;
   return (
@@ -143,7 +143,7 @@ function Copies({ of: { copies, wanted, loss, snapshots } }: { of: CopiesNow }):
           {note !== '' && <span class="soft"> ({note})</span>}
         </div>
       ))}
-      {missing > 0 && <div class="soft">and {missing} more when there is a node for it</div>}
+      {missing > 0 && <div class="soft">and {missing} more, waiting for a node</div>}
       <div class="soft">{loss}</div>
       {snapshots > 0 && (
         <div class="soft">
@@ -162,19 +162,19 @@ const CLASS_COLUMNS: readonly Column<ClassNow>[] = [
     cell: ({ name, isDefault }) => (
       <>
         <ObjectLink kind="StorageClass" name={name} />
-        {isDefault && <div class="soft">for claims that name none</div>}
+        {isDefault && <div class="soft">default</div>}
       </>
     ),
   },
-  { title: 'Made by', value: ({ provisioner }) => provisioner },
-  { title: 'When', value: ({ waitsForPod }) => (waitsForPod ? 'where the first Pod runs' : 'at once') },
-  { title: 'May grow', value: ({ mayGrow }) => (mayGrow ? 'yes' : 'no') },
-  { title: 'Data', value: ({ afterwards }) => afterText(afterwards) },
+  { title: 'Provisioner', value: ({ provisioner }) => provisioner },
+  { title: 'Binding mode', value: ({ waitsForPod }) => (waitsForPod ? 'WaitForFirstConsumer' : 'Immediate') },
+  { title: 'Expandable', value: ({ mayGrow }) => (mayGrow ? 'yes' : 'no') },
+  { title: 'Reclaim policy', value: ({ afterwards }) => afterText(afterwards) },
 ];
 
 function ClassList({ classes }: { classes: readonly ClassNow[] }): JSX.Element {
   if (classes.length === 0)
-    return <p class="soft">There are no classes, so claims get only volumes that somebody has made.</p>;
+    return <p class="soft">No StorageClasses. Claims can only bind to existing PersistentVolumes.</p>;
   return (
     <section class="card">
       <Table label="Classes" columns={CLASS_COLUMNS} rows={classes} keyOf={({ name }) => name} />

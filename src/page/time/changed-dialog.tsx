@@ -23,10 +23,10 @@ export function ChangedDialog(props: {
     );
   }, []);
   return (
-    <Dialog title={`What has changed in ${name} since then`} close={close} size="large">
+    <Dialog title={`Changes to ${name} since then`} close={close} size="large">
       {problem !== '' && <Notice>{problem}</Notice>}
-      {lines === undefined && problem === '' && <p class="soft">Reading …</p>}
-      {lines?.length === 0 && <p class="soft">Only its counters.</p>}
+      {lines === undefined && problem === '' && <p class="soft">Loading …</p>}
+      {lines?.length === 0 && <p class="soft">Only the status or the resource version changed.</p>}
       {lines !== undefined && lines.length > 0 && <Difference label="What has changed" lines={lines} />}
     </Dialog>
   );

@@ -18,7 +18,7 @@ export interface Compared extends ThenRow {
 
 const RANK: Record<Since, number> = { gone: 0, new: 1, changed: 2, same: 3 };
 
-/** What has changed comes first. An object that was deleted and made anew under its name is gone, and new. */
+/** What has changed comes first. An object that was deleted and recreated under its name is gone, and new. */
 export function compareRows(then: readonly ThenRow[], now: readonly ThenRow[]): Compared[] {
   const present = new Map(now.map((row) => [row.uid, row]));
   const past = new Set(then.map(({ uid }) => uid));

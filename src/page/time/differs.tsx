@@ -17,10 +17,10 @@ const AGAIN_MS = 10_000;
 const SHOWN = 12;
 const GONE = 410;
 const WORDS: Record<ChangedObject['what'], string> = {
-  made: 'is new',
-  deleted: 'is gone',
+  made: 'was created',
+  deleted: 'was deleted',
   changed: '',
-  'made anew': 'was deleted and made anew',
+  'made anew': 'was deleted and recreated',
 };
 
 /** `untilMs`: undefined for the present. */
@@ -54,12 +54,12 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
   return (
     <section class="card differs">
       <h2>
-        What was different <span class="soft">{untilMs === undefined ? 'from now' : `from ${clockText(untilMs)}`}</span>
+        Changes <span class="soft">{untilMs === undefined ? 'since then' : `until ${clockText(untilMs)}`}</span>
       </h2>
-      {read === undefined && <p class="soft">Reading …</p>}
+      {read === undefined && <p class="soft">Loading …</p>}
       {typeof read === 'string' && <p class="soft">{read}</p>}
       {typeof read === 'object' && read.isShort && (
-        <p class="soft">Since {clockText(read.fromMs)}. What was before that is not known.</p>
+        <p class="soft">Since {clockText(read.fromMs)}. Earlier changes were not recorded.</p>
       )}
       {typeof read === 'object' && (
         <Found found={read} isPresent={untilMs === undefined} again={() => setCount(count + 1)} />
@@ -90,7 +90,7 @@ function Found({
   const shown = isWhole ? changed : own.slice(0, SHOWN);
   const left = changed.length - shown.length;
   if (changed.length === 0)
-    return <p>Nothing. {passed > 0 && `${countText(passed, 'object')} came and went since.`}</p>;
+    return <p>No changes. {passed > 0 && `${countText(passed, 'object')} created and deleted in between.`}</p>;
   const putBack = (one: ChangedObject): void => {
     setProblem('');
     stepsBack(one, fromMs).then(setPut, (error: unknown) => setProblem(wordsOf(error)));
@@ -125,8 +125,8 @@ function Found({
                 </button>
               )}{' '}
               {isPresent && canPutBack(one) && (
-                <button type="button" class="link" aria-label={`Put back ${one.name}`} onClick={() => putBack(one)}>
-                  Put back
+                <button type="button" class="link" aria-label={`Restore ${one.name}`} onClick={() => putBack(one)}>
+                  Restore
                 </button>
               )}
               {one.unkept !== undefined && <span class="soft">changed; its content is not kept: {one.unkept}</span>}
@@ -141,12 +141,12 @@ function Found({
       {left > 0 && !isWhole && (
         <p>
           <button type="button" class="link" onClick={() => setWhole(true)}>
-            {countText(left, 'other object')}, mostly what followed from it
+            {countText(left, 'other object')}, mostly changed by controllers
           </button>
         </p>
       )}
       {passed > 0 && <p class="soft">{countText(passed, 'object')} came and went in between.</p>}
-      {isCut && <p class="soft">There is more. Choose a namespace, or moments that are nearer to each other.</p>}
+      {isCut && <p class="soft">The list is truncated. Select a namespace or a shorter time range.</p>}
       {looked !== undefined && (
         <Later
           load={async () => (await import('./changed-dialog.tsx')).ChangedDialog}
@@ -161,7 +161,7 @@ function Found({
         <Later
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            ...{ title: `As it was at ${clockText(fromMs)}`, act: 'Put back', done: 'Put back as it was', steps: put },
+            ...{ title: `Restore the state of ${clockText(fromMs)}`, act: 'Restore', done: 'Restored', steps: put },
             close(outcomes?: readonly Outcome[]) {
               setPut(undefined);
               if (outcomes !== undefined) again();
@@ -181,7 +181,7 @@ function Field({ field: { path, from, to } }: { field: ChangedField }): JSX.Elem
     <p class="field">
       <code>{path}</code>{' '}
       {from === undefined && to === undefined ? (
-        <span class="soft">has another value</span>
+        <span class="soft">value changed</span>
       ) : (
         <>
           {from === undefined ? <span class="soft">not set</span> : <del>{from}</del>} →{' '}

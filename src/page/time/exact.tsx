@@ -18,7 +18,12 @@ import { Table } from '../parts/table.tsx';
 
 const ROWS_MAX = 500;
 const GONE = 410;
-const SINCE: Record<Since, string> = { gone: 'deleted since', new: 'made since', changed: 'changed since', same: '' };
+const SINCE: Record<Since, string> = {
+  gone: 'deleted since',
+  new: 'created since',
+  changed: 'changed since',
+  same: '',
+};
 
 interface Read {
   columns: readonly Column[];
@@ -99,13 +104,13 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
       if (work.signal.aborted) return;
       const isGone = error instanceof Refusal && error.status === GONE;
       if (isGone && place.revision === undefined) lost();
-      setRead(isGone ? 'The store has just given up the objects of this moment. Choose a later one.' : wordsOf(error));
+      setRead(isGone ? 'The history for this time has just been compacted. Select a later time.' : wordsOf(error));
     });
     return () => work.abort();
   }, []);
-  if (read === undefined) return <p class="soft">Reading …</p>;
+  if (read === undefined) return <p class="soft">Loading …</p>;
   if (typeof read === 'string') return <Notice tone="wait">{read}</Notice>;
-  if (read.rows.length === 0) return <p class="soft">There were none.</p>;
+  if (read.rows.length === 0) return <p class="soft">No objects at that time.</p>;
   const columns = read.columns.map((column, at) => ({ ...column, at })).filter(({ priority }) => priority === 0);
   const { kind } = place;
   return (
@@ -217,6 +222,6 @@ async function bothVersions(
     ask<KubeObject>(pathOf(kind, namespace, name)),
   ]);
   const [then] = list.items;
-  if (then === undefined) throw new Error('the store no longer has it');
+  if (then === undefined) throw new Error('this version is no longer stored');
   return [{ apiVersion: apiVersionOf(kind), kind: kind.kind, ...then }, now];
 }

@@ -43,7 +43,7 @@ export function Measured({ atMs, namespace }: { atMs: number; namespace: string 
       (error: unknown) => {
         if (work.signal.aborted) return;
         const problem = isClosed(error)
-          ? 'The store no longer has the objects of that time, and the cluster keeps no metrics that you may read.'
+          ? 'The objects of that time are no longer stored, and no metrics are available to you.'
           : wordsOf(error);
         setRead({ problem });
       },
@@ -52,13 +52,13 @@ export function Measured({ atMs, namespace }: { atMs: number; namespace: string 
   }, [atMs, namespace]);
   const { then, problem } = read;
   if (problem !== undefined) return <Notice tone="wait">{problem}</Notice>;
-  if (then === undefined) return <p class="opening">Reading …</p>;
+  if (then === undefined) return <p class="opening">Loading …</p>;
   if (then.pods.length === 0 && then.nodes.length === 0)
     return (
       <Notice tone="wait">
         {namespace === ''
-          ? 'Nothing was measured then: the cluster did not run, or it is too long ago.'
-          : `No Pod of ${namespace} was measured then: there was none, the cluster did not run, or it is too long ago.`}
+          ? 'No metrics for that time: the cluster was not running, or they have expired.'
+          : `No metrics for Pods in ${namespace} at that time: there were no Pods, the cluster was not running, or the metrics have expired.`}
       </Notice>
     );
   return (
@@ -66,7 +66,7 @@ export function Measured({ atMs, namespace }: { atMs: number; namespace: string 
       <NodesAndAlerts then={then} />
       <section>
         <h2>
-          Pods <span class="soft">{countText(then.pods.length, 'Pod')}, as they were measured</span>
+          Pods <span class="soft">{countText(then.pods.length, 'Pod')}, from metrics</span>
         </h2>
         <LongTable
           label="Pods then"
@@ -101,7 +101,7 @@ function NodesAndAlerts({ then: { nodes, alerts } }: { then: Then }): JSX.Elemen
   return (
     <section class="card">
       <h2>Nodes and alerts</h2>
-      {nodes.length === 0 && <p class="soft">Nodes belong to no namespace: choose all to see them.</p>}
+      {nodes.length === 0 && <p class="soft">Select all namespaces to see nodes.</p>}
       <p class="row">
         {nodes.map(({ name, isReady }) => (
           <span key={name}>

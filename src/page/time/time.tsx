@@ -57,7 +57,7 @@ export function TimeView(): JSX.Element {
       <header class="title">
         <h1>{atMs === undefined ? 'Now' : clockText(atMs)}</h1>
         <p class="soft">
-          {atMs === undefined ? 'Choose a moment, to see what was different.' : 'the cluster as it was'}
+          {atMs === undefined ? 'Select a time to see what has changed since.' : 'the cluster as it was'}
         </p>
         <NamespaceChoice chosen={ns} hrefOf={(namespace) => viewHref('time', { ...query, ns: namespace })} />
       </header>
@@ -86,12 +86,13 @@ function Reaches(props: {
   const { oldestMs, courseMs, state } = props;
   return (
     <section class="card">
-      <h2>How far back it goes</h2>
+      <h2>Retention</h2>
       <dl class="facts">
         <div>
           <dt>Every object</dt>
           <dd>
-            24 hours<span class="soft">, within seconds. Values of Secrets are not kept, only which have changed</span>
+            24 hours
+            <span class="soft">, accurate to a few seconds. For Secrets, only the names of changed keys are kept</span>
           </dd>
         </div>
         <div>
@@ -104,17 +105,17 @@ function Reaches(props: {
         <div>
           <dt>Events</dt>
           <dd>
-            an hour<span class="soft">, each with the time when it happened last</span>
+            an hour<span class="soft">, each at its latest occurrence</span>
           </dd>
         </div>
         <div>
           <dt>Pods, nodes and alerts</dt>
           <dd>
             {state === 'refused'
-              ? 'the cluster keeps no metrics, or you may not read them'
+              ? 'no metrics are available to you'
               : courseMs === undefined
                 ? '24 hours'
-                : `24 hours; in this span since ${clockText(courseMs)}`}
+                : `24 hours; in this range since ${clockText(courseMs)}`}
             <span class="soft">: measured every 30 seconds</span>
           </dd>
         </div>
@@ -146,7 +147,7 @@ const timeOf = ({ series, lastTimestamp, eventTime, metadata }: Event): number =
   Date.parse(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp ?? '');
 
 const noneText = (atMs: number): string =>
-  Date.now() - atMs > KEPT_MS ? 'Events are kept for an hour, so those of then are gone.' : 'No Events.';
+  Date.now() - atMs > KEPT_MS ? 'Events are kept for an hour, so these have expired.' : 'No Events.';
 
 /** The Events around a moment. */
 function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX.Element {
@@ -179,9 +180,9 @@ function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX
   return (
     <section class="card">
       <h2>
-        What happened <span class="soft">within a minute of it</span>
+        Events <span class="soft">within a minute of that time</span>
       </h2>
-      {read === undefined && <p class="soft">Reading …</p>}
+      {read === undefined && <p class="soft">Loading …</p>}
       {read !== undefined && near.length === 0 && <p class="soft">{read.problem || noneText(atMs)}</p>}
       <ol class="changes at-clock">
         {shown.map(({ event: { metadata, involvedObject = {}, type, reason, message }, ms }) => (
@@ -209,7 +210,7 @@ function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX
         </p>
       )}
       <a href={viewHref('logs', { ns: namespace, since: iso(atMs - AROUND_MS), until: iso(atMs + AROUND_MS) })}>
-        What the containers wrote then
+        Container logs from that time
       </a>
     </section>
   );
@@ -241,7 +242,7 @@ function Slider(props: {
   return (
     <section class="card slider">
       <div class="tools">
-        <span>The last</span>
+        <span>Range</span>
         <div class="row" role="group" aria-label="Span">
           {SPANS.map(({ id, title }) => (
             <button key={id} type="button" aria-pressed={id === span.id} onClick={() => change(query, { span: id })}>
@@ -266,7 +267,7 @@ function Slider(props: {
         </button>
       </div>
       <div class="tools">
-        <span>What was different</span>
+        <span>Changes since</span>
         {momentsToAsk(nowMs).map(({ title, ms: at }) => (
           <button
             key={title}
@@ -324,7 +325,7 @@ function momentsToAsk(nowMs: number): { title: string; ms: number }[] {
 const pointText = ({ running, others, alerts }: Point): string =>
   [
     `${countText(running, 'Pod')} running`,
-    others > 0 && `${others} not`,
+    others > 0 && `${others} not running`,
     alerts > 0 && `${countText(alerts, 'alert')} firing`,
   ]
     .filter(Boolean)

@@ -68,7 +68,7 @@ function Box({ chosen, row }: { chosen: Chosen; row?: Row }): JSX.Element {
   return (
     <input
       type="checkbox"
-      aria-label={isAll ? 'Choose all' : `Choose ${row.name}`}
+      aria-label={isAll ? 'Select all' : `Select ${row.name}`}
       checked={is}
       onClick={({ shiftKey }) => (isAll ? chosen.chooseAll() : chosen.choose(row, shiftKey))}
     />
@@ -116,8 +116,8 @@ export function ChosenBar({
   const places = [...new Set(own.map(({ namespace }) => namespace))];
   const isTooMany = own.length > CHOSEN_MAX;
   return (
-    <div class="tools chosen" role="group" aria-label="What is chosen">
-      <b role="status">{own.length.toLocaleString('en')} chosen</b>
+    <div class="tools chosen" role="group" aria-label="Selection">
+      <b role="status">{own.length.toLocaleString('en')} selected</b>
       {ACTS.filter((act) => act.for(kind)).map(({ id, title, needs }) => {
         const isAllowed = places.every((namespace) => may({ kind, namespace, ...needs }));
         return (
@@ -134,7 +134,7 @@ export function ChosenBar({
         );
       })}
       <button type="button" class="quiet" onClick={() => chosen.set(new Set())}>
-        None
+        Clear
       </button>
       {isTooMany && <span class="soft">At most {CHOSEN_MAX} at once.</span>}
       {open !== undefined && (

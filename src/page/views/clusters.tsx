@@ -41,7 +41,7 @@ export function ClustersView(): JSX.Element {
     <>
       <header class="title">
         <h1>Clusters</h1>
-        <p class="soft">Choose one, and the whole page shows it.</p>
+        <p class="soft">Select a cluster to show it in the dashboard.</p>
       </header>
       {problem !== '' && <Notice>{problem}</Notice>}
       <section class="card">
@@ -113,7 +113,7 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
         return (
           why !== undefined && (
             <>
-              <State state="Not reached" tone="bad" /> <span class="soft">{why}</span>
+              <State state="Unreachable" tone="bad" /> <span class="soft">{why}</span>
             </>
           )
         );
@@ -121,7 +121,7 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
     },
     { title: 'Pods', value: (cluster) => told(cluster)?.pods },
     {
-      title: 'Needs somebody',
+      title: 'Problems',
       value: (cluster) => told(cluster)?.troubles,
       cell(cluster) {
         const troubles = told(cluster)?.troubles;
@@ -134,7 +134,7 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
       },
     },
     {
-      title: 'Reached by',
+      title: 'Connected through',
       value: (cluster) => cluster?.by ?? 'this page',
       cell: (cluster) => (
         <span class="soft">
@@ -205,10 +205,10 @@ function Add({ added }: { added: () => void }): JSX.Element | null {
   };
   return (
     <section class="card">
-      <h2>Another cluster</h2>
+      <h2>Add a cluster</h2>
       <p class="soft">
-        Its kubeconfig becomes a Secret in {KEPT.namespace}. Who may read that Secret can look at the cluster, and do
-        there what the kubeconfig allows.
+        The kubeconfig is stored as a Secret in {KEPT.namespace}. Anyone who can read that Secret gets the access that
+        the kubeconfig grants.
       </p>
       <div class="tools">
         <label>
@@ -220,14 +220,14 @@ function Add({ added }: { added: () => void }): JSX.Element | null {
           />
         </label>
         {isAllowed && name !== '' ? (
-          <FileButton open={([file]) => void open(file)}>Choose its kubeconfig</FileButton>
+          <FileButton open={([file]) => void open(file)}>Upload kubeconfig</FileButton>
         ) : (
           <button
             type="button"
             disabled
-            title={isAllowed ? 'Give it a name first.' : 'You may not create Secrets there.'}
+            title={isAllowed ? 'Enter a name first.' : 'You may not create Secrets there.'}
           >
-            Choose its kubeconfig
+            Upload kubeconfig
           </button>
         )}
       </div>

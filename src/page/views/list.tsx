@@ -76,17 +76,17 @@ export function ListView({ kind }: { kind: Kind }): JSX.Element {
       </header>
       <TakeBack kind={kind} />
       {table.state === 'refused' && <Refused verb="list" kind={kind} namespace={namespace} why={table.problem} />}
-      {table.state === 'lost' && <Notice tone="wait">Not up to date: {table.problem}. Trying again.</Notice>}
-      {table.state === 'loading' && table.rows.length === 0 && <p class="opening">Reading …</p>}
+      {table.state === 'lost' && <Notice tone="wait">Not up to date: {table.problem}. Retrying.</Notice>}
+      {table.state === 'loading' && table.rows.length === 0 && <p class="opening">Loading …</p>}
       {table.state !== 'refused' && table.rows.length > 0 && (
         <Rows kind={kind} table={table} rows={shown} isWide={isWide} />
       )}
       {table.state === 'live' && table.rows.length === 0 && (
         <p class="soft">
-          There are none{namespace ? ` in ${namespace}` : ''}.{' '}
+          No objects found{namespace ? ` in ${namespace}` : ''}.{' '}
           {isWritten && (
             <>
-              <a href={newHref}>Write the first one</a>, or run <code>kubectl apply -f FILE</code>.
+              <a href={newHref}>Create one</a>, or run <code>kubectl apply -f FILE</code>.
             </>
           )}
         </p>
@@ -177,13 +177,13 @@ function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
   return [
     column(
       'CPU',
-      'Thousandths of a processor that it uses now',
+      'Current CPU usage in millicores',
       ({ cores }) => cores,
       ({ cores }) => `${Math.round(cores * 1000)}m`,
     ),
     column(
       'Memory',
-      'Memory that it uses now',
+      'Current memory usage',
       ({ bytes }) => bytes,
       ({ bytes }) => bytesText(bytes),
     ),

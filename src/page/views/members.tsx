@@ -24,8 +24,7 @@ export function MembersView(): JSX.Element {
         <code>/ui/api/members</code>.
       </Notice>
     );
-  if (value === undefined)
-    return problem === '' ? <p class="opening">Asking the leader …</p> : <Notice>{problem}</Notice>;
+  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
   const { nodes, silent, survival, ifLost = {} } = value;
   const own = nodes.find(({ name }) => name === value.by) ?? nodes[0];
   const leader = own?.replica.leader;
@@ -34,18 +33,18 @@ export function MembersView(): JSX.Element {
   return (
     <div class="members">
       <header class="title">
-        <h1>{leader === undefined ? 'Nobody leads' : `${leader} leads`}</h1>
-        <p class="soft">term {own?.replica.term}: a new one begins with each election</p>
+        <h1>{leader === undefined ? 'No leader' : `${leader} is the leader`}</h1>
+        <p class="soft">Raft term {own?.replica.term}</p>
       </header>
       {alarms.map((alarm) => (
         <Notice key={alarm}>{alarm}</Notice>
       ))}
       <section class="card picture">
         <MembersPicture now={value} />
-        <p class="center">{survival ?? 'Nothing can be written until most voters reach each other.'}</p>
+        <p class="center">{survival ?? 'Writes are blocked until a majority of the voters is connected.'}</p>
       </section>
       <section class="card">
-        <h2>If a node died now</h2>
+        <h2>If a node failed now</h2>
         <dl class="lost">
           {Object.entries(ifLost)
             .toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -56,7 +55,7 @@ export function MembersView(): JSX.Element {
                   {name === leader && nodes.length > 1 && (
                     <>Another voter would lead after about {electionText(nodes, name)}; writes wait until then. </>
                   )}
-                  {name in silent ? 'It does not answer now.' : sentence(then)} {moveText(objects.value?.room, name)}
+                  {name in silent ? 'Currently unreachable.' : sentence(then)} {moveText(objects.value?.room, name)}
                 </dd>
               </div>
             ))}
@@ -72,7 +71,7 @@ export function MembersView(): JSX.Element {
         />
       </section>
       <section class="card wide">
-        <h2>Changes of members</h2>
+        <h2>Membership changes</h2>
         <ol class="changes">
           {(own?.decisions ?? [])
             .toReversed()
@@ -123,7 +122,7 @@ function memberColumns({ nodes }: MembersNow): Column<MemberStatus | Silent>[] {
       cell: (node) => <Role node={node} />,
       span: (node) => ('why' in node ? 7 : 1),
     },
-    column('Behind by', behind, (node) => (behind(node) === 0 ? 'nothing' : `${behind(node)} entries`)),
+    column('Lag', behind, (node) => (behind(node) === 0 ? 'none' : `${behind(node)} entries`)),
     column('Round trip', roundTrip, (node) => msText(roundTrip(node))),
     column(
       'Slowest disk write',
@@ -131,9 +130,9 @@ function memberColumns({ nodes }: MembersNow): Column<MemberStatus | Silent>[] {
       ({ replica }) => msText(replica.slowestSyncMs),
     ),
     column(
-      'Asks for votes after',
+      'Election timeout',
       ({ replica }) => replica.electionMs,
-      ({ replica }) => `${msText(replica.electionMs)} of silence`,
+      ({ replica }) => msText(replica.electionMs),
     ),
     column('Zone', ({ name, zones }) => zones[name] || ''),
     column('Version', ({ version }) => version),
@@ -144,14 +143,14 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
   if ('why' in node)
     return (
       <>
-        <State state="Silent" tone="bad" /> {node.why}
+        <State state="Unreachable" tone="bad" /> {node.why}
       </>
     );
   const { replica, ready, unready } = node;
   return (
     <>
       <State state={replica.role} tone={ready ? 'good' : 'wait'} />{' '}
-      {replica.voters.includes(replica.self) ? '' : 'has no vote'}
+      {replica.voters.includes(replica.self) ? '' : 'non-voting'}
       {unready !== undefined && <span class="soft"> {unready}</span>}
     </>
   );
@@ -168,8 +167,8 @@ function moveText(room: readonly NodeRoom[] | undefined, name: string): string {
     others.reduce((sum, { has, taken: its }) => sum + Math.max(0, has[of] - its[of]), 0);
   const pods = countText(taken.pods, 'Pod');
   const lacks = (['cpu', 'memory', 'pods'] as const).filter((of) => free(of) < taken[of]);
-  if (lacks.length === 0) return `Its ${pods} would go on elsewhere: the others have room for them.`;
-  return `Not all of its ${pods} would find room elsewhere: the others lack ${lacks.join(' and ')}.`;
+  if (lacks.length === 0) return `Its ${pods} would fit on the other nodes.`;
+  return `Not all of its ${pods} would fit on the other nodes, which lack ${lacks.join(' and ')}.`;
 }
 
 const msText = (ms: number | undefined): string =>
@@ -251,7 +250,7 @@ function MembersPicture({ now }: { now: MembersNow }): JSX.Element {
   );
 }
 
-const WORDS: Record<string, string> = { leader: 'leads', voter: 'votes', learner: 'stands by', silent: 'silent' };
+const WORDS: Record<string, string> = { leader: 'leader', voter: 'voter', learner: 'learner', silent: 'unreachable' };
 
 function Member({ id, x, y, state }: { id: string; x: number; y: number; state: string }): JSX.Element {
   return (

@@ -16,7 +16,7 @@ const ALERTS_EVERY_MS = 30_000;
 export function OverviewView(): JSX.Element {
   const { value, problem } = usePolled<ObjectsNow>('/ui/api/overview', EVERY_MS);
   const members = usePolled<MembersNow>('/ui/api/members', EVERY_MS);
-  if (value === undefined) return problem === '' ? <p class="opening">Looking around …</p> : <Notice>{problem}</Notice>;
+  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
   const { troubles, changes, counts, room, hidden } = value;
   // The Node object reports a silent member a little later, too; then it is shown only once.
   const isTold = (name: string): boolean => troubles.some((one) => one.kind === 'Node' && one.name === name);
@@ -28,7 +28,7 @@ export function OverviewView(): JSX.Element {
   return (
     <div class="overview">
       <header class="title">
-        <h1>{count === 0 ? calm.title : `${countText(count, 'thing needs', 'things need')} you`}</h1>
+        <h1>{count === 0 ? calm.title : `${countText(count, 'problem needs', 'problems need')} attention`}</h1>
         <p class="soft">
           {countText(counts.nodes, 'node')}, {countText(counts.workloads, 'workload')}, {counts.running} of{' '}
           {countText(counts.pods, 'Pod')} running
@@ -36,11 +36,11 @@ export function OverviewView(): JSX.Element {
       </header>
       <div class="columns">
         <div>
-          <section class="card" aria-label="Wrong now">
+          <section class="card" aria-label="Problems">
             <ul class="troubles">
               {silent.map(([name, why]) => (
                 <li key={name}>
-                  <State state="Silent" tone="bad" />
+                  <State state="Unreachable" tone="bad" />
                   <div>
                     <a href={viewHref('members')}>{name}</a>
                     <p>{why}</p>
@@ -60,7 +60,7 @@ export function OverviewView(): JSX.Element {
           </section>
           {waiting.length > 0 && (
             <section class="card">
-              <h2>Under way, or worth a look</h2>
+              <h2>In progress and warnings</h2>
               <ul class="troubles">
                 {waiting.map((trouble) => (
                   <TroubleLine key={keyOf(trouble)} trouble={trouble} />
@@ -75,7 +75,7 @@ export function OverviewView(): JSX.Element {
           <Survival members={members.value} isRefused={members.isRefused} />
           {room !== undefined && <RoomLeft nodes={room} />}
           {hidden.length > 0 && (
-            <p class="soft">You see only what you may list. Not shown, or in part: {hidden.join(', ')}.</p>
+            <p class="soft">Hidden or incomplete because of your permissions: {hidden.join(', ')}.</p>
           )}
         </div>
       </div>
@@ -89,19 +89,24 @@ function calmOf({ counts, hidden }: ObjectsNow): { title: string; state: string;
   const sees = counts.pods + counts.nodes + counts.workloads > 0;
   if (!sees && !isSeen('pods'))
     return {
-      title: 'You see nothing here',
+      title: 'Nothing to show',
       state: 'Unknown',
       tone: 'wait',
-      says: 'There are no Pods, workloads or nodes that you may list. An administrator gives you the right to.',
+      says: 'You do not have permission to list Pods, workloads or nodes. Ask an administrator for a role.',
     };
   const isWhole = isSeen('pods') && isSeen('nodes');
   if (isWhole)
-    return { title: 'All is well', state: 'Fine', tone: 'good', says: 'Every Pod runs, and every node answers.' };
+    return {
+      title: 'No problems',
+      state: 'Healthy',
+      tone: 'good',
+      says: 'No Pod is failing, and all nodes are ready.',
+    };
   return {
-    title: 'Nothing is wrong that you can see',
-    state: 'Fine',
+    title: 'No problems in what you can see',
+    state: 'Healthy',
     tone: 'good',
-    says: `Every Pod that you may list runs.${isSeen('nodes') ? ' Every node answers.' : ''}`,
+    says: `None of the Pods that you can list is failing.${isSeen('nodes') ? ' All nodes are ready.' : ''}`,
   };
 }
 
@@ -111,7 +116,7 @@ function TroubleLine({ trouble }: { trouble: Trouble }): JSX.Element {
   const { severity, kind, namespace, name, state, reason, pods, sinceMs } = trouble;
   return (
     <li>
-      <State state={state} tone={severity} />
+      <State state={state === 'Silent' ? 'Unreachable' : state} tone={severity} />
       <div>
         <ObjectLink kind={kind} namespace={namespace} name={name} withKind />
         {namespace && <span class="soft"> in {namespace}</span>}
@@ -159,7 +164,7 @@ function Changes({ changes }: { changes: readonly Change[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Changed in the last hour</h2>
-      {changes.length === 0 && <p class="soft">Nothing.</p>}
+      {changes.length === 0 && <p class="soft">No changes.</p>}
       <ol class="changes">
         {changes.map(({ atMs, kind, namespace, name, what }) => (
           <li key={`${atMs}/${kind}/${name}/${what}`}>
@@ -181,15 +186,15 @@ function Survival({ members, isRefused }: { members: MembersNow | undefined; isR
   const isSafe = survival?.includes('survives the loss') === true;
   return (
     <section class="card">
-      <h2>What it survives</h2>
+      <h2>Fault tolerance</h2>
       <p class="survival">
         <Sign tone={isSafe ? 'good' : survival === null ? 'bad' : 'wait'} />
-        <span>{survival ?? 'Nobody leads: nothing can be written until most nodes reach each other.'}</span>
+        <span>{survival ?? 'No leader: writes are blocked until a majority of the nodes is connected.'}</span>
       </p>
       {alarms.map((alarm) => (
         <Notice key={alarm}>{alarm}</Notice>
       ))}
-      <a href={viewHref('members')}>What if a node died?</a>
+      <a href={viewHref('members')}>What if a node fails?</a>
     </section>
   );
 }
@@ -219,8 +224,8 @@ const ROOM_COLUMNS: readonly Column<NodeRoom>[] = [
 export function RoomLeft({ nodes }: { nodes: readonly NodeRoom[] }): JSX.Element {
   return (
     <section class="card">
-      <h2>Room left</h2>
-      <Table label="Room left" columns={ROOM_COLUMNS} rows={nodes} keyOf={({ name }) => name} />
+      <h2>Free capacity</h2>
+      <Table label="Free capacity" columns={ROOM_COLUMNS} rows={nodes} keyOf={({ name }) => name} />
     </section>
   );
 }
@@ -230,7 +235,7 @@ const TIGHT = 0.85;
 function Bar({ has, taken, text }: { has: number; taken: number; text: (amount: number) => string }): JSX.Element {
   const part = has === 0 ? 0 : Math.min(1, taken / has);
   return (
-    <div class={`bar${part > TIGHT ? ' tight' : ''}`} title={`Pods ask for ${text(taken)} of ${text(has)}`}>
+    <div class={`bar${part > TIGHT ? ' tight' : ''}`} title={`Pods request ${text(taken)} of ${text(has)}`}>
       <span class="track">
         <span class="fill" style={{ width: `${Math.round(part * 100)}%` }} />
       </span>

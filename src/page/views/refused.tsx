@@ -15,8 +15,8 @@ export function Refused(props: { verb: string; kind: Kind; namespace?: string | 
       {isForbidden ? (
         <>
           You may not {verb} {plural(kind.kind)}
-          {where}. {kind.isNamespaced && !namespace && 'Choose a namespace in which you may. '}
-          <a href={viewHref('access', { verb, group, resource, ns: namespace })}>Who may?</a>
+          {where}. {kind.isNamespaced && !namespace && 'Select a namespace that you have access to. '}
+          <a href={viewHref('access', { verb, group, resource, ns: namespace })}>Who can?</a>
         </>
       ) : (
         why

@@ -47,4 +47,3 @@ export function decodeYamlText(bytes: Uint8Array): string {
     throw error;
   }
 }
-

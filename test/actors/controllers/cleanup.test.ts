@@ -251,7 +251,7 @@ test('a deleted namespace is emptied and removed; what holds it is named', async
   });
   t.like(
     plane.controllers.listActors().find(({ kind }) => kind === 'Namespace'),
-    { name: 'shop', waitsFor: 'its content to go: 1 configmaps' },
+    { name: 'shop', waitsFor: 'its content to be deleted: 1 configmaps' },
   );
   await plane.run(
     plane.admin.patch(
@@ -283,7 +283,10 @@ test('what serves the Pods of a deleted namespace stays until the last of them h
   t.deepEqual([await count(plane, PODS, 'shop'), await count(plane, policies, 'shop')], [3, 1]);
   const proposed = plane.replica.counts.proposed - before;
   t.true(proposed < 20, `${proposed} proposals`);
-  t.is(plane.controllers.listActors().find(({ kind }) => kind === 'Namespace')?.waitsFor, 'its content to go: 3 pods');
+  t.is(
+    plane.controllers.listActors().find(({ kind }) => kind === 'Namespace')?.waitsFor,
+    'its content to be deleted: 3 pods',
+  );
   const [set] = (await plane.run(plane.admin.list<ReplicaSet>(REPLICA_SETS, { namespace: 'shop' }))).items;
   t.is(set?.status?.conditions, undefined, 'it did not try to make others');
   await plane.pass(7_000);
@@ -347,7 +350,7 @@ test('what another API server has in a deleted namespace goes, too; as long as i
   });
   t.is(
     plane.controllers.listActors().find(({ kind }) => kind === 'Namespace')?.waitsFor,
-    'its content to go: what the API server of example.com/v1 has, which does not answer',
+    'its content to be deleted: what the API server of example.com/v1 has, which does not answer',
   );
   other.isUp = true;
   await plane.pass(10_000);

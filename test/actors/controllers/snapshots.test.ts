@@ -425,11 +425,11 @@ test('kontiki why leads from a claim over its snapshot to the driver', async (t)
   });
   await l.pass(3_000);
   const [claim, snapshot, content, ...others] = await l.why('pvc', 'restored');
-  t.is(claim, 'PersistentVolumeClaim: snapshot s, which it is made from');
+  t.is(claim, 'PersistentVolumeClaim: snapshot s, its data source');
   t.regex(snapshot ?? '', /^VolumeSnapshot: its content snapcontent-\S+ to be ready$/);
   t.regex(content ?? '', /^VolumeSnapshotContent: .*there is no volume/);
   t.deepEqual(others, []);
-  t.regex((await l.why('pvc', 'filled')).join(), /the program that fills volumes from ReplicationDestination r/);
+  t.regex((await l.why('pvc', 'filled')).join(), /the volume populator for ReplicationDestination r/);
   t.is(l.calls('CreateVolume'), 1, 'no empty volume is made for a claim that another program fills');
   await l.take('none', { source: { persistentVolumeClaimName: 'none' } });
   await l.take('early', { source: { persistentVolumeClaimName: 'filled' } });
@@ -438,7 +438,7 @@ test('kontiki why leads from a claim over its snapshot to the driver', async (t)
   t.is((await l.why('vs', 'early'))[0], 'VolumeSnapshot: claim filled to get its volume');
   await l.remove(SNAPSHOTS, 's', place);
   await l.pass(200);
-  t.is((await l.why('vs', 's'))[0], 'VolumeSnapshot: claim restored, which is just made from it, to get its volume');
+  t.is((await l.why('vs', 's'))[0], 'VolumeSnapshot: claim restored, which is being restored from it, to be bound');
 });
 
 test('as VolSync uses it: a volume that another program has filled is given to the claim that waits for it', async (t) => {

@@ -23,14 +23,14 @@ export async function makeBoat(t: ExecutionContext, lab: Lab, page: Page): Promi
     const file = { name: 'boat.yaml', mimeType: 'application/yaml', buffer: Buffer.from(text) };
     await page.getByLabel('Open a file').setInputFiles(file);
     await page.getByRole('textbox', { name: 'The object as YAML' }).getByText('Boat').waitFor();
-    await page.getByRole('button', { name: 'Show what would change' }).click();
+    await page.getByRole('button', { name: 'Preview changes' }).click();
   };
   await open('kind: Boat');
   await page.getByText('apiVersion or kind is missing').first().waitFor();
   await open(BOAT);
-  await page.getByText('would be made').waitFor();
+  await page.getByText('will be created').waitFor();
   t.is((await lab.kubectl('get', 'boats', '-o', 'name')).stdout, '', 'tried without an effect');
-  await page.getByRole('button', { name: 'Write 1 object' }).click();
+  await page.getByRole('button', { name: 'Apply' }).click();
   await page.getByRole('dialog').getByRole('link', { name: 'raft' }).click();
   await page.getByText('crew').waitFor();
   await requireFair(t, page, 'a custom resource');
@@ -58,9 +58,9 @@ export async function scaleAndUndo(t: ExecutionContext, lab: Lab, page: Page): P
   await page.getByRole('dialog').getByRole('button', { name: 'Restart' }).click();
   await page.getByText('Restarted').waitFor();
   await page.getByRole('button', { name: 'Roll back' }).click();
-  await page.getByRole('button', { name: 'Version 1' }).click();
-  await page.getByRole('button', { name: 'Deploy version 1' }).click();
-  await page.getByText('Rolled back to version 1').waitFor();
+  await page.getByRole('button', { name: 'Revision 1' }).click();
+  await page.getByRole('button', { name: 'Deploy revision 1' }).click();
+  await page.getByText('Rolled back to revision 1').waitFor();
   await lab.kubectl('rollout', 'status', 'deployment/web', '--timeout=60s');
 }
 
@@ -79,7 +79,7 @@ export async function drainNode(t: ExecutionContext, lab: Lab, page: Page): Prom
   await page.getByRole('dialog').getByText('web-').waitFor();
   await requireFair(t, page, 'drain');
   await page.getByRole('dialog').getByRole('button', { name: 'Drain' }).click();
-  await page.getByText('All have gone').waitFor();
+  await page.getByText('All Pods were evicted').waitFor();
   await page.getByRole('dialog').getByRole('button', { name: 'Close' }).last().click();
   const { stdout } = await lab.kubectl('get', 'pods', '-l', 'app=web', '-o', 'jsonpath={.items[*].spec.nodeName}');
   t.false(stdout.split(' ').includes(node), 'its Pods are elsewhere');
@@ -96,11 +96,11 @@ const FAILOVER = fileURLToPath(new URL('../../compat/clients/client-node-failove
  */
 export async function loseLeader(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/members');
-  await page.getByText('leads').first().waitFor();
+  await page.getByText('is the leader').first().waitFor();
   const client = await lab.exec(process.execPath, FAILOVER, lab.data);
   t.regex(client.stdout, /^ok .*\n$/, client.stdout + client.stderr);
-  await page.locator('main').getByText('Silent').first().waitFor();
-  await page.locator('main').getByText('leads').first().waitFor();
+  await page.locator('main').getByText('Unreachable').first().waitFor();
+  await page.locator('main').getByText('is the leader').first().waitFor();
   await eventually('a write under the new leader', SOON_MS, async () => {
     const { code } = await lab.kubectl('annotate', 'configmap', 'notes', 'seen=yes', '--overwrite');
     return code === 0;

@@ -22,15 +22,15 @@ export async function editEntries(t: ExecutionContext, lab: Lab, page: Page): Pr
   await page.getByRole('textbox', { name: 'password' }).fill('shark');
   const file = { name: 'logo.png', mimeType: 'image/png', buffer: Buffer.from([137, 80, 0, 255]) };
   await page.getByText('New entry').click();
-  await page.getByLabel('Bring files').setInputFiles(file);
-  await page.getByText('4 B, not a text').waitFor();
+  await page.getByLabel('Upload files').setInputFiles(file);
+  await page.getByText('4 B, binary').waitFor();
   await requireFair(t, page, 'the entries of a Secret');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
+  await page.getByRole('button', { name: 'Preview changes' }).click();
   const difference = page.getByLabel('What would change');
   await difference.waitFor();
   t.regex((await difference.textContent()) ?? '', /- {3}password: swordfish\n\+ {3}password: shark/);
-  await agree(page, 'Write');
-  await page.getByText('Changed,').waitFor();
+  await agree(page, 'Save');
+  await page.getByText('Saved (').waitFor();
   t.deepEqual(JSON.parse(await valueOf(lab, 'secret', 'key', '-o', 'jsonpath={.data}')), {
     password: btoa('shark'),
     'logo.png': file.buffer.toString('base64'),
@@ -71,17 +71,17 @@ export async function changeMany(t: ExecutionContext, lab: Lab, page: Page): Pro
   await page.keyboard.press('ArrowDown');
   await page.getByRole('link', { name: 'many-2' }).and(page.locator(':focus')).waitFor();
   await page.keyboard.press('x');
-  await page.getByText('2 chosen').waitFor();
+  await page.getByText('2 selected').waitFor();
   await requireFair(t, page, 'chosen rows');
   await page.getByRole('button', { name: 'Label' }).click();
   await page.getByRole('textbox', { name: 'Label' }).fill('team=shop');
-  await page.getByText('would change').first().waitFor();
+  await page.getByText('will be updated').first().waitFor();
   await agree(page, 'Label');
   await page.getByText('Labelled 2 ConfigMaps').waitFor();
   t.is((await valueOf(lab, 'cm', '-l', 'team=shop', '-o', 'name')).trim().split('\n').length, 2);
-  await page.getByLabel('Choose all').click();
+  await page.getByLabel('Select all').click();
   await page.getByRole('button', { name: 'Delete' }).click();
-  await page.getByText('Nothing else is deleted with them.').waitFor();
+  await page.getByText('No dependent objects.').waitFor();
   await agree(page, 'Delete');
   await page.getByText('Deleted 2 ConfigMaps').waitFor();
   t.is(await valueOf(lab, 'cm', '-l', 'team=shop', '-o', 'name'), '');
@@ -93,7 +93,7 @@ export async function changeMany(t: ExecutionContext, lab: Lab, page: Page): Pro
 
 export async function seeContainer(t: ExecutionContext, page: Page): Promise<void> {
   await goTo(page, '#/object/apps/deployments/default/talker');
-  await page.getByText('Gets traffic while this succeeds, tried every 20 s: true').waitFor();
+  await page.getByText('Readiness probe, every 20 s: true').waitFor();
   await page.locator('summary', { hasText: 'COLOUR' }).click();
   await page.getByRole('row', { name: 'COLOUR blue ConfigMap notes' }).waitFor();
   await requireFair(t, page, 'a container');
@@ -102,14 +102,14 @@ export async function seeContainer(t: ExecutionContext, page: Page): Promise<voi
 export async function fillForm(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/new?form=job');
   await page.getByLabel('Name', { exact: true }).fill('Sweep');
-  await page.getByText('small letters, digits').waitFor();
+  await page.getByText('lowercase letters, digits').waitFor();
   await page.getByLabel('Name', { exact: true }).fill('sweep');
   await page.getByLabel('At').fill('03:15');
   await page.getByRole('textbox', { name: 'The object as YAML' }).getByText('15 3 * * *').waitFor();
   await requireFair(t, page, 'a form');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
-  await agree(page, 'Write 1 object');
-  await page.getByRole('heading', { name: 'Written' }).waitFor();
+  await page.getByRole('button', { name: 'Preview changes' }).click();
+  await agree(page, 'Create');
+  await page.getByRole('heading', { name: 'Created' }).waitFor();
   t.is(await valueOf(lab, 'cronjob', 'sweep', '-o', 'jsonpath={.spec.schedule}'), '15 3 * * *');
   await page.keyboard.press('Escape');
 }
@@ -171,14 +171,14 @@ export async function upgradeRelease(t: ExecutionContext, lab: Lab, page: Page):
   await goTo(page, '#/helm/default/boat');
   const archive = { name: 'boat-2.0.0.tgz', mimeType: 'application/gzip', buffer: await archiveOf('boat', files) };
   await page.getByLabel('Upgrade from an archive').setInputFiles(archive);
-  const values = page.getByLabel('Values over those of the chart');
+  const values = page.getByLabel('Overrides');
   t.is(await values.inputValue(), 'colour: white\n');
   await requireFair(t, page, 'an upgrade');
   await values.fill('colour: [');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
-  await page.getByText('The text of the values cannot be read').waitFor();
+  await page.getByRole('button', { name: 'Preview changes' }).click();
+  await page.getByText('The overrides cannot be read').waitFor();
   await values.fill('colour: green');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
+  await page.getByRole('button', { name: 'Preview changes' }).click();
   await page.getByText('colour: green').waitFor();
   await agree(page, 'Upgrade');
   await page.getByText('Upgraded boat to boat 2.0.0').waitFor();
@@ -196,9 +196,9 @@ async function upgradeFromRepository(t: ExecutionContext, lab: Lab, page: Page, 
   const server = createServer(({ url }, response) => void response.end(url === '/index.yaml' ? index : archive));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
-  const look = page.getByRole('button', { name: 'Look for versions in repositories' });
+  const look = page.getByRole('button', { name: 'Search repositories' });
   await look.click();
-  await page.getByText('An administrator names a repository').waitFor();
+  await page.getByText('No repository is configured. An administrator can add one').waitFor();
   const named = (shop: string): string =>
     JSON.stringify({
       ...{ apiVersion: 'v1', kind: 'ConfigMap', data: { shop } },
@@ -212,8 +212,8 @@ async function upgradeFromRepository(t: ExecutionContext, lab: Lab, page: Page, 
   await page.getByLabel('Version in a repository').getByText('3.0.0, shop').waitFor({ state: 'attached' });
   await requireFair(t, page, 'the versions in a repository');
   await page.getByRole('button', { name: 'Upgrade from the repository' }).click();
-  await page.getByLabel('Values over those of the chart').fill('colour: blue');
-  await page.getByRole('button', { name: 'Show what would change' }).click();
+  await page.getByLabel('Overrides').fill('colour: blue');
+  await page.getByRole('button', { name: 'Preview changes' }).click();
   await agree(page, 'Upgrade');
   await page.getByText('Upgraded boat to boat 3.0.0').waitFor();
   t.is(await valueOf(lab, 'cm', 'sail', '-o', 'jsonpath={.data.colour}'), 'blue');

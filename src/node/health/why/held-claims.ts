@@ -24,7 +24,7 @@ export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Findi
 }
 
 const RECREATE =
-  'a rolling update ends the old Pod only when the new one is ready: give the Deployment `strategy: { type: Recreate, rollingUpdate: null }`';
+  'a rolling update stops the old Pod only when the new one is ready: give the Deployment `strategy: { type: Recreate, rollingUpdate: null }`';
 const SHARE = 'delete that Pod, run both on one node, or use a claim with `ReadWriteMany`';
 
 const hasStarted = ({ status }: Pod): boolean =>

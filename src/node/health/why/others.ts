@@ -33,8 +33,8 @@ function explainCopies(volume: PersistentVolume, state: string, sources: Sources
   const behind = copies.filter((copy) => copy.state === 'behind' && copy.isThere).map(({ node }) => node);
   const missing = [
     ...(away.length > 0 ? [`${away.join(' and ')} to come back`] : []),
-    ...(behind.length > 0 ? [`the copy on ${behind.join(' and ')} to be filled`] : []),
-    ...(copies.length < wanted ? ['a further node with room'] : []),
+    ...(behind.length > 0 ? [`the copy on ${behind.join(' and ')} to resync`] : []),
+    ...(copies.length < wanted ? ['another node with free space'] : []),
   ];
   return {
     state: `${state}; ${loss}`,
@@ -70,26 +70,26 @@ async function explainClaim(
   if (name === '')
     return {
       state,
-      waitsFor: 'a PersistentVolume that fits',
-      remedy: 'create one, or name a StorageClass that makes them',
+      waitsFor: 'a matching PersistentVolume',
+      remedy: 'create one, or set a StorageClass that provisions volumes',
     };
   const storageClass = await look.find('storageclasses', name, '');
   if (storageClass === undefined) {
-    const remedy = '`kubectl get storageclass` lists those there are';
+    const remedy = '`kubectl get storageclass` lists the existing ones';
     return { state, waitsFor: `StorageClass ${name}, which does not exist`, remedy };
   }
   if (waitsForPod(storageClass.object as StorageClass) && (await users()).length === 0)
     return {
       state,
       waitsFor: 'the first Pod that uses it',
-      remedy: 'create that Pod: the volume is made where it runs',
+      remedy: 'create that Pod: the volume is provisioned on its node',
     };
   const source = await explainSource(claim, look);
   if (source !== undefined) return source;
   const { provisioner } = storageClass.object as StorageClass;
   if (provisioner === REPLICATED) {
-    const remedy = '`kontiki volume` shows what nodes lack that carry none';
-    return { state, waitsFor: 'a node that has room for a replicated volume', remedy };
+    const remedy = '`kontiki volume` shows why a node cannot hold replicas';
+    return { state, waitsFor: 'a node with space for a replicated volume', remedy };
   }
   return { state, waitsFor: (said && inWords(said)) ?? `a volume from ${provisioner}` };
 }
@@ -98,11 +98,11 @@ async function explainClaim(
 function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], look: Look): Partial<Finding> {
   const [asked, there] = [spec?.resources?.requests?.['storage'], status?.capacity?.['storage']];
   if (asked === undefined || there === undefined || !isLess(there, asked)) return {};
-  const waitsFor = `its growth from ${there} to ${asked}`;
+  const waitsFor = `volume expansion from ${there} to ${asked}`;
   const [user] = users;
   if (user === undefined)
     return { waitsFor, remedy: 'start a Pod that uses it: the file system grows when it is mounted' };
-  const remedy = `\`kubectl describe pod -n ${user.metadata.namespace} ${user.metadata.name}\` shows what holds it up`;
+  const remedy = `\`kubectl describe pod -n ${user.metadata.namespace} ${user.metadata.name}\` shows what blocks it`;
   return { waitsFor, remedy, next: look.named('pods', user) };
 }
 
@@ -115,12 +115,12 @@ async function explainVolume(
   if (metadata.deletionTimestamp !== undefined) return await explainOther(volume, look, said);
   const state = status?.phase ?? 'Pending';
   if (state === 'Bound') return explainCopies(volume, state, sources);
-  if (state === 'Available') return { state, waitsFor: 'a claim that it fits' };
+  if (state === 'Available') return { state, waitsFor: 'a matching claim' };
   const { name, namespace } = spec?.claimRef ?? {};
   if (state !== 'Released') return { state, waitsFor: status?.message ?? (said && inWords(said)) };
   return {
     state,
-    waitsFor: `somebody to look at the data that claim ${namespace}/${name} left`,
+    waitsFor: `an administrator to reclaim the data that claim ${namespace}/${name} left`,
     remedy: 'delete the volume, or remove its `spec.claimRef` to give it to another claim',
   };
 }
@@ -129,7 +129,7 @@ async function explainDeviceClaim(claim: ResourceClaim, look: Look, said: ActorS
   const { allocation, reservedFor = [] } = claim.status ?? {};
   const users = reservedFor.map(({ name }) => name).join(', ');
   if (claim.metadata.deletionTimestamp !== undefined && users !== '')
-    return { state: 'terminating', waitsFor: `Pod ${users}, which uses its devices, to end` };
+    return { state: 'terminating', waitsFor: `Pod ${users}, which uses its devices, to terminate` };
   if (claim.metadata.deletionTimestamp !== undefined) return await explainOther(claim, look, said);
   if (allocation !== undefined) return { state: users === '' ? 'allocated' : 'allocated, in use' };
   const key = `${claim.metadata.namespace ?? ''}/${claim.metadata.name ?? ''}`;
@@ -139,7 +139,7 @@ async function explainDeviceClaim(claim: ResourceClaim, look: Look, said: ActorS
     return { state: 'pending', waitsFor: 'the first Pod that uses it', remedy: 'create that Pod' };
   return {
     state: 'pending',
-    waitsFor: `Pod ${next.metadata.name ?? ''} to find a node`,
+    waitsFor: `Pod ${next.metadata.name ?? ''} to be scheduled`,
     next: look.named('pods', next),
   };
 }
@@ -148,12 +148,12 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
   const ready = findCondition(node.status?.conditions, 'Ready');
   const name = node.metadata.name ?? '';
   if (node.metadata.deletionTimestamp !== undefined) return await explainOther(node, look, said);
-  const start = `start node ${name} again, or mend its link; if it is gone for good, \`kubectl delete node ${name}\` has its Pods start elsewhere`;
+  const start = `start node ${name} again, or repair its network; if it is permanently gone, \`kubectl delete node ${name}\` reschedules its Pods`;
   // The Node's condition changes only after a grace time of its own.
   if (ready?.status === 'True' && said?.silentMs !== undefined)
     return {
-      state: 'silent',
-      waitsFor: `a sign of life, for ${Math.round(said.silentMs / 1000)} s now`,
+      state: 'not responding',
+      waitsFor: `a heartbeat, missing for ${Math.round(said.silentMs / 1000)} s`,
       remedy: start,
     };
   const [short] = shortagesOf(node);
@@ -167,7 +167,7 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
   if (ready?.status === 'True' && isCordoned)
     return {
       state: 'ready, cordoned',
-      waitsFor: 'somebody to let new Pods on it',
+      waitsFor: 'an administrator to uncordon it',
       remedy: `\`kubectl uncordon ${name}\``,
     };
   if (ready?.status === 'True') return { state: 'ready' };
@@ -180,7 +180,7 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
 }
 
 const NAMESPACE_REMEDIES: Readonly<Record<string, string>> = {
-  NamespaceFinalizersRemaining: 'start what set these finalizers, or remove them from those objects',
+  NamespaceFinalizersRemaining: 'start the controller that set these finalizers, or remove them from those objects',
   NamespaceDeletionDiscoveryFailure: 'start the API server that does not answer, or delete its APIService',
 };
 
@@ -204,7 +204,7 @@ export async function explainOther(object: KubeObject, _look: Look, said: ActorS
     return {
       state: 'terminating',
       waitsFor:
-        finalizers.length === 0 ? 'the garbage collector' : `whoever set the finalizers ${finalizers.join(', ')}`,
+        finalizers.length === 0 ? 'the garbage collector' : `the removal of the finalizers ${finalizers.join(', ')}`,
     };
   const { status: stored } = object as { status?: { conditions?: ConditionLike[] } };
   const conditions = Array.isArray(stored?.conditions) ? stored.conditions : [];
@@ -212,7 +212,7 @@ export async function explainOther(object: KubeObject, _look: Look, said: ActorS
   if (trouble !== undefined)
     return { state: said?.state ?? `not ${trouble.type}`, waitsFor: `${trouble.type}: ${trouble.message}` };
   const waitsFor = said && inWords(said);
-  return { state: said?.state ?? 'as it should be', waitsFor };
+  return { state: said?.state ?? 'OK', waitsFor };
 }
 
 /** The text of an actor's report; undefined when it waits for nothing in particular. */

@@ -15,11 +15,11 @@ import { readImageReference, registryFailureOf } from '#src/base/image-reference
 const REMEDIES: Readonly<Record<string, string>> = {
   InvalidImageName: "correct the container's `image`",
   ImageInspectError:
-    'the container engine of its node did not answer: start it there if it does not run; the container follows by itself',
+    'the container runtime on its node did not respond: start it, and the container starts automatically',
   ErrImageNeverPull:
-    'bring the image to the node, set `imagePullPolicy: IfNotPresent`, or add the `imagePullSecrets` with which it was pulled there',
-  CrashLoopBackOff: '`kubectl logs PLACE --previous` shows what it said before it ended',
-  CreateContainerConfigError: 'create the ConfigMap, Secret or key that is named, or mark it `optional`',
+    'load the image onto the node, set `imagePullPolicy: IfNotPresent`, or add the `imagePullSecrets` with which it was pulled there',
+  CrashLoopBackOff: '`kubectl logs PLACE --previous` shows its last log lines',
+  CreateContainerConfigError: 'create the missing ConfigMap, Secret or key, or mark it `optional`',
   CreateContainerError: "correct the container's `command` or mounts",
   RunContainerError: "correct the container's `command`; the image may not have such a program",
 };
@@ -62,16 +62,19 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
   const node = spec?.nodeName;
   const silent = node ? await silentNode(node, look) : undefined;
   if (silent !== undefined) {
-    const waitsFor = `node ${node}, which has to say that its containers have ended`;
+    const waitsFor = `node ${node} to confirm that its containers have stopped`;
     return { state, waitsFor, next: silent };
   }
   const finalizers = metadata.finalizers ?? [];
   if (said === undefined && finalizers.length > 0)
-    return { state, waitsFor: `whoever set the finalizers ${finalizers.join(', ')}` };
+    return { state, waitsFor: `the removal of the finalizers ${finalizers.join(', ')}` };
   if (said?.state.startsWith('cleaning') === true)
-    return { state, waitsFor: `node ${node} to remove its sandbox and unmount its volumes; its containers have ended` };
+    return {
+      state,
+      waitsFor: `node ${node} to remove its sandbox and unmount its volumes; its containers have stopped`,
+    };
   const grace = metadata.deletionGracePeriodSeconds ?? 0;
-  return { state, waitsFor: `its containers to end, for ${grace} s at most${said ? ` (${said.state})` : ''}` };
+  return { state, waitsFor: `its containers to stop, for ${grace} s at most${said ? ` (${said.state})` : ''}` };
 }
 
 /** Its containers are gone with their logs, and their exit code tells nothing. */
@@ -80,7 +83,7 @@ function explainEviction(pod: Pod): Finding {
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
   return {
     state: `${from}: ${pod.status?.message?.trim() ?? 'no reason was given'}`,
-    remedy: `${remedy}. This Pod does not run again${pod.metadata.ownerReferences?.length ? '; its controller makes another' : ': delete it, and create it anew'}`,
+    remedy: `${remedy}. This Pod does not run again${pod.metadata.ownerReferences?.length ? '; its controller creates a replacement' : ': delete it and create it again'}`,
   };
 }
 
@@ -88,10 +91,10 @@ function explainFailure({ metadata, status }: Pod): Finding {
   const ended = (status?.containerStatuses ?? []).find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason } = ended?.state?.terminated ?? {};
   const why = status?.message ?? status?.reason;
-  const last = ended === undefined ? '' : `container ${ended.name} ended with ${exitCode} (${reason ?? 'Error'})`;
+  const last = ended === undefined ? '' : `container ${ended.name} exited with code ${exitCode} (${reason ?? 'Error'})`;
   return {
     state: `Failed: ${why ?? (last || 'no reason was given')}`,
-    ...(ended === undefined ? {} : { remedy: `\`kubectl logs ${placeOf(metadata, ended.name)}\` shows what it said` }),
+    ...(ended === undefined ? {} : { remedy: `\`kubectl logs ${placeOf(metadata, ended.name)}\` shows its logs` }),
   };
 }
 
@@ -101,7 +104,11 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   const state = 'Pending';
   const gates = (spec?.schedulingGates ?? []).map((gate) => gate.name);
   if (gates.length > 0)
-    return { state, waitsFor: `its scheduling gates ${gates.join(', ')}`, remedy: 'whoever set them removes them' };
+    return {
+      state,
+      waitsFor: `its scheduling gates ${gates.join(', ')}`,
+      remedy: 'the controller that set them must remove them',
+    };
   const placement = await sources.placement({ namespace, name });
   const said = findCondition(status?.conditions, 'PodScheduled')?.message;
   const hasPlace = (placement?.fits.length ?? 0) > 0;
@@ -119,14 +126,14 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   if (scheduler !== DEFAULT_SCHEDULER && said === undefined)
     return {
       state,
-      waitsFor: `a scheduler called ${scheduler}, and none has taken it`,
-      remedy: `start that scheduler, or make the Pod anew with \`schedulerName: ${DEFAULT_SCHEDULER}\``,
+      waitsFor: `a scheduler named ${scheduler}, which has not picked it up`,
+      remedy: `start that scheduler, or recreate the Pod with \`schedulerName: ${DEFAULT_SCHEDULER}\``,
     };
   const shown = placement === undefined ? undefined : await visible(placement, look);
   return {
     state,
     // The scheduler's last condition sums up what it now tells for each node.
-    waitsFor: hasPlace ? 'its turn with the scheduler' : `a node${said && !shown ? `: ${said}` : ''}`,
+    waitsFor: hasPlace ? 'the scheduler to bind it' : `a node${said && !shown ? `: ${said}` : ''}`,
     remedy: hasPlace ? undefined : placement?.refused.find(({ remedy }) => remedy !== undefined)?.remedy,
     placement: shown,
   };
@@ -155,7 +162,7 @@ async function missingClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'
           return {
             waitsFor: `DeviceClass ${deviceClassName}, which claim ${wanted} asks for and which does not exist`,
             remedy:
-              'install the driver of the devices, which brings its classes; `kubectl get deviceclasses` lists those there are',
+              'install the device driver, which creates its classes; `kubectl get deviceclasses` lists the existing ones',
           };
   }
   return undefined;
@@ -195,7 +202,7 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
     const { waiting } = container.state ?? {};
     if (waiting?.reason === undefined || UNDER_WAY.has(waiting.reason)) continue;
     const last = container.lastState?.terminated;
-    const ended = last === undefined ? '' : `; it ended with ${last.exitCode} (${last.reason ?? 'Error'})`;
+    const ended = last === undefined ? '' : `; exited with code ${last.exitCode} (${last.reason ?? 'Error'})`;
     const message = waiting.message ? `: ${waiting.message}` : '';
     return {
       waitsFor: `container ${container.name}: ${waiting.reason}${message}${ended}`,
@@ -207,7 +214,7 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
           ),
     };
   }
-  if (running !== undefined) return { waitsFor: `init container ${running.name} to end` };
+  if (running !== undefined) return { waitsFor: `init container ${running.name} to finish` };
   const unready = (status?.containerStatuses ?? []).find(({ state, ready }) => state?.running && !ready);
   return unready === undefined ? undefined : explainUnready(unready);
 }
@@ -251,7 +258,7 @@ function explainUnready({ name, started }: ContainerStatus): Omit<Finding, 'stat
   const probe = started === false ? 'startup' : 'readiness';
   return {
     waitsFor: `container ${name} to pass its ${probe} probe`,
-    remedy: `look at what its \`${probe}Probe\` asks, and at the log of the container`,
+    remedy: `check its \`${probe}Probe\` and the logs of the container`,
   };
 }
 
@@ -264,8 +271,8 @@ function placeOf({ name = '', namespace = '' }: Pod['metadata'], container: stri
   return `${name} -n ${namespace} -c ${container}`;
 }
 
-const OTHERWISE = "correct the container's `image`, or add `imagePullSecrets` if its registry asks for a name";
-const BRING = 'or bring the image there with `kontiki image load`';
+const OTHERWISE = "correct the container's `image`, or add `imagePullSecrets` if its registry requires a login";
+const BRING = 'or load the image with `kontiki image load`';
 
 /** Suggests a remedy for a container whose image is missing, from the error of the pull. Pure. */
 export function imageRemedy(message: string, { image, node }: { image: string; node: string }): string {
@@ -273,17 +280,17 @@ export function imageRemedy(message: string, { image, node }: { image: string; n
   const [, asked] = /lookup \S+ on (\S+?):\d+:? /.exec(message) ?? [];
   switch (registryFailureOf(message)) {
     case 'name':
-      return `node ${node} finds no address for ${registry}: look at its resolver${asked === undefined ? '' : ` ${asked}`} (/etc/resolv.conf), ${BRING}; if the name is wrong, correct the container's \`image\``;
+      return `node ${node} cannot resolve ${registry}: check its resolver${asked === undefined ? '' : ` ${asked}`} (/etc/resolv.conf), ${BRING}; if the name is wrong, correct the container's \`image\``;
     case 'network':
-      return `node ${node} does not reach ${registry}: look at its network, firewall and proxy, ${BRING}`;
+      return `node ${node} cannot reach ${registry}: check its network, firewall and proxy, ${BRING}`;
     case 'trust':
-      return `node ${node} does not trust ${registry}: give the certificate of its authority to the container engine there`;
+      return `node ${node} does not trust ${registry}: add the registry's CA certificate to the container runtime there`;
     case 'login':
       return `add \`imagePullSecrets\` with a login that may read ${image}, or correct the container's \`image\``;
     case 'often':
-      return `${registry} limits how often it is asked: wait, or add \`imagePullSecrets\`, which usually raises the limit`;
+      return `${registry} is rate limiting pulls: wait, or add \`imagePullSecrets\`, which usually raises the limit`;
     case 'room':
-      return `make room on the disk of node ${node}`;
+      return `free disk space on node ${node}`;
     default:
       return OTHERWISE;
   }

@@ -36,7 +36,7 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
       return source?.kind === 'snapshot' && source.name === name && !isBound(claim);
     });
     if (user !== undefined) {
-      const waitsFor = `claim ${user.metadata.name}, which is just made from it, to get its volume`;
+      const waitsFor = `claim ${user.metadata.name}, which is being restored from it, to be bound`;
       return { state, waitsFor, next: look.named('persistentvolumeclaims', user) };
     }
     return { state, waitsFor: 'its content to be deleted', next: found };
@@ -46,12 +46,12 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
     const claim = await look.find('persistentvolumeclaims', claimName, namespace);
     if (claim === undefined) return { state, waitsFor: `claim ${claimName}, which does not exist` };
     if (!isBound(claim.object as PersistentVolumeClaim))
-      return { state, waitsFor: `claim ${claimName} to get its volume`, next: claim };
+      return { state, waitsFor: `claim ${claimName} to be bound`, next: claim };
   }
   // The error of a content that is for it is the content's own.
   if (content !== undefined && belongTogether(snapshot, content))
     return { state, waitsFor: `its content ${content.metadata.name} to be ready`, next: found };
-  return { state, waitsFor: status?.error?.message ?? 'the controller of snapshots to look at it' };
+  return { state, waitsFor: status?.error?.message ?? 'the snapshot controller' };
 }
 
 async function explainContent({ metadata, spec, status }: VolumeSnapshotContent, look: Look): Promise<Finding> {
@@ -78,7 +78,7 @@ export async function explainSource(claim: PersistentVolumeClaim, look: Look): P
   const state = claim.status?.phase ?? 'Pending';
   if (source === undefined) return undefined;
   if (source.kind === 'other')
-    return { state, waitsFor: `the program that fills volumes from ${source.name}`, remedy: 'see whether it runs' };
+    return { state, waitsFor: `the volume populator for ${source.name}`, remedy: 'check that it is running' };
   const isOfClaim = source.kind === 'claim';
   const type = isOfClaim ? 'persistentvolumeclaims' : SNAPSHOTS;
   const found = await look.find(type, source.name, claim.metadata.namespace ?? '').catch((error: unknown) => {
@@ -91,14 +91,14 @@ export async function explainSource(claim: PersistentVolumeClaim, look: Look): P
   const isReady = isOfClaim
     ? isBound(found.object as PersistentVolumeClaim)
     : (found.object as VolumeSnapshot).status?.readyToUse === true;
-  if (!isReady) return { state, waitsFor: `${what}, which it is made from`, next: found };
+  if (!isReady) return { state, waitsFor: `${what}, its data source`, next: found };
   const size = isOfClaim
     ? (found.object as PersistentVolumeClaim).status?.capacity?.['storage']
     : (found.object as VolumeSnapshot).status?.restoreSize;
   const asked = claim.spec?.resources?.requests?.['storage'];
   if (size === undefined || asked === undefined || !isLess(asked, size)) return undefined;
-  const remedy = `make it anew with a request of ${size}`;
-  return { state, waitsFor: `a larger request than ${asked}: ${what}, which it is made from, has ${size}`, remedy };
+  const remedy = `recreate it with a request of ${size}`;
+  return { state, waitsFor: `a larger request than ${asked}: ${what}, its data source, has ${size}`, remedy };
 }
 
 export const isLess = (a: string | number, b: string | number): boolean =>

@@ -40,9 +40,9 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
   };
   const scheduled = findCondition(binding.status?.conditions, 'Scheduled');
   if (scheduled?.status === 'False') {
-    const remedy = 'change the placement of its PropagationPolicy, or give the clusters more room';
+    const remedy = 'change the placement of its PropagationPolicy, or add capacity to the clusters';
     return {
-      elsewhere: { chain: [{ ...link, waitsFor: `clusters that can have it: ${scheduled.message}` }], remedy },
+      elsewhere: { chain: [{ ...link, waitsFor: `eligible clusters: ${scheduled.message}` }], remedy },
       chain: [],
     };
   }
@@ -50,7 +50,7 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
     ({ applied, health }) => applied === false || health === 'Unhealthy',
   );
   if (behind === undefined) return { elsewhere: { chain: [link] }, chain: [] };
-  const held = { ...link, waitsFor: `its part in cluster ${behind.clusterName}` };
+  const held = { ...link, waitsFor: `its copy in cluster ${behind.clusterName}` };
   if (behind.applied === false) {
     return { elsewhere: { chain: [{ ...held, warning: behind.appliedMessage ?? '' }] }, chain: [] };
   }
@@ -63,7 +63,7 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
 function unplaced({ kind, object }: Named): Explanation {
   const { name = '', namespace } = object.metadata ?? {};
   const link: Link = {
-    ...{ kind: kind.kind, name, state: 'runs nothing yet', transitions: [] },
+    ...{ kind: kind.kind, name, state: 'not placed yet', transitions: [] },
     ...(namespace === undefined ? {} : { namespace }),
     waitsFor: 'its placement: a majority of the clusters of the federation decides where it runs',
   };

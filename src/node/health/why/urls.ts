@@ -66,7 +66,7 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
   if (typeof ways === 'string') return ends(false, ways);
   const doors = doorsOf(url, ways, facts.table);
   const door = doors.find(({ place }) => place.route !== undefined) ?? doors.find(({ place }) => place.why) ?? doors[0];
-  if (door === undefined) return ends(false, 'no proxy takes it');
+  if (door === undefined) return ends(false, 'no proxy accepts it');
   const { route, why, listener } = door.place;
   const port = portOf(url);
   const isTaken = door.ways.some((way) => way.port === port);
@@ -78,9 +78,9 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
   steps.push(`${ruleOf(route)} decides`, ...(door.isClosed ? [] : passedOver(url, route, rivals)));
   for (const other of doors)
     if (other !== door && other.place.route !== undefined)
-      steps.push(`at ${placesOf(other)} another one decides: ${ruleOf(other.place.route)}`);
-  for (const problem of facts.problems[ownerOf(route)] ?? []) steps.push(`wrong with ${ownerOf(route)}: ${problem}`);
-  if (door.isClosed) steps.push('the connection is forwarded unopened: the Pod shows a certificate of its own');
+      steps.push(`at ${placesOf(other)} a different rule matches: ${ruleOf(other.place.route)}`);
+  for (const problem of facts.problems[ownerOf(route)] ?? []) steps.push(`problem in ${ownerOf(route)}: ${problem}`);
+  if (door.isClosed) steps.push('TLS is passed through: the Pod presents its own certificate');
   const handled = explainHandling(url, door.isClosed ? {} : route.handling);
   steps.push(...handled.steps);
   const isShown = !door.isClosed && (url.protocol === 'https:' || handled.isSentToTls);
@@ -92,7 +92,7 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
   const behind = route.backends.map(({ pool, weight }) => explainPool(pool, weight, facts));
   steps.push(...behind.flatMap((one) => one.steps));
   if (behind.length === 0)
-    return ends(false, listener === undefined ? '503: the rule leads to no Service' : '500: the rule leads nowhere');
+    return ends(false, listener === undefined ? '503: the rule has no Service' : '500: the rule has no backend');
   const empty = behind.find(({ trouble }) => trouble !== undefined);
   if (empty?.trouble !== undefined) return ends(false, empty.trouble);
   if (certificate?.trouble !== undefined) return ends(false, certificate.trouble);
@@ -103,7 +103,7 @@ const portOf = ({ port, protocol }: URL): number => Number(port || (protocol ===
 
 /** Returns the ways by which a client with this URL can come in, or why there are none. */
 function waysFor(url: URL, all: readonly Way[]): readonly Way[] | string {
-  if (all.length === 0) return 'no node takes traffic from outside: no Ingress or Gateway is served here';
+  if (all.length === 0) return 'no node accepts external traffic: no Ingress or Gateway is served here';
   const port = portOf(url);
   const isSecure = url.protocol === 'https:';
   // An address in the URL may be one of the proxies'; a name may lead to any of them.
@@ -135,9 +135,9 @@ const placesOf = ({ ways }: Door): string => some([...new Set(ways.map(({ at }) 
 
 function whoTakes(door: Door, all: readonly Door[]): string {
   const owner = door.ways[0]?.of;
-  if (owner === undefined) return `proxies take it at ${placesOf(door)}`;
-  const hint = all.length > 1 ? ', where the name must lead' : '';
-  return `proxies take it for ${owner} at ${placesOf(door)}${hint}`;
+  if (owner === undefined) return `proxies accept it at ${placesOf(door)}`;
+  const hint = all.length > 1 ? ', where DNS must point' : '';
+  return `proxies accept it for ${owner} at ${placesOf(door)}${hint}`;
 }
 
 const compile = (pattern: string): Pattern => {
@@ -160,16 +160,16 @@ function passedOver(url: URL, chosen: Route, routes: readonly Route[]): string[]
   const lines = routes.flatMap((route) => {
     if (route === chosen) return [];
     const { conditions = [], ...plain } = route;
-    if (conditions.length === 0) return fits(url, route) ? [`passed over: ${ruleOf(route)}, which is less exact`] : [];
+    if (conditions.length === 0) return fits(url, route) ? [`skipped: ${ruleOf(route)}, which is less specific`] : [];
     if (!fits(url, plain)) return [];
     const wanted = conditions
       .map(({ of, name, value }) => `${of} ${name === '' ? '' : `${name}: `}${value}`)
       .join(', ');
     const pools = route.backends.map(({ pool }) => pool.replace(/\/[^/]*$/, '')).join(', ');
-    return [`not without ${wanted}: then it goes to ${pools || 'nobody'}`];
+    return [`only with ${wanted}: then it goes to ${pools || 'nobody'}`];
   });
   const more = lines.length - LISTED_MAX;
-  return more > 0 ? [...lines.slice(0, LISTED_MAX), `passed over: ${more} more`] : lines;
+  return more > 0 ? [...lines.slice(0, LISTED_MAX), `skipped: ${more} more`] : lines;
 }
 
 function nearest({ hostname }: URL, doors: readonly Door[], table: Table): string {
@@ -226,8 +226,8 @@ function explainPool(id: string, weight: number, facts: UrlFacts): { steps: stri
   const labels = selector.map((pair) => pair.join('=')).join(',') || 'none';
   const why =
     waiting === undefined
-      ? `no Pod has the labels that it selects: ${labels}`
-      : `Pod ${waiting.metadata.name} is not ready; \`kontiki why pod/${waiting.metadata.name} -n ${namespace}\` tells why`;
+      ? `no Pod matches its selector: ${labels}`
+      : `Pod ${waiting.metadata.name} is not ready; \`kontiki why pod/${waiting.metadata.name} -n ${namespace}\` shows why`;
   return { steps: [`${service}${share}: no Pod is ready; ${why}`], trouble: `503: no Pod behind ${service} is ready` };
 }
 
@@ -250,15 +250,15 @@ function explainHandling(url: URL, handling: Handling): Handled {
   if (handling.answer !== undefined)
     return ends(`${handling.answer.status} from the proxy itself: the challenge of a certificate authority`);
   if (handling.closed !== undefined)
-    return ends(`503: the protection that annotation ${handling.closed} asks for cannot be had`, false);
+    return ends(`503: the protection that annotation ${handling.closed} requires is unavailable`, false);
   if (isSentToTls) steps.push(`without TLS it is sent to https://${url.hostname}${url.pathname} (308)`);
-  if (handling.limits !== undefined) steps.push(`limits of each client: ${limitsOf(handling.limits)}`);
+  if (handling.limits !== undefined) steps.push(`limits per client: ${limitsOf(handling.limits)}`);
   if (handling.redirect !== undefined)
     return ends(`${handling.redirect.status}: sent to ${handling.redirect.location}`);
   if (handling.redirectTo !== undefined) {
     const { status, scheme, host, port, path } = handling.redirectTo;
     const parts = Object.entries({ scheme, host, port, path: path?.value }).filter(([, value]) => value !== undefined);
-    return ends(`${status}: sent on with ${parts.map((part) => part.join(' ')).join(', ')}`);
+    return ends(`${status}: redirected with ${parts.map((part) => part.join(' ')).join(', ')}`);
   }
   if (handling.appRoot !== undefined && url.pathname === '/') return ends(`302: sent to ${handling.appRoot}`);
   if (handling.rewrite !== undefined && isWholeUrl(handling.rewrite.replacement))
@@ -298,7 +298,7 @@ export function timeTrouble(
   { notBeforeMs, notAfterMs }: Pick<Described, 'notBeforeMs' | 'notAfterMs'>,
   nowMs: number,
 ): string | undefined {
-  if (notAfterMs < nowMs) return 'browsers refuse it: the certificate has ended';
+  if (notAfterMs < nowMs) return 'browsers refuse it: the certificate has expired';
   return notBeforeMs > nowMs ? 'browsers refuse it: the certificate is not valid yet' : undefined;
 }
 
@@ -358,9 +358,9 @@ export async function explainIngress(
     ?.problems.find(({ reason }) => reason !== 'UnsupportedAnnotation');
   if (problem !== undefined)
     return {
-      state: 'not served as a whole',
-      waitsFor: `somebody to correct it: ${problem.message}`,
-      remedy: '`kubectl edit` it',
+      state: 'not fully served',
+      waitsFor: `a correction: ${problem.message}`,
+      remedy: 'correct it with `kubectl edit`',
     };
   const mine = table.routes.filter(({ from }) => from.name === ingress.metadata.name);
   const empty = mine.flatMap(({ backends }) => backends).find(({ pool }) => table.pools[pool]?.endpoints.length === 0);
@@ -373,8 +373,8 @@ export async function explainIngress(
   if (missing !== undefined)
     return {
       state: 'served without a certificate of its own',
-      waitsFor: `Secret ${missing.secretName}, which a certificate authority is asked for`,
-      remedy: '`kubectl describe ingress` shows how that gets on',
+      waitsFor: `Secret ${missing.secretName}, which has been requested from the ACME server`,
+      remedy: '`kubectl describe ingress` shows the progress',
     };
   for (const { secretName = '' } of ingress.spec?.tls ?? []) {
     const why = refusal?.(atob(secrets.get(secretName)?.data?.['tls.crt'] ?? ''));
@@ -382,24 +382,24 @@ export async function explainIngress(
       return {
         state: 'served, but not to browsers',
         waitsFor: `a new certificate in Secret ${secretName}; ${why}`,
-        remedy: `put a new one into the Secret, or have the cluster ask for it with the annotation \`${ACME_ANNOTATION}: "true"\``,
+        remedy: `put a new one into the Secret, or request one automatically with the annotation \`${ACME_ANNOTATION}: "true"\``,
       };
   }
   const places = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip, ports }) =>
     ports?.[0] ? `${ip}:${ports[0].port}` : ip,
   );
-  if (places.length === 0) return { state: 'pending', waitsFor: 'a node whose proxy takes traffic from outside' };
+  if (places.length === 0) return { state: 'pending', waitsFor: 'a node whose proxy accepts external traffic' };
   return { state: `served at ${places.join(', ')}` };
 }
 
 function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): Finding {
   const name = classNameOf(ingress);
-  const remedy = `\`ingressClassName: ${CLASS_NAME}\` has the cluster's own proxies serve it`;
+  const remedy = `\`ingressClassName: ${CLASS_NAME}\` selects the built-in proxy`;
   if (name === undefined)
-    return { state: 'left alone', waitsFor: 'the controller of the default IngressClass', remedy };
+    return { state: 'not handled by Kontiki', waitsFor: 'the controller of the default IngressClass', remedy };
   const isThere = classes.some(({ metadata }) => metadata.name === name);
   const waitsFor = isThere ? `the controller of IngressClass ${name}` : `IngressClass ${name}, which does not exist`;
-  return { state: 'left alone', waitsFor, remedy };
+  return { state: 'not handled by Kontiki', waitsFor, remedy };
 }
 
 /** A Service without ready Pods. */

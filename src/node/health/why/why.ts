@@ -89,7 +89,7 @@ function certificateProblem({ status }: Gateway): Finding | undefined {
       return {
         state: `listener ${name} has no certificate`,
         waitsFor: `a certificate authority: ${found.message}`,
-        remedy: '`kubectl describe gateway` shows how that gets on',
+        remedy: '`kubectl describe gateway` shows the progress',
       };
   }
   return undefined;
@@ -108,10 +108,10 @@ async function otherController({ spec }: Gateway, look: Look): Promise<Finding |
   }
   if (found?.spec.controllerName === CONTROLLER) return undefined;
   return {
-    state: 'left alone',
+    state: 'not handled by Kontiki',
     waitsFor:
       found === undefined ? `GatewayClass ${name}` : `${found.spec.controllerName}, the controller of its class`,
-    remedy: `\`gatewayClassName: ${CLASS_NAME}\` has the cluster's own proxies serve it`,
+    remedy: `\`gatewayClassName: ${CLASS_NAME}\` selects the built-in proxy`,
   };
 }
 
@@ -119,11 +119,11 @@ async function explainRoute(route: AnyRoute, look: Look): Promise<Finding> {
   const { parentRefs = [] } = route.spec;
   const own = route.metadata.namespace ?? '';
   if (parentRefs.length === 0)
-    return { state: 'attached to nothing', waitsFor: 'a parent', remedy: 'name a Gateway in its `parentRefs`' };
+    return { state: 'not attached', waitsFor: 'a parent', remedy: 'name a Gateway in its `parentRefs`' };
   for (const { name, namespace = own, kind = 'Gateway' } of parentRefs) {
     const found = kind === 'Gateway' ? await look.find(`gateways.${GROUP}`, name, namespace) : undefined;
     if (kind === 'Gateway' && found === undefined)
-      return { state: 'attached to nothing', waitsFor: `Gateway ${namespace}/${name}, which does not exist` };
+      return { state: 'not attached', waitsFor: `Gateway ${namespace}/${name}, which does not exist` };
     const gateway = found?.object as Gateway | undefined;
     const isServed = gateway?.status?.conditions?.some(
       ({ type, status }) => type === 'Programmed' && status === 'True',
@@ -135,7 +135,7 @@ async function explainRoute(route: AnyRoute, look: Look): Promise<Finding> {
     const problem = problemIn(conditions);
     if (problem !== undefined) return problem;
   }
-  if ((route.status?.parents ?? []).length === 0) return { state: 'new', waitsFor: 'a controller that sees it' };
+  if ((route.status?.parents ?? []).length === 0) return { state: 'new', waitsFor: 'a controller to accept it' };
   const rules = route.spec.rules ?? [];
   const references = rules.flatMap((rule): BackendReference[] => rule.backendRefs ?? []);
   for (const { name, namespace = own } of references) {
@@ -156,11 +156,11 @@ function problemIn(conditions: readonly Condition[] | undefined): Finding | unde
   const partly = conditions?.find(({ type, status }) => type === 'PartiallyInvalid' && status === 'True');
   const found = first ?? partly;
   if (found === undefined) return undefined;
-  if (found.status === 'Unknown') return { state: 'new', waitsFor: 'a controller that sees it' };
+  if (found.status === 'Unknown') return { state: 'new', waitsFor: 'a controller to accept it' };
   return {
-    state: found.type === 'Accepted' ? 'not accepted' : found === partly ? 'served in part' : 'not served as a whole',
-    waitsFor: `somebody to correct it: ${found.message}`,
-    remedy: '`kubectl edit` it',
+    state: found.type === 'Accepted' ? 'not accepted' : found === partly ? 'partly served' : 'not fully served',
+    waitsFor: `a correction: ${found.message}`,
+    remedy: 'correct it with `kubectl edit`',
   };
 }
 
@@ -263,7 +263,7 @@ async function findingOf(
     // The cause is behind objects that the user may not see.
     return {
       state: said?.state ?? 'waiting',
-      waitsFor: 'what you may not see',
+      waitsFor: 'an object that you may not read',
       remedy: error.message,
     };
   }

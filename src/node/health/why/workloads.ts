@@ -34,7 +34,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   const isSeen = (status?.observedGeneration ?? 0) >= (metadata.generation ?? 0);
   const isWhole = isSeen && updatedReplicas === replicas && availableReplicas >= replicas && all === replicas;
   if (spec?.paused && !isWhole)
-    return { state: 'paused', waitsFor: 'somebody to resume it', remedy: `\`kubectl rollout resume ${place}\`` };
+    return { state: 'paused', waitsFor: 'the rollout to be resumed', remedy: `\`kubectl rollout resume ${place}\`` };
   if (isWhole) return withEvictions({ state: said?.state ?? 'complete' }, await podsOf(deployment, look));
   const sets = await look.owned<ReplicaSet>('replicasets.apps', deployment);
   const revision = ({ metadata: { annotations } }: ReplicaSet) => Number(annotations?.[REVISION_ANNOTATION] ?? 0);
@@ -47,7 +47,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   const count = `${availableReplicas} of ${replicas} Pods are available, ${updatedReplicas} of them new`;
   return {
     state: restless(said) ?? 'waiting',
-    waitsFor: `ReplicaSet ${behind?.metadata.name ?? 'of its own, which is not there yet'} (${count})`,
+    waitsFor: `ReplicaSet ${behind?.metadata.name ?? 'to be created'} (${count})`,
     next: behind === undefined ? undefined : look.named('replicasets.apps', behind),
   };
 }
@@ -72,7 +72,7 @@ async function explainCount(
   const { ready } = countOf(pods);
   if (finding !== undefined && (finding.isEnding ? pods.length > wanted : ready < wanted)) {
     const { name = '' } = finding.next.object.metadata ?? {};
-    const doing = finding.isEnding ? 'to end' : 'to become ready';
+    const doing = finding.isEnding ? 'to terminate' : 'to become ready';
     return {
       state: restless(said) ?? 'waiting',
       waitsFor: `Pod ${name} ${doing} (${ready} of ${wanted} are ready)`,
@@ -82,7 +82,7 @@ async function explainCount(
   if (pods.length >= wanted) return { state: said?.state ?? 'settled' };
   const warning = await look.warning(set);
   if (warning !== undefined) return refused(said, warning);
-  return { state: restless(said) ?? 'scaling', waitsFor: `${wanted - pods.length} more Pods to be made` };
+  return { state: restless(said) ?? 'scaling', waitsFor: `${wanted - pods.length} more Pods to be created` };
 }
 
 /** Adds the most frequent cause of evictions. Where the finding leads on to a Pod, the remedy of that one counts. */
@@ -107,11 +107,11 @@ async function podsOf(deployment: Deployment, look: Look): Promise<Pod[]> {
 
 function refused(said: ActorSaid | undefined, why: string | undefined): Finding {
   const remedy = why?.includes('exceeded quota')
-    ? 'ask for less in the template, or raise the ResourceQuota'
+    ? 'lower the requests in the template, or raise the ResourceQuota'
     : undefined;
   return {
     state: restless(said) ?? 'failing',
-    waitsFor: `Pods that are refused: ${why ?? 'no reason was given'}`,
+    waitsFor: `Pods, whose creation was rejected: ${why ?? 'no reason was given'}`,
     remedy,
   };
 }
@@ -124,7 +124,7 @@ async function explainJob(job: Job, look: Look, said: ActorSaid | undefined): Pr
   if (failed?.status === 'True') {
     const pods = await look.owned<Pod>('pods', job).catch(() => []); // The user may see the Job alone.
     const finding = withEvictions({ state: `failed: ${failed.message ?? failed.reason ?? ''}` }, pods);
-    return { ...finding, remedy: finding.remedy ?? `\`kubectl logs ${place}\` shows what it said` };
+    return { ...finding, remedy: finding.remedy ?? `\`kubectl logs ${place}\` shows its logs` };
   }
   if (job.spec?.suspend)
     return {
@@ -144,7 +144,8 @@ async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | un
   const running = jobs.find(
     ({ status }) => !isConditionTrue(status?.conditions, 'Complete') && !isConditionTrue(status?.conditions, 'Failed'),
   );
-  if (running === undefined) return { state: said?.state ?? 'waiting', waitsFor: said?.waitsFor ?? 'its next time' };
+  if (running === undefined)
+    return { state: said?.state ?? 'waiting', waitsFor: said?.waitsFor ?? 'its next scheduled run' };
   return {
     state: 'running',
     waitsFor: `Job ${running.metadata.name ?? ''}`,
@@ -169,9 +170,9 @@ async function explainService({ metadata, spec }: Service, look: Look, said: Act
   const lost = (spec?.ports ?? []).find((port) => !pods.some((pod) => hasTarget(pod, port)));
   if (lost !== undefined)
     return {
-      state: `port ${lost.port} leads nowhere`,
+      state: `port ${lost.port} has no target`,
       waitsFor: `a container with a ${lost.protocol ?? 'TCP'} port named ${lost.targetPort}`,
-      remedy: 'give its `targetPort` the name that a port of the container has, or a number',
+      remedy: 'set its `targetPort` to the name of a container port, or to a number',
     };
   if (ready > 0) return { state: `serving with ${ready} of ${pods.length} Pods` };
   return { state: 'without ready Pods', waitsFor: 'one of its Pods to become ready', next: behindOf(pods, look)?.next };

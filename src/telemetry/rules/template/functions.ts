@@ -5,7 +5,16 @@
 import { compileRegexp } from '#src/base/re2.ts';
 import { durationMsOf } from '#src/telemetry/durations.ts';
 import { GO, listOf, queryEscaped, replaced, type Call, type Found, type Functions } from '#src/base/go-template/go.ts';
-import { timeOf, isMap, numberOf, printed, Struct, TemplateProblem, floatText, type Value } from '#src/base/go-template/values.ts';
+import {
+  timeOf,
+  isMap,
+  numberOf,
+  printed,
+  Struct,
+  TemplateProblem,
+  floatText,
+  type Value,
+} from '#src/base/go-template/values.ts';
 
 const LARGE = ['k', 'M', 'G', 'T', 'P', 'E', 'Z', 'Y'];
 const SMALL = ['m', 'u', 'n', 'p', 'f', 'a', 'z', 'y'];

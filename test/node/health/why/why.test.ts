@@ -94,11 +94,11 @@ test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: 
   const unasked = { ...container, state: { waiting: { reason: 'ImageInspectError', message: 'no answer' } } };
   await c.status(pod!.metadata.name ?? '', { phase: 'Pending', containerStatuses: [unasked] });
   await c.pass(200);
-  t.regex((await c.why(`pod/${pod!.metadata.name}`)).remedy ?? '', /container engine .* did not answer/);
+  t.regex((await c.why(`pod/${pod!.metadata.name}`)).remedy ?? '', /container runtime .* did not respond/);
   const text = explanationText(found);
   t.regex(
     text,
-    /^Deployment default\/web: waiting\n {2}waits for ReplicaSet[^]*\n {4}Pod default\/web-[^]*\nWhat helps: /,
+    /^Deployment default\/web: waiting\n {2}waits for ReplicaSet[^]*\n {4}Pod default\/web-[^]*\nSuggested fix: /,
   );
 });
 
@@ -112,7 +112,7 @@ test('a Pod without a node: the scheduler says who refuses it and why; who may n
   const found = await c.why('pod/big');
   t.like(found.chain[0], { kind: 'Pod', name: 'big', state: 'Pending', placement: c.said.placement });
   t.is(found.remedy, 'ask for less');
-  t.regex(explanationText(found), /refused by n1, n2: Insufficient cpu/);
+  t.regex(explanationText(found), /rejected by n1, n2: Insufficient cpu/);
 
   const role = {
     apiVersion: 'rbac.authorization.k8s.io/v1',
@@ -198,7 +198,7 @@ test('a volume that does not grow, and one that is smaller than its source', asy
   const body = { status: { phase: 'Bound', capacity: { storage: '1Gi' } } };
   await c.run(c.admin.patch(VOLUME_CLAIMS, 'data', { type: 'merge', body }, { namespace, subresource: 'status' }));
   const growing = await c.why('pvc/data');
-  t.is(growing.chain[0]?.waitsFor, 'its growth from 1Gi to 2Gi');
+  t.is(growing.chain[0]?.waitsFor, 'volume expansion from 1Gi to 2Gi');
   t.regex(growing.remedy ?? '', /start a Pod/);
 
   const source = { dataSource: { kind: 'PersistentVolumeClaim', name: 'data' } };
@@ -216,9 +216,9 @@ test('a volume that does not grow, and one that is smaller than its source', asy
   const found = await c.why('pod/db');
   t.deepEqual(
     found.chain.map(({ waitsFor }) => waitsFor),
-    ['claim small', 'a larger request than 10Mi: claim data, which it is made from, has 1Gi'],
+    ['claim small', 'a larger request than 10Mi: claim data, its data source, has 1Gi'],
   );
-  t.is(found.remedy, 'make it anew with a request of 1Gi');
+  t.is(found.remedy, 'recreate it with a request of 1Gi');
 });
 
 test('of other kinds: what is missing, and who has to do something', async (t) => {
@@ -282,11 +282,11 @@ test('of other kinds: what is missing, and who has to do something', async (t) =
     ['svc/x', /^a Pod with the labels app=no$/, /show-labels/],
     ['svc/named', /^a container with a TCP port named http$/, /targetPort/],
     ['job/x', /^`spec.suspend` to be false$/, /kubectl patch job\/x -n default/],
-    ['cj/x', /^its next time, /, /^$/],
-    ['pvc/x', /^a PersistentVolume that fits$/, /create one/],
+    ['cj/x', /^its next scheduled run, /, /^$/],
+    ['pvc/x', /^a matching PersistentVolume$/, /create one/],
     ['pvc/poor', /^n2 to come back: it has 1 of 2 copies$/, /start n2 again/],
     ['no/n9', /^the kubelet to report Ready/, /start node n9/],
-    ['cm/held', /^whoever set the finalizers example.org\/keep$/, /^$/],
+    ['cm/held', /^the removal of the finalizers example.org\/keep$/, /^$/],
   ];
   for (const [target, waitsFor, remedy] of rows) {
     const found = await c.why(target);
@@ -314,7 +314,7 @@ test('who may see a Deployment, and not what belongs to it, learns no names of t
   await c.run(c.admin.create(rbac('rolebindings'), binding as KubeObject));
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const seen = await c.why('deploy/web', ann);
-  t.regex(seen.chain[0]?.waitsFor ?? '', /^what you may not see$/);
+  t.regex(seen.chain[0]?.waitsFor ?? '', /^an object that you may not read$/);
   t.notRegex(JSON.stringify(seen), /web-/);
   t.true((await causes(ann))?.includes('Deployment web was created'));
 });
@@ -338,7 +338,7 @@ test('a Pod that waits for a device: what is missing is named, from the template
   await c.pass(5_000);
   const { chain, remedy } = await c.why('pod/train');
   t.regex(chain[0]?.waitsFor ?? '', /^DeviceClass gpu, which claim train-gpu-\w+ asks for and which does not exist$/);
-  t.regex(remedy ?? '', /install the driver/);
+  t.regex(remedy ?? '', /install the device driver/);
   await c.run(
     c.admin.create(devices('deviceclasses'), { apiVersion, metadata: { name: 'gpu' }, spec: {} } as KubeObject),
   );
@@ -468,7 +468,7 @@ test('a Pod for a scheduler that is not there waits for it', async (t) => {
   const pod = { metadata: { name: 'lonely', namespace }, spec: { ...spec, schedulerName: 'defualt-scheduler' } };
   await c.run(c.admin.create(PODS, pod as KubeObject));
   const { chain, remedy } = await c.why('pod/lonely');
-  t.is(chain[0]?.waitsFor, 'a scheduler called defualt-scheduler, and none has taken it');
+  t.is(chain[0]?.waitsFor, 'a scheduler named defualt-scheduler, which has not picked it up');
   t.regex(remedy ?? '', /schedulerName: default-scheduler/);
 });
 
@@ -492,7 +492,7 @@ test('an object of a federation: the chain goes on in the cluster that holds it 
   const healthy = { clusterName: 'here', applied: true, health: 'Healthy' };
   t.is(await told([healthy]), 'Deployment default/web: runs in here, there');
   const text = await told([healthy, { clusterName: 'there', applied: true, health: 'Unhealthy' }]);
-  t.regex(text, /waits for its part in cluster there\n {2}in cluster there: Pod default\/p: no image/);
+  t.regex(text, /waits for its copy in cluster there\n {2}in cluster there: Pod default\/p: no image/);
   t.regex(await told([{ clusterName: 'there', applied: false, appliedMessage: 'quota' }]), /last warning: quota/);
   t.regex(
     await told([{ clusterName: 'here', applied: true, health: 'Unhealthy' }]),
@@ -516,7 +516,7 @@ test('an evicted Pod is no Pod to wait for: the workload names the eviction, and
 
   const evicted = await c.why(`pod/${name}`);
   t.regex(evicted.chain[0]?.state ?? '', /^Evicted from node n1: The node was low on resource: memory/);
-  t.regex(evicted.remedy ?? '', /^on node n1: free or add memory.*its controller makes another$/);
+  t.regex(evicted.remedy ?? '', /^on node n1: free or add memory.*its controller creates a replacement$/);
   const next = (await pods()).find(({ metadata }) => metadata.name !== name);
   const { chain } = await c.why('deploy/web');
   t.regex(chain[1]?.state ?? '', /1 Pod was evicted: node n1 was short of memory$/);
@@ -578,5 +578,5 @@ test('a rolling update that waits for a ReadWriteOnce claim names the old Pod an
   );
   const text = explanationText(await l.why('deploy/web'));
   t.true(text.includes(`claim data, which is ReadWriteOnce and used by Pod ${old!.metadata.name} on node n1`), text);
-  t.regex(text, /What helps: .*Recreate/);
+  t.regex(text, /Suggested fix: .*Recreate/);
 });
