@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** The folders whose files can use an export. */
 const USERS = ['src', 'actors', 'test', '.ci', 'cluster-config'];
-/** Modules for users' own rules, policies and cores, and generated ones: their exports need no user in this repository. */
+/** Modules that users import for their rules, policies, cores and controllers, and generated ones: their exports need no user here. */
 const PUBLIC =
-  /^(src\/api\/(objects|facts)\/|src\/consensus\/raft\/|src\/lab\/(lab|sim\/cores\/core)\.ts|actors\/scheduler\/policy\.ts)/;
+  /^(src\/api\/(objects|facts)\/|src\/consensus\/raft\/|src\/lab\/(lab|sim\/cores\/core)\.ts|actors\/(scheduler\/(policy|scheduler)|controllers\/controllers)\.ts)/;
 
 /** The path from the root of the repository; undefined for a file that is not part of the product. */
 function productPath({ filename }) {
@@ -92,7 +92,9 @@ const usedExports = {
         const unused = declared
           .filter(({ scope, references }) => scope.type === 'module' && references.every(({ init }) => init))
           .map(({ identifiers }) => identifiers[0]);
-        for (const node of [...unused, ...specifiers.map(({ exported }) => exported)]) {
+        // `export { name as formerName }` keeps programs working that were written for an earlier release.
+        const passedOn = specifiers.filter(({ local, exported }) => local.name === exported.name);
+        for (const node of [...unused, ...passedOn.map(({ exported }) => exported)]) {
           const word = new RegExp(`(?<![\\w$])${RegExp.escape(node.name)}(?![\\w$])`);
           if (!(users ??= readUsers()).get(path)?.some((text) => word.test(text)))
             context.report({ node, message: `Nobody uses the export '${node.name}'. Remove it.` });

@@ -5,7 +5,7 @@
 import { concluded, decide, NO_MEMORY, type Decision, type TargetScale } from '#actors/autoscaler/plan.ts';
 import type { Plan } from '#actors/plan.ts';
 import type { StateTable } from '#actors/life.ts';
-import { asHere, isAsHere } from '#src/api/claims.ts';
+import { asHere, isAsHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler, MetricIdentifier, MetricSpec } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

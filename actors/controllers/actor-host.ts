@@ -9,15 +9,16 @@
  * Owns: live actors, their memories, the last transitions of each object.
  * Read next: actors/life.ts (the states of a kind).
  */
-import type { Plan, Intent } from '#actors/plan.ts';
 import type { AboutState, Life } from '#actors/life.ts';
+import type { Intent, Plan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import { createExpectations, type Expectations, type InformerFor } from './sure-creates.ts';
-import { Transitions, type Change, type Transition } from './transitions.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import { ActorMemory, type Attempt, type LookEvent } from './actor-memory.ts';
+import { createExpectations, type Expectations, type InformerFor } from './expectations.ts';
+import { type Change, type Transition, Transitions } from './transitions.ts';
 import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
 export type { Change, Transition } from './transitions.ts';
@@ -349,99 +350,4 @@ function waitsForOf(about: AboutState | undefined, state: string, plan: Plan<Int
 /** The write came from an ended term (WriteOptions.term). */
 export function isFenced(error: unknown): boolean {
   return isApiError(error) && (error.details?.causes ?? []).some((cause) => cause.reason === 'FENCED');
-}
-
-// The memory of an object while something about it is pending: its own writes that are not seen yet, its timers, and its failed
-// attempts.
-
-/** The first wait after an intent was refused; it doubles with each further refusal. */
-const RETRY_MIN_MS = 200;
-/** The first wait after a refusal that only says that a copy was old: by then it is newer, and others wait for the write. */
-const STALE_RETRY_MIN_MS = 10;
-const RETRY_MAX_MS = 60_000;
-
-/** The failed attempts that a plan takes into account. */
-interface Attempt {
-  readonly failures: number;
-  /** The last refusal that was news: a conflict or a vanished object only says that a copy was old. */
-  readonly failure: Failure | undefined;
-}
-
-export interface Failure {
-  readonly intent: string;
-  readonly message: string;
-}
-
-/** `retry`: after a refusal. `due`: the plan asked for it. `recheck`: a write may have changed nothing that is watched. */
-type TimerName = 'retry' | 'due' | 'recheck';
-
-/** The reason why an actor looks at its object. Changes and timers since the last look are one event. */
-type LookEvent = 'OBSERVED' | 'TIMER.retry' | 'TIMER.due';
-
-class ActorMemory implements Attempt {
-  readonly expectations: Expectations;
-  failures = 0;
-  failure: Failure | undefined;
-  readonly #clock: Clock;
-  readonly #wake: () => void;
-  readonly #timers = new Map<TimerName, Timer>();
-  readonly #fired = new Set<TimerName>();
-
-  /** `wake` is called when a timer fires. */
-  constructor(setup: { clock: Clock; expectations: Expectations; wake: () => void }) {
-    this.expectations = setup.expectations;
-    this.#clock = setup.clock;
-    this.#wake = setup.wake;
-  }
-
-  get isBackingOff(): boolean {
-    return this.#timers.has('retry');
-  }
-
-  get hasTimers(): boolean {
-    return this.#timers.size > 0;
-  }
-
-  arm(name: TimerName, delayMs: number): void {
-    this.cancel(name);
-    const fire = (): void => {
-      this.#timers.delete(name);
-      this.#fired.add(name);
-      this.#wake();
-    };
-    this.#timers.set(name, this.#clock.after(Math.max(1, delayMs), fire));
-  }
-
-  cancel(...names: readonly TimerName[]): void {
-    for (const name of names) {
-      this.#timers.get(name)?.cancel();
-      this.#timers.delete(name);
-    }
-  }
-
-  cancelAll(): void {
-    this.cancel('retry', 'due', 'recheck');
-  }
-
-  takeEvent(): LookEvent {
-    const event = this.#fired.has('retry') ? 'TIMER.retry' : this.#fired.has('due') ? 'TIMER.due' : 'OBSERVED';
-    this.#fired.clear();
-    return event;
-  }
-
-  /** Backs off. Says whether the refusal was news. */
-  failed(intent: string, error: unknown): boolean {
-    this.failures += 1;
-    const isNews = !isApiError(error, 'Conflict') && !isApiError(error, 'NotFound');
-    if (isNews) this.failure = { intent, message: messageOf(error) };
-    const firstMs = this.failure === undefined ? STALE_RETRY_MIN_MS : RETRY_MIN_MS;
-    this.arm('retry', Math.min(firstMs * 2 ** Math.max(0, this.failures - 1), RETRY_MAX_MS));
-    return isNews;
-  }
-
-  succeeded(): void {
-    if (this.isBackingOff) return;
-    this.failures = 0;
-    this.failure = undefined;
-  }
 }

@@ -7,7 +7,7 @@
 import type { Note, Now, Plan, Intent } from '#actors/plan.ts';
 import { lifeOf, type StateTable } from '#actors/life.ts';
 import type { AnyStateMachine } from 'xstate';
-import { asHere, isAsHere } from '#src/api/claims.ts';
+import { asHere, isAsHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import {

@@ -1,18 +1,12 @@
 /** CronJobs: a Job at each time of a schedule. actors/cronjob/cron-jobs.ts decides which Jobs are due. */
+import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { defineController, owned, type Controller } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
-import {
-  parseCron,
-  formatZonedTime,
-  isTimeZone,
-  newestCronTime,
-  nextCronTime,
-  type CronSchedule,
-} from '#src/api/cron.ts';
+import { type CronSchedule, parseCron } from '#src/api/cron.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Note, Now, Plan } from '../plan.ts';
 import type { StateTable } from '../life.ts';

@@ -13,7 +13,7 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Now, Plan } from '../plan.ts';
 import { availability, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { BURST_PODS, positive } from '../replicaset/replica-sets.ts';
+import { BURST_PODS, positive } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
 import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } from './places.ts';
 import { resolvePercent } from '#src/api/disruptions.ts';

@@ -9,24 +9,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Note, Now, Plan } from '../plan.ts';
 import { isActive, isReady } from '#src/api/pod-state.ts';
-import { BURST_PODS, rankForDeletion } from '../replicaset/replica-sets.ts';
-import {
-  accountOf,
-  failuresOfIndex,
-  completionIndexOf,
-  finishedAtMs,
-  isFailed,
-  isIndexed,
-  isTerminating,
-  isTracked,
-  waitsForEnd,
-  judgeFailure,
-  judgeSuccess,
-  type Account,
-  type Ending,
-} from './accounting.ts';
+import { BURST_PODS } from '../replicaset/plan.ts';
+import { rankForDeletion } from '../replicaset/ranking.ts';
+import { type Account, accountOf, type Ending, failuresOfIndex } from './accounting.ts';
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';
+import { completionIndexOf, finishedAtMs, isFailed, isIndexed, isTerminating, isTracked, waitsForEnd } from './pods.ts';
+import { judgeFailure, judgeSuccess } from './policies.ts';
 
 /** The back-off after the first failure in a row; each further failure doubles it. */
 export const POD_BACKOFF_MS = 10_000;

@@ -2,7 +2,8 @@
 import type { Namespace, NamespaceCondition } from '#src/api/objects/namespace.ts';
 import { defineController, type Controller, type Wake } from '#actors/controllers/define-controller.ts';
 import { NAMESPACE } from '#actors/controllers/informers.ts';
-import { sweepNamespace, type Sweep } from './namespace-sweep.ts';
+import type { Sweep } from './namespace-content.ts';
+import { sweepNamespace } from './namespace-sweep.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { Now, Plan } from '../plan.ts';

@@ -1,5 +1,5 @@
 /** ResourceClaims are given back by Pods that are done with them. Decided in actors/resource-claim/resource-claims.ts. */
-import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/csi.ts';
+import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/device-claims.ts';
 import type {
   ResourceClaim,
   ResourceClaimConsumerReference,

@@ -9,12 +9,13 @@ import type { Cache } from '#src/client/cache.ts';
 import { type ResourceRef, DISRUPTION_BUDGETS, NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { type ChangeHandler, objectKey } from '#src/client/object-copy.ts';
-import { createDeviceCopies } from './devices/devices.ts';
+import { createDeviceCopies } from './devices/copies.ts';
 import type { Change } from './framework.ts';
 import { groupKeyOf, PodGroups, type Membership } from './queue.ts';
 import type { PodInfo } from './pod-info.ts';
 import { Snapshot } from './snapshot.ts';
-import { createStorage, type StorageCopies, type Storage } from './storage.ts';
+import { createStorage, type StorageCopies } from './storage.ts';
+import type { Storage } from './volume-needs.ts';
 
 const POD_GROUPS: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1alpha2', resource: 'podgroups' };
 

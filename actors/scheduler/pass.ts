@@ -4,12 +4,12 @@
  */
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { CountAttempt } from './metrics.ts';
 import type { Errand } from './sure-writes.ts';
 import { type Binder, type Binding, type Eviction, PODS } from './binder.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import type { Deciding, Decision, Refused } from './decide.ts';
 import { releaseWrites, type ClaimWriter } from './devices/claim-writes.ts';
-import type { CountAttempt } from './explain.ts';
 import type { Pause, Placer, PlacedGroup } from './placer.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { gangScheduling, type SchedulingQueue, type Waiter } from './queue.ts';
@@ -17,7 +17,7 @@ import { podInfo, type PodInfo } from './pod-info.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import { CLAIM_ELSEWHERE } from './plugins/volume-binding.ts';
-import { volumeNeeds } from './storage.ts';
+import { volumeNeeds } from './volume-needs.ts';
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

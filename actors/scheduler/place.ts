@@ -10,7 +10,7 @@ import { Search, type NodeAnswers } from './node-answers.ts';
 import { podInfo, type PodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
 import { Snapshot } from './snapshot.ts';
-import type { Storage } from './storage.ts';
+import type { Storage } from './volume-needs.ts';
 
 export type Placement = { node: string; message?: undefined } | { node?: undefined; message: string };
 

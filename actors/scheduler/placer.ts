@@ -10,7 +10,8 @@ import { decide, decideInSteps, type Deciding, type Decision, type PodGroup } fr
 import type { Profile } from './framework.ts';
 import { prepare, refuseForNominated } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
-import { PolicySlot, type PolicyStatus, type AskedGroup } from './policy-engine.ts';
+import type { AskedGroup } from './policy-engine.ts';
+import { PolicySlot, type PolicyStatus } from './policy-slot.ts';
 import { budgetsNow } from './preemption.ts';
 import type { ResourceWeights } from './plugins/node-resources-fit.ts';
 import { profileOf, profilesWith, SAFETY } from './profiles.ts';

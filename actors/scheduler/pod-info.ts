@@ -1,9 +1,9 @@
 /** A Pod as placement sees it: what its fields come to, computed once. */
+import { deviceClaimsOf } from '#src/api/device-claims.ts';
+import { hostPortsOf } from '#src/api/host-ports.ts';
 import { controllerOf } from '#src/api/object.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { deviceClaimsOf } from '#src/api/csi.ts';
-import { hostPortsOf } from '#src/api/node-fit.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import { podRequests, type Amounts } from '#src/api/pod-requests.ts';
 import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';

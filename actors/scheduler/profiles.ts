@@ -2,6 +2,12 @@
  * The profiles: the rules that place a Pod, chosen by its spec.schedulerName. Order, names and weights are kube-scheduler's.
  */
 import type { Plugin, Profile } from './framework.ts';
+import { imageLocality } from './plugins/image-locality.ts';
+import { nodePorts } from './plugins/node-ports.ts';
+import { nodeResourcesBalancedAllocation } from './plugins/node-resources-balanced-allocation.ts';
+import { nodeUnschedulable } from './plugins/node-unschedulable.ts';
+import { podTopologySpread } from './plugins/pod-topology-spread.ts';
+import { taintToleration } from './plugins/taint-toleration.ts';
 import {
   dynamicResources,
   nodeVolumeLimits,
@@ -10,16 +16,9 @@ import {
   volumeRestrictions,
   volumeZone,
 } from './plugins/volume-binding.ts';
-import {
-  imageLocality,
-  nodePorts,
-  nodeResourcesBalancedAllocation,
-  mostAllocated,
-  nodeResourcesFit,
-  type ResourceWeights,
-} from './plugins/node-resources-fit.ts';
-import { interPodAffinity, podTopologySpread } from './plugins/inter-pod-affinity.ts';
-import { nodeAffinity, nodeName, nodeUnschedulable, taintToleration } from './plugins/node-affinity.ts';
+import { mostAllocated, nodeResourcesFit, type ResourceWeights } from './plugins/node-resources-fit.ts';
+import { interPodAffinity } from './plugins/inter-pod-affinity.ts';
+import { nodeAffinity, nodeName } from './plugins/node-affinity.ts';
 import { isolation } from './plugins/isolation.ts';
 
 export const DEFAULT_PROFILE = 'default-scheduler';

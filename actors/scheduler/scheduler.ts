@@ -17,7 +17,8 @@ import { createBinder } from './binder.ts';
 import { createClusterWatch, type ClusterWatch, type WatchHandlers } from './cluster-watch.ts';
 import { createClaimWriter } from './devices/claim-writes.ts';
 import { Devices } from './devices/devices.ts';
-import { explainPod, tellScheduler, type Explanation } from './explain.ts';
+import { explainPod, type Explanation } from './explain.ts';
+import { tellScheduler } from './metrics.ts';
 import { Search } from './node-answers.ts';
 import { createPass } from './pass.ts';
 import { createPlacer, type Placer, type PolicyFiles, type PolicyReport, type SchedulerSettings } from './placer.ts';
@@ -26,7 +27,7 @@ import type { Going } from './preemption.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { SchedulingQueue } from './queue.ts';
 import type { Snapshot } from './snapshot.ts';
-import type { Storage } from './storage.ts';
+import type { Storage } from './volume-needs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
@@ -43,7 +44,6 @@ export { nodeInfo, withPod, type NodeInfo } from './snapshot.ts';
 export { BACKOFF_MAX_MS, BACKOFF_MIN_MS, UNSCHEDULABLE_MAX_MS } from './queue.ts';
 export { BINDINGS_PER_BATCH, NODE_CHECKS_PER_SLICE } from './pass.ts';
 
-export const SCHEDULER_NAME = DEFAULT_PROFILE;
 /** Writes that have waited for this leader go first. */
 const BEGIN_LATER_MS = 100;
 export { BEGIN_LATER_MS as TAKE_OFFICE_MS };

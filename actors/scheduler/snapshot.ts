@@ -8,13 +8,14 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Devices } from './devices/devices.ts';
-import { DomainCounts, countedKey, TermIndex, type Counted, type HeldTerm } from './domain-counts.ts';
+import { type Counted, countedKey, DomainCounts } from './domain-counts.ts';
 import { NodeBoard, NodeInfo } from './node-info.ts';
 import { type NamespaceLabels, type Labels, podInfo, podRequests, type PodInfo } from './pod-info.ts';
-import type { Storage } from './storage.ts';
+import { type HeldTerm, TermIndex } from './term-index.ts';
+import type { Storage } from './volume-needs.ts';
 
 export { nodeInfo, withPod, NodeInfo } from './node-info.ts';
-export { hostPortsOf } from '#src/api/node-fit.ts';
+export { hostPortsOf } from '#src/api/host-ports.ts';
 
 const NO_STORAGE: Storage = {
   claim: () => undefined,

@@ -1,11 +1,11 @@
 /** Services of type LoadBalancer get addresses of the pool that the settings name. Decided in actors/service/load-balancers.ts. */
-import { parseAddressRange, freeAddress, isInPool, type AddressRange } from '#src/api/cidr.ts';
+import { createExpectations } from '#actors/controllers/expectations.ts';
+import { type AddressRange, freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Service, ServiceStatus } from '#src/api/objects/service.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
-import { createExpectations } from '#actors/controllers/sure-creates.ts';
 import { SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 

@@ -10,6 +10,7 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Note, Now, Plan } from '../plan.ts';
 import { availability, isReady, hasEnded, isAvailable as isAvailableFor, isEnding } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
+import { BURST_PODS } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, templateOf, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
 import {
   ordinalOf,
@@ -25,7 +26,6 @@ import {
 import { ordinalStateOf, type OrdinalState, type StatefulSetState } from './life.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { resolvePercent } from '#src/api/disruptions.ts';
-import { BURST_PODS } from '../replicaset/replica-sets.ts';
 
 export function planStatefulSet(facts: StatefulSetFacts, now: Now): StatefulSetPlan {
   const plan = planSteps(facts, now);

@@ -5,7 +5,7 @@
  */
 import { ApiError } from './api-error.ts';
 import { findType, typeOf, type FieldFacts, type TypeFacts } from './facts/facts.ts';
-import { conversionProblem } from './patch/strategic-merge.ts';
+import { conversionProblem } from './patch/go-text.ts';
 import { canonicalBase64, canonicalQuantity, canonicalTime, isDuration, isInteger, ScalarProblem } from './scalars.ts';
 
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';

@@ -4,7 +4,6 @@
  * Source: Kubernetes 1.36, the strategies of pkg/registry and the fields that they reset.
  */
 import type { Kind } from './kind.ts';
-import type { KubeObject, ObjectMeta } from './object.ts';
 
 export type MetadataPart = 'labels' | 'annotations' | 'finalizers';
 
@@ -64,17 +63,4 @@ const WRITTEN: Record<string, Paths> = {
 export function writtenPaths(kind: Kind, subresource: string): Paths | undefined {
   const paths = WRITTEN[subresource];
   return paths && [...paths, ...metadataPartsOf(kind, subresource).map((part) => ['metadata', part])];
-}
-
-// The body of POST serviceaccounts/NAME/token.
-
-/** authentication.k8s.io/v1 */
-export interface TokenRequest extends KubeObject {
-  metadata?: ObjectMeta;
-  spec?: {
-    audiences?: string[];
-    expirationSeconds?: number;
-    boundObjectRef?: { kind?: string; apiVersion?: string; name?: string; uid?: string };
-  };
-  status?: { token: string; expirationTimestamp: string };
 }

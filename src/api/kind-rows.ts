@@ -1,8 +1,11 @@
 /** The served kinds, a row each; kinds.ts fills in what a row leaves out. */
 import type { KindRow, Subresource } from './kind.ts';
-import { COMPONENT_ROWS, METRICS_ROWS, POLICY_ROWS, SCALE, STATUS, VIRTUAL_ROWS } from './rows/policy.ts';
-import { NETWORKING_ROWS, WORKLOAD_ROWS } from './rows/workloads.ts';
-import { STORAGE_ROWS } from './rows/networking.ts';
+import { NETWORKING_ROWS } from './rows/networking.ts';
+import { POLICY_ROWS } from './rows/policy.ts';
+import { STORAGE_ROWS } from './rows/storage.ts';
+import { SCALE, STATUS } from './rows/subresources.ts';
+import { COMPONENT_ROWS, METRICS_ROWS, VIRTUAL_ROWS } from './rows/virtual.ts';
+import { WORKLOAD_ROWS } from './rows/workloads.ts';
 import * as core from './tables/core.ts';
 import * as events from './tables/events.ts';
 import * as extensions from './tables/extensions.ts';

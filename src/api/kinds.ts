@@ -6,10 +6,10 @@
  * Read next: facts/facts.ts (the table), kind-rows.ts (the rows), objects/ (the shapes in TypeScript), decode.ts.
  */
 import { findType } from './facts/facts.ts';
-import type { Kind, KindRow, Verb } from './kind.ts';
 import { ROWS } from './kind-rows.ts';
+import type { Kind, KindRow, Verb } from './kind.ts';
 
-export type { CustomType, Kind, KindRow, Subresource, Verb } from './kind.ts';
+export type { CustomType, Kind, Subresource, Verb } from './kind.ts';
 
 export const ALL_VERBS: readonly Verb[] = [
   'create',
@@ -120,15 +120,16 @@ export function kindOf(apiVersion: string, kind: string): Kind | undefined {
   return BY_KIND.get(`${apiVersion} ${kind}`);
 }
 
-// Kinds that are stored and served, but have no controller here. A warning tells the user, who would otherwise wait for ever.
-// When a kind gets a controller, its row goes: test/actors/controllers/unattended.test.ts fails until it does.
-
 /** The effects that an object does not have here, by resource and group. */
 export const UNATTENDED: Readonly<Record<string, string>> = {
   'servicecidrs.networking.k8s.io': 'Services get no addresses of it',
 };
 
-/** Warnings for a request that creates an object or changes its spec. */
+/**
+ * Kinds that are stored and served, but have no controller here. A warning tells the user, who would otherwise wait for ever.
+ * When a kind gets a controller, its row goes: test/actors/controllers/unattended.test.ts fails until it does.
+ * Warnings for a request that creates an object or changes its spec.
+ */
 export function unattendedWarnings({ group, resource, kind }: Pick<Kind, 'group' | 'resource' | 'kind'>): string[] {
   const effect = UNATTENDED[group === '' ? resource : `${resource}.${group}`];
   return effect === undefined ? [] : [`this cluster stores a ${kind}, but does not act on it yet: ${effect}`];

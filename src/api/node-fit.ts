@@ -1,10 +1,7 @@
 /** Decides if a node matches a Pod: its node selector, its required node affinity, and the taints that it tolerates. Pure. */
 import type { Node, Taint } from './objects/node.ts';
 import type { NodeSelectorRequirement, NodeSelectorTerm, Toleration } from './objects/placement.ts';
-import type { Pod, PodSpec, PodStatus } from './objects/pod.ts';
-import type { ObjectMeta } from './object.ts';
-import type { Container } from './objects/container.ts';
-import { MIRROR_ANNOTATION } from './well-known.ts';
+import type { Pod } from './objects/pod.ts';
 
 export function toleratesAll(tolerations: readonly Toleration[] | undefined, taints: readonly Taint[]): boolean {
   return taints.every((taint) => (tolerations ?? []).some((toleration) => tolerates(toleration, taint)));
@@ -62,72 +59,4 @@ function matchesRequirement(
     default:
       return false;
   }
-}
-
-// Ports of its node that a Pod asks for, as `TCP/0.0.0.0/80`. Pure.
-
-/** An init container has none: it is gone before others could ask for them. */
-export function hostPortsOf({ spec }: Pod): string[] {
-  const ports: string[] = [];
-  const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  for (const container of [...(spec?.containers ?? []), ...sidecars]) {
-    for (const { hostPort = 0, hostIP, protocol } of container.ports ?? []) {
-      if (hostPort > 0) ports.push(`${protocol ?? 'TCP'}/${hostIP || '0.0.0.0'}/${hostPort}`);
-    }
-  }
-  return ports;
-}
-
-/** 0.0.0.0 collides with every address. */
-export function isTaken(wanted: string, taken: ReadonlyMap<string, unknown>): boolean {
-  if (taken.has(wanted)) return true;
-  const [protocol, ip, port] = wanted.split('/');
-  for (const used of taken.keys()) {
-    const [usedProtocol, usedIp, usedPort] = used.split('/');
-    if (protocol !== usedProtocol || port !== usedPort) continue;
-    if (ip === '0.0.0.0' || usedIp === '0.0.0.0') return true;
-  }
-  return false;
-}
-
-type Ports = Pick<Container, 'name' | 'ports'>;
-
-/**
- * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
- * whole and the others so; who reads Pods by this type asks for no more.
- */
-export interface NetworkPod {
-  apiVersion?: string;
-  kind?: string;
-  metadata: ObjectMeta;
-  spec?: Pick<PodSpec, 'nodeName' | 'hostNetwork' | 'dnsPolicy' | 'dnsConfig'> & {
-    containers: Ports[];
-    initContainers?: Ports[];
-  };
-  status?: Pick<PodStatus, 'phase' | 'podIP' | 'podIPs'>;
-}
-
-const portsOf = ({ name, ports }: Ports): Ports => ({ name, ...(ports === undefined ? {} : { ports }) });
-
-/** The part of a Pod that every node may know. */
-export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
-  const { name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels, annotations } = metadata;
-  const mirror = annotations?.[MIRROR_ANNOTATION];
-  const { nodeName, hostNetwork, dnsPolicy, dnsConfig, containers = [], initContainers } = spec ?? {};
-  const { phase, podIP, podIPs } = status ?? {};
-  const kept: NetworkPod = {
-    apiVersion: apiVersion ?? 'v1',
-    kind: kind ?? 'Pod',
-    metadata: {
-      ...{ name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels },
-      ...(mirror === undefined ? {} : { annotations: { [MIRROR_ANNOTATION]: mirror } }),
-    } as ObjectMeta,
-    spec: {
-      ...{ nodeName, hostNetwork, dnsPolicy, dnsConfig },
-      containers: containers.map(portsOf),
-      ...(initContainers === undefined ? {} : { initContainers: initContainers.map(portsOf) }),
-    } as NetworkPod['spec'] & object,
-    status: { phase, podIP, podIPs } as NetworkPod['status'] & object,
-  };
-  return kept;
 }

@@ -1,4 +1,8 @@
-/** The shape that all API objects share. The types of the kinds are in objects/. */
+/**
+ * The shape that all API objects share, and small functions on it: conditions, owners, comparison and copies. The types
+ * of the kinds are in objects/.
+ */
+
 export interface OwnerReference {
   apiVersion: string;
   kind: string;
@@ -49,8 +53,6 @@ export interface ObjectList<T extends KubeObject = KubeObject> {
   metadata: { resourceVersion?: string; continue?: string; remainingItemCount?: number };
   items: T[];
 }
-
-// Small functions on objects that many folders need.
 
 export interface ConditionLike {
   type: string;

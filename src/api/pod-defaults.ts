@@ -1,9 +1,7 @@
 /** Defaults of a PodSpec, in a Pod and in a template. Source: Kubernetes 1.36 pkg/apis/core/v1/defaults.go. */
 import type { Container, EphemeralContainer, LifecycleHandler, Probe } from './objects/container.ts';
-import type { PodSpec, Pod } from './objects/pod.ts';
+import type { PodSpec } from './objects/pod.ts';
 import type { Volume } from './objects/volume.ts';
-import type { PodAffinityTerm } from './objects/placement.ts';
-import type { LabelSelector } from './objects/reference.ts';
 
 const DEFAULT_MODE = 0o644;
 
@@ -146,41 +144,4 @@ function defaultVolume(volume: Volume): void {
     for (const item of source.downwardAPI?.items ?? [])
       if (item.fieldRef !== undefined) item.fieldRef.apiVersion ??= 'v1';
   }
-}
-
-// When a Pod is created, matchLabelKeys and mismatchLabelKeys become part of the selector beside them, with the values of the
-// Pod's own labels, as in Kubernetes (KEP-3633, KEP-3243). So the scheduler reads only selectors.
-
-interface Selecting {
-  labelSelector?: LabelSelector;
-  matchLabelKeys?: string[];
-  mismatchLabelKeys?: string[];
-}
-
-/** A key without a label on the Pod has no effect. */
-function merge(term: Selecting, labels: Readonly<Record<string, string>>): void {
-  const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;
-  if (labelSelector === undefined) return;
-  const added = (keys: string[], operator: string): NonNullable<LabelSelector['matchExpressions']> =>
-    keys.flatMap((key) => (labels[key] === undefined ? [] : [{ key, operator, values: [labels[key]] }]));
-  const expressions = [...added(matchLabelKeys, 'In'), ...added(mismatchLabelKeys, 'NotIn')];
-  if (expressions.length === 0) return;
-  term.labelSelector = {
-    ...labelSelector,
-    matchExpressions: [...(labelSelector.matchExpressions ?? []), ...expressions],
-  };
-}
-
-function termsOf({ spec }: Pod): PodAffinityTerm[] {
-  const { podAffinity, podAntiAffinity } = spec?.affinity ?? {};
-  return [podAffinity, podAntiAffinity].flatMap((one) => [
-    ...(one?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
-    ...(one?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map(({ podAffinityTerm }) => podAffinityTerm),
-  ]);
-}
-
-/** Changes the Pod in place. */
-export function mergeMatchLabelKeys(pod: Pod): void {
-  const labels = pod.metadata.labels ?? {};
-  for (const term of [...termsOf(pod), ...(pod.spec?.topologySpreadConstraints ?? [])]) merge(term, labels);
 }

@@ -2,11 +2,11 @@
  * How much a Pod asks for and a Node offers: CPU in millis, memory in bytes, Pods by number, others as written. The
  * scheduler places Pods by these numbers, and the kubelet admits them by the same.
  */
-import { parseQuantity, quantityMilliValue, quantityValue, compareQuantity } from './quantity.ts';
 import { findCondition } from './object.ts';
-import type { Container, ResourceRequirements } from './objects/container.ts';
+import type { Container } from './objects/container.ts';
 import type { Node } from './objects/node.ts';
 import type { ContainerStatus, Pod } from './objects/pod.ts';
+import { parseQuantity, quantityMilliValue, quantityValue } from './quantity.ts';
 
 /** CPU in thousandths of a core, everything else in whole units. */
 export type Amounts = Record<string, number>;
@@ -95,37 +95,4 @@ function sum(a: Amounts, b: Amounts): Amounts {
 
 function max(to: Amounts, other: Amounts): void {
   for (const name in other) to[name] = Math.max(to[name] ?? 0, other[name] ?? 0);
-}
-
-const COUNTED = ['cpu', 'memory'];
-
-/** The quality of service of a Pod, from its requests and limits for cpu and memory. Pure. */
-export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
-
-/** Resources of the whole Pod (KEP-2837) replace those of its containers. */
-export function qosClassOf({ spec }: Pod): QosClass {
-  const parts: (ResourceRequirements | undefined)[] = spec?.resources
-    ? [spec.resources]
-    : [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].map(({ resources }) => resources);
-  const isSet = (part: ResourceRequirements | undefined): boolean =>
-    COUNTED.some((name) => amount(part, 'limits', name) ?? amount(part, 'requests', name));
-  if (!parts.some(isSet)) return 'BestEffort';
-  const isGuaranteed = parts.every((part) =>
-    COUNTED.every((name) => {
-      const limit = amount(part, 'limits', name);
-      const request = amount(part, 'requests', name) ?? limit;
-      return limit !== undefined && request !== undefined && isSame(limit, request);
-    }),
-  );
-  return isGuaranteed ? 'Guaranteed' : 'Burstable';
-}
-
-/** An amount of 0 counts as absent. */
-function amount(part: ResourceRequirements | undefined, sort: 'limits' | 'requests', name: string): string | undefined {
-  const text = part?.[sort]?.[name];
-  return text === undefined || isSame(text, '0') ? undefined : text;
-}
-
-function isSame(a: string, b: string): boolean {
-  return compareQuantity(parseQuantity(a), parseQuantity(b)) === 0;
 }

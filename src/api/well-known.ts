@@ -60,11 +60,12 @@ export const OUT_OF_SERVICE_TAINT = 'node.kubernetes.io/out-of-service';
 /** The type of a Secret that holds the token of a ServiceAccount. */
 export const ACCOUNT_TOKEN_TYPE = 'kubernetes.io/service-account-token';
 
-// The Service at whose address Pods find the name server.
-
 export const CLUSTER_DOMAIN = 'cluster.local';
 
-/** Every DNS add-on gives its Service this name. */
+/**
+ * The Service at whose address Pods find the name server.
+ * Every DNS add-on gives its Service this name.
+ */
 export function isClusterDns({ metadata }: KubeObject): boolean {
   return metadata?.namespace === 'kube-system' && metadata.name === 'kube-dns';
 }

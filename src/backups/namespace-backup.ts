@@ -1,5 +1,6 @@
 /** What a backup has of one namespace: its objects, their volumes, and the objects without a namespace that they need. */
-import { kindsOfDefinition, type Definition } from '#src/api/custom/custom-type.ts';
+import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
+import type { Definition } from '#src/api/custom/definition.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';

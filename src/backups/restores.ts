@@ -8,7 +8,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';
-import { presentMember, nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

@@ -4,13 +4,14 @@
  * Read next: settings.ts, writer.ts (how a node writes one), backup.ts and volumes.ts (the formats), record.ts (what is known of the last
  * one), restores.ts (how a namespace comes back).
  */
-import { parseCron, nextCronTime } from '#src/api/cron.ts';
+import { nextCronTime } from '#src/api/cron-times.ts';
+import { parseCron } from '#src/api/cron.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import { rereading } from '#src/client/rereading.ts';
-import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
+import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';

@@ -1,5 +1,6 @@
 /** The settings of scheduled backups (docs/operations.md). Without them backups are made by hand. Pure. */
-import { parseCron, isTimeZone, nextCronTime } from '#src/api/cron.ts';
+import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
+import { parseCron } from '#src/api/cron.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { isFlag, isShaped, isText, optional, requireFields, type Check, type Fields } from '#src/base/shape.ts';
 import { isApiError } from '#src/api/api-error.ts';

@@ -6,8 +6,8 @@
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
+import { presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { presentMember } from '#src/cluster/record-data.ts';
 import type { VolumeContent } from '#src/volumes/records/carrier.ts';
 import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
 import type { Coverage } from './coverage.ts';

@@ -1,6 +1,6 @@
 /** The part of scheduled backups that each node has: it writes one when the leader asks for it. */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';

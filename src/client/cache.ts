@@ -8,10 +8,10 @@
  * Imports: std, ports, api, the Client.
  * Read next: informer.ts, indices.ts.
  */
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
-import type { NetworkPod } from '#src/api/node-fit.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import {

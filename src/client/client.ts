@@ -11,8 +11,8 @@ import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { UserInfo } from '#src/api/objects/access.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
 import type { FieldValidation } from '#src/api/decode.ts';
+import type { TokenRequest } from '#src/api/token-request.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /** The authenticated caller. */

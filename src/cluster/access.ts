@@ -3,15 +3,15 @@
  * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
  * Read next: node/ground.ts (refuses them).
  */
-import { pemsIn } from '#src/base/pem.ts';
-import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
-import { FIRST_NAMES } from './pki.ts';
-import { DEADLINE_MS, getRecord, putRecord } from './record-data.ts';
+import { pemsIn } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
+import { FIRST_NAMES } from './pki.ts';
+import { DEADLINE_MS, getRecord, putRecord } from './record-data.ts';
 
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';
@@ -258,57 +258,4 @@ export function isOutdated(
     notAfterMs - nowMs < EARLY_MS ||
     access.isWithdrawn(fingerprint)
   );
-}
-
-/** The text of a kubeconfig: the shared address as the default context, and one context per node. Pure. */
-export interface KubeconfigInput {
-  clusterName: string;
-  authorityPem: string;
-  certificatePem: string;
-  privateKeyPem: string;
-  /** https://host:port */
-  defaultServer: string;
-  /** Where kubectl looks when no other is named; absent: default. */
-  namespace?: string;
-  nodes: { name: string; server: string }[];
-}
-
-/** Encodes text as Base64. Kubeconfig data is PEM, so it is ASCII. */
-function base64(text: string): string {
-  return btoa(text);
-}
-
-export function kubeconfigText(input: KubeconfigInput): string {
-  const clusters = [
-    { name: 'kontiki', server: input.defaultServer },
-    ...input.nodes.map(({ name, server }) => ({ name: `kontiki-${name}`, server })),
-  ];
-  const authority = base64(input.authorityPem);
-  return [
-    'apiVersion: v1',
-    'kind: Config',
-    'preferences: {}',
-    'current-context: kontiki',
-    'clusters:',
-    ...clusters.flatMap(({ name, server }) => [
-      `- name: ${name}`,
-      '  cluster:',
-      `    server: ${server}`,
-      `    certificate-authority-data: ${authority}`,
-    ]),
-    'contexts:',
-    ...clusters.flatMap(({ name }) => [
-      `- name: ${name}`,
-      '  context:',
-      `    cluster: ${name}`,
-      '    user: kontiki-admin',
-      ...(input.namespace === undefined ? [] : [`    namespace: ${input.namespace}`]),
-    ]),
-    'users:',
-    '- name: kontiki-admin',
-    '  user:',
-    `    client-certificate-data: ${base64(input.certificatePem)}`,
-    `    client-key-data: ${base64(input.privateKeyPem)}`,
-    '',
-  ].join('\n');
 }

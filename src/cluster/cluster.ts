@@ -12,9 +12,11 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { putAccess, type AccessRecord, type AccessScope } from './access.ts';
-import { requireSameTime, requireCompany } from './findings.ts';
+import { formatRange, nodeRange, nodeRangeCount, parseRange } from './address-ranges.ts';
+import { requireSameTime } from './clocks.ts';
 import type { Identity, Keys } from './identity.ts';
 import { createSecret, formatToken, hashOf, hex, SECRET_DIGITS, type JoinAnswer, type JoinRequest } from './join.ts';
+import { presentMember } from './member-names.ts';
 import {
   createTrust,
   issueAdmin,
@@ -27,11 +29,12 @@ import {
   type Leaf,
   type Trust,
 } from './pki.ts';
+import { requireCompany } from './reach.ts';
 import { authorityName } from './rotation.ts';
-import { presentMember, bootstrapTransaction, type TokenTerms, type TokenView } from './record-data.ts';
+import { bootstrapTransaction } from './record-data.ts';
 import { openOwnTrust, openWithAny, withPresent } from './own-key.ts';
+import type { TokenTerms, TokenView } from './tokens.ts';
 import { answersNow } from './voters.ts';
-import { formatRange, nodeRange, nodeRangeCount, parseRange } from './admission.ts';
 import type { Records } from './records.ts';
 import type { Operation, Transaction } from '#src/base/store/command.ts';
 

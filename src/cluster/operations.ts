@@ -2,24 +2,13 @@
  * Carries out an operator's changes of members. Each change either happens, or is refused with the reason and a remedy and
  * changes nothing. Runs on the leader; other nodes pass requests on to it.
  */
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
 import { told } from './join.ts';
-import { lastRemoved, nodeOf, presentMember } from './record-data.ts';
-import { answersNow, LIVE_MS } from './voters.ts';
+import { lastRemoved, nodeOf, presentMember } from './member-names.ts';
 import type { Records } from './records.ts';
-import { createLoop } from '#src/base/loop.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-
-const NOT_REMOVED: ExpiringProblemKind = {
-  part: 'membership',
-  effect: 'A member that never started stays in the cluster.',
-  remedy: "Remove it with 'kontiki member remove'.",
-  afterMs: 60_000,
-  expiresMs: 120_000,
-  needsLeader: true,
-};
+import { answersNow, LIVE_MS } from './voters.ts';
 
 export const MEMBER_ACTIONS = ['promote', 'demote', 'remove', 'transfer', 'command-version'] as const;
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
@@ -204,57 +193,4 @@ function requireQuorum(status: ReplicaStatus, next: readonly string[]): void {
 
 function refused(message: string): Fault {
   return new Fault('CLUSTER_REFUSED', message, 'never');
-}
-
-// Ends the membership of nodes that were admitted and have never started. Such a member has promised nothing, and its name stays
-// taken. The leader removes it after some time. No other member is removed for being silent (docs/operations.md).
-
-/** Long enough for an operator to find out why the node did not start, and to start it again. */
-export const UNSTARTED_MS = 10 * 60_000;
-const LOOK_MS = 30_000;
-
-/** Standbys that this leader has not heard for UNSTARTED_MS and whose process has never registered. */
-export function unstartedIn(
-  { role, learners, progress }: Pick<ReplicaStatus, 'role' | 'learners' | 'progress'>,
-  bootsOf: (member: string) => { boots: number; isPast: boolean },
-): string[] {
-  if (role !== 'leader') return [];
-  return learners.filter((id) => {
-    const { boots, isPast } = bootsOf(id);
-    return boots === 0 && !isPast && (progress[id]?.lastContactMs ?? 0) >= UNSTARTED_MS;
-  });
-}
-
-export interface UnstartedSweep {
-  start(): void;
-  stop(): void;
-}
-
-export function createUnstartedSweep(options: {
-  membership: Membership;
-  records: Pick<Records, 'localBoots' | 'note'>;
-  clock: Clock;
-  log: Log;
-}): UnstartedSweep {
-  const { membership, records, clock } = options;
-  const log = options.log.scope('members');
-
-  async function look(): Promise<void> {
-    for (const id of unstartedIn(membership.status(), (member) => records.localBoots(member))) {
-      const reason = `${id} was let in and did not start within ${UNSTARTED_MS / 60_000} min; removed`;
-      try {
-        await membership.remove(id, reason);
-        log.info(reason);
-        await records.note({ atMs: clock.wallMs(), reason });
-      } catch (error) {
-        log.info('a member that never started was not removed yet', { member: id, why: messageOf(error) }, NOT_REMOVED);
-      }
-    }
-  }
-
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
-  return {
-    start: () => loop.start(),
-    stop: () => loop.stop(),
-  };
 }

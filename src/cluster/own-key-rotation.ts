@@ -23,7 +23,8 @@ import {
 } from '#src/base/store/command.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { hex, unhex } from './join.ts';
-import { nodeOf, ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TRUST_KEY, unchanged } from './record-data.ts';
+import { nodeOf } from './member-names.ts';
+import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TRUST_KEY, unchanged } from './record-data.ts';
 import { allKeys, keyIdOf, keysAt, openWithAny, ownKeyRecord, type OwnKeyRecord } from './own-key.ts';
 import { FIRST_NAMES, madeMsOf, ROOTS, sealTrust, type Trust, type TrustName } from './pki.ts';
 import type { Records } from './records.ts';

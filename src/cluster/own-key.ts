@@ -4,27 +4,15 @@
  * after that, a server has several: what a node reads may have been sealed before.
  * Read next: own-key-rotation.ts (how it is replaced), node/own-certificates.ts (how a server comes to the next one).
  */
-import { pemsIn } from '#src/base/pem.ts';
-import type { Crypto, PublicKeyFacts } from '#src/base/ports/crypto.ts';
 import { isFault } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { OWN_KEY } from '#src/base/store/command.ts';
-import { unhex, hashOf } from './join.ts';
-import {
-  openTrust,
-  TRUST_NAMES,
-  AGENT_DAYS,
-  issueAgent,
-  type Trust,
-  type TrustName,
-  type Leaf,
-  type PublicTrust,
-} from './pki.ts';
-import { getRecord } from './record-data.ts';
-import type { Keys, OwnKeys } from './identity.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import type { Records } from './records.ts';
-import { authorityName, type CertificateReport } from './rotation.ts';
+import type { OwnKeys } from './identity.ts';
+import { unhex } from './join.ts';
+import { openTrust, type Trust, TRUST_NAMES, type TrustName } from './pki.ts';
+import { getRecord } from './record-data.ts';
 
 const ID_DIGITS = 16;
 /** Earlier keys that a server keeps. */
@@ -104,125 +92,3 @@ export async function openWithAny(
 /** Faults: SEAL_BROKEN. */
 export const openOwnTrust = async (crypto: Crypto, keys: OwnKeys, sealed: string): Promise<Trust> =>
   (await openWithAny(crypto, keys, sealed)).trust;
-
-// New certificates for agents, which have no key of the cluster and cannot sign any: a server issues another one when a third of its
-// life is left, or when the cluster trusts other roots than the agent knows.
-
-const DAY_MS = 86_400_000;
-const LIFE_MS = AGENT_DAYS * DAY_MS;
-const LEFT = 1 / 3;
-
-/** What an agent tells of its keys. */
-export interface AgentKeysView {
-  /** The end of its certificate, wall clock. */
-  endsMs: number;
-  /** The name of the authority that has signed it. */
-  authority: string;
-  /** Of the roots that it trusts. */
-  trustHash: string;
-}
-
-export interface AgentKeys {
-  peer: Leaf;
-  trust: PublicTrust;
-}
-
-export function viewOfKeys(crypto: Crypto, { peer, trust }: Pick<Keys, 'peer' | 'trust'>): AgentKeysView {
-  const { notAfterMs, issuerCommonName } = crypto.describeCertificate(peer.certificatePem);
-  return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: hashOf(crypto, JSON.stringify(trust)) };
-}
-
-/** Undefined: what the agent has is good. */
-export async function renewedKeys(
-  options: { crypto: Crypto; keys: Keys; records: Pick<Records, 'sealedTrust'>; nowMs: number },
-  member: string,
-  { endsMs, trustHash }: AgentKeysView,
-): Promise<AgentKeys | undefined> {
-  const { crypto, keys, records, nowMs } = options;
-  // One that ends with its root would end at the same time again.
-  const gainMs = (): number => {
-    const root = crypto.describeCertificate(keys.trust.peer);
-    return Math.min(nowMs + LIFE_MS, root.notAfterMs) - endsMs;
-  };
-  const isOld = endsMs - nowMs < LIFE_MS * LEFT && gainMs() > DAY_MS;
-  if (!isOld && trustHash === hashOf(crypto, JSON.stringify(keys.trust))) return undefined;
-  const trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
-  return { peer: await issueAgent(crypto, trust, member), trust: keys.trust };
-}
-
-/** What the cluster notes of an agent that needs no new keys: it trusts the same roots as this server. */
-export function reportOfAgent(
-  crypto: Crypto,
-  { trust }: Pick<Keys, 'trust'>,
-  member: string,
-  { endsMs, authority }: AgentKeysView,
-): CertificateReport {
-  const renewMs = Math.round(endsMs - LIFE_MS * LEFT);
-  return {
-    trusts: pemsIn(trust.peer).map((pem) => authorityName(crypto, pem)),
-    certificates: [{ use: 'peer', subject: member, authority, notAfterMs: endsMs, renewMs }],
-  };
-}
-
-export interface AccountKeys {
-  /** The key that signs. */
-  readonly publicKey: PublicKeyFacts;
-  /** All keys whose tokens are accepted, first the one that signs. */
-  readonly publicKeys: readonly PublicKeyFacts[];
-  /** Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
-  sign(bytes: Uint8Array): Promise<Uint8Array>;
-  verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
-  /** Whether the certificate with this fingerprint was withdrawn: a session that began with it is over, too. */
-  isWithdrawn(fingerprint: string): boolean;
-}
-
-/**
- * The keys of ServiceAccount tokens: every node verifies tokens with the public halves, and unseals the private half when it signs
- * its first token. After a rotation the tokens of earlier keys are accepted until they expire.
- */
-export function createAccountKeys(options: {
-  crypto: Crypto;
-  keys: Keys;
-  records: Pick<Records, 'sealedTrust' | 'access'>;
-}): AccountKeys {
-  const { crypto, keys, records } = options;
-  let known: { text: string; pems: string[]; facts: PublicKeyFacts[] } | undefined;
-  let secret: { publicPem: string; privatePem: Promise<string> } | undefined;
-  const current = (): NonNullable<typeof known> => {
-    const text = keys.trust.serviceAccount;
-    if (known?.text === text) return known;
-    const pems = pemsIn(text);
-    return (known = { text, pems, facts: pems.map((pem) => crypto.describePublicKey(pem)) });
-  };
-  const unseal = async (): Promise<string> => {
-    // The node's own copy fits the public key that it names in tokens; the store may be ahead.
-    const sealed = keys.sealedTrust ?? (await records.sealedTrust());
-    const trust = await openOwnTrust(crypto, keys, sealed);
-    return trust.serviceAccount.privateKeyPem;
-  };
-  return {
-    get publicKey() {
-      return current().facts[0]!;
-    },
-    get publicKeys() {
-      return current().facts;
-    },
-    async sign(bytes) {
-      const publicPem = current().pems[0]!;
-      if (secret?.publicPem !== publicPem) secret = { publicPem, privatePem: unseal() };
-      const { privatePem } = secret;
-      try {
-        return await crypto.sign(await privatePem, bytes);
-      } catch (error) {
-        // The store may be unavailable, so the next signature tries again.
-        secret = undefined;
-        throw error;
-      }
-    },
-    async verify(bytes, signature) {
-      for (const pem of current().pems) if (await crypto.verifySignature(pem, bytes, signature)) return true;
-      return false;
-    },
-    isWithdrawn: (fingerprint) => records.access.isWithdrawn(fingerprint),
-  };
-}

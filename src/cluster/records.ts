@@ -10,32 +10,27 @@ import { Fault } from '#src/base/fault.ts';
 import { createAccess, type Access } from './access.ts';
 import { admit, checkStart, type Joiner } from './admission.ts';
 import type { Start } from './identity.ts';
+import { lastRemoved, lifeOf, memberOf, nodeOf, presentMember } from './member-names.ts';
 import {
-  lastRemoved,
-  lifeOf,
-  memberOf,
-  nodeOf,
-  presentMember,
   ATTEMPTS_MAX,
   CERTIFICATES,
   CLUSTER_KEY,
+  type ClusterRecord,
   DEADLINE_MS,
+  type Decision,
   DECISIONS,
   DECISIONS_MAX,
   getRecord,
   HELD,
   listNodes,
+  type NodeRecord,
   NODES,
   putRecord,
   TRUST_KEY,
   unchanged,
-  createTokens,
-  type ClusterRecord,
-  type Decision,
-  type NodeRecord,
-  type Tokens,
 } from './record-data.ts';
 import type { CertificateReport } from './rotation.ts';
+import { createTokens, type Tokens } from './tokens.ts';
 import type { MemberFacts } from './voters.ts';
 
 /** A node that is no member of the Raft group, and holds only what concerns its Pods. */

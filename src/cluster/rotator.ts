@@ -12,9 +12,9 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { isInUse } from './access.ts';
 import type { Keys } from './identity.ts';
 import { hex, unhex } from './join.ts';
+import { nodeOf } from './member-names.ts';
 import { openOwnTrust, openWithAny } from './own-key.ts';
 import type { OwnKeyRotation, OwnKeyView } from './own-key-rotation.ts';
-import { nodeOf } from './record-data.ts';
 import { FIRST_NAMES, publicTrust, sealTrust, TRUST_NAMES, type Root, type Trust, type TrustName } from './pki.ts';
 import type { Records } from './records.ts';
 import {

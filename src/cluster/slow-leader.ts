@@ -10,8 +10,8 @@ import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.t
 import { messageOf } from '#src/base/fault.ts';
 import { observe } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { nodeOf } from './member-names.ts';
 import type { PaceMeter } from './pace-meter.ts';
-import { nodeOf } from './record-data.ts';
 import { LIVE_MS } from './voters.ts';
 
 /** A disk or a way is slow when it takes this long: an eighth of the usual election timeout. */

@@ -3,7 +3,7 @@
  * the others, because an operator who reads "survives the loss of 1" will restart a node. Pure.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { cutOff } from './findings.ts';
+import { cutOff } from './reach.ts';
 import { listOf, LIVE_MS, survivalOf } from './voters.ts';
 
 /** Why a voter cannot help now. */

@@ -6,11 +6,11 @@
  * A change is made only when a majority of the present voters and a majority of the next ones answer: it can then
  * neither lose what is acknowledged nor stop the cluster half-way (Raft §6).
  */
+import { messageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { messageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 
 const VOTERS_STAY: ExpiringProblemKind = {
   part: 'membership',
@@ -286,14 +286,15 @@ export function createVoterManager(options: {
   };
 }
 
-// Checks whether a member answers its leader now. An answer from a moment ago is not enough: a node that lost its disk may
-// restart within seconds, and its old process must not count as another node with the same name.
-
 const POLL_MS = 50;
 /** An answer within this time may have been sent before the check began. */
 const UNDER_WAY_MS = 200;
 
-/** Waits up to LIVE_MS for the member's next answer. False when this node does not lead. */
+/**
+ * Checks whether a member answers its leader now. An answer from a moment ago is not enough: a node that lost its disk may
+ * restart within seconds, and its old process must not count as another node with the same name.
+ * Waits up to LIVE_MS for the member's next answer. False when this node does not lead.
+ */
 export async function answersNow(clock: Clock, membership: Pick<Membership, 'status'>, id: string): Promise<boolean> {
   const askedMs = clock.monotonicMs();
   for (;;) {

@@ -1,6 +1,6 @@
 /** The state machines of objects as data, by kind, for the charts in the page. The build reads this file; nodes do not. */
+import { type Graph, graphOf } from '#actors/chart.ts';
 import { jobMachine } from '#actors/job/plan.ts';
-import { graphOf, type Graph } from '#actors/life.ts';
 import { containerMachine } from '#actors/container/container.ts';
 import { daemonSetMachine } from '#actors/daemonset/daemon-sets.ts';
 import { deploymentMachine } from '#actors/deployment/deployments.ts';
@@ -8,7 +8,7 @@ import { namespaceMachine } from '#actors/namespace/namespaces.ts';
 import { nodeMachine } from '#actors/node/plan.ts';
 import { volumeMachine } from '#actors/persistent-volume/persistent-volumes.ts';
 import { podMachine } from '#actors/pod/pod.ts';
-import { replicaSetMachine } from '#actors/replicaset/replica-sets.ts';
+import { replicaSetMachine } from '#actors/replicaset/life.ts';
 import { deviceClaimMachine } from '#actors/resource-claim/resource-claims.ts';
 import { serviceMachine } from '#actors/service/life.ts';
 import { signingRequestMachine } from '#actors/signing-request/signing-requests.ts';

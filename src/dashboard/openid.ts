@@ -14,7 +14,7 @@ import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { decodeJwt } from '#src/server/registry/tokens/tokens.ts';
+import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import type { Opened } from './sessions.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
 

@@ -1,8 +1,9 @@
 /** Who belongs to a federation: invitations, admission and removal. The leader of the federation decides; others pass requests on to it. */
 import type { StoreView } from '#src/base/store/view.ts';
-import { apartText } from '#src/cluster/findings.ts';
+import { apartText } from '#src/cluster/clocks.ts';
 import { createSecret, hashOf } from '#src/cluster/join.ts';
-import { lastRemoved, lifeOf, memberOf, getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
+import { lastRemoved, lifeOf, memberOf } from '#src/cluster/member-names.ts';
+import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Random } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';

@@ -8,7 +8,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
-import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/log-writes.ts';
+import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 
 /** Answers that wait for the cluster; more are dropped, as a network would. */
 const WAITING_MAX = 256;

@@ -11,7 +11,7 @@ import type { Condition, Operation, Transaction } from '#src/base/store/command.
 import type { StoreView } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
+import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
 import { boundTo } from './fencing.ts';
 import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from './shared-records.ts';

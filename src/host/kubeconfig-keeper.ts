@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/clock.ts';
-import { kubeconfigText } from '#src/cluster/access.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import type { Node } from '#src/node/node.ts';
 import { withNodes } from './kubeconfig-file.ts';

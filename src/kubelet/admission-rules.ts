@@ -2,10 +2,12 @@
  * Decides which Pods a node takes, wherever they come from: a Pod with `nodeName` was seen by no scheduler, and the labels of a
  * node may have changed since one looked. Order, reasons and messages are those of Kubernetes' kubelet 1.36.
  */
-import { isTaken, hostPortsOf, matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
+import { hostPortsOf, isTaken } from '#src/api/host-ports.ts';
+import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { add, allocatable, podRequests, qosClassOf, type Amounts } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
+import { add, allocatable, type Amounts, podRequests } from '#src/api/pod-requests.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { isCritical } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';

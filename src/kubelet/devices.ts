@@ -3,7 +3,7 @@
  * is told when it needs them no more (KEP-4381). Containers get them by their names in the Container Device Interface.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { deviceClaimsOf } from '#src/api/csi.ts';
+import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,7 +1,7 @@
 /** The Node object as its kubelet wants it: from the settings and what was found out about the machine. Pure. */
-import { secondRange } from '#src/api/cidr.ts';
 import { bounded, PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
+import { secondRange } from '#src/api/second-family.ts';
 import { HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
@@ -21,7 +21,6 @@ export interface NodeFacts {
   plugged: PluginResources | undefined;
 }
 
-/** Marks the nodes that serve the API, for people and their selectors. */
 /** Fields of the Node that other programs wrote stay. `before` is undefined if there is no Node yet. */
 export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | undefined): Node {
   const { podCidr, secondPods, system } = config;

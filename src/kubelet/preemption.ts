@@ -4,7 +4,8 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { qosClassOf, add, allocatable, podRequests, type Amounts } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
+import { add, allocatable, type Amounts, podRequests } from '#src/api/pod-requests.ts';
 import { isStatic } from './static-pods.ts';
 
 export const PREEMPTED = { reason: 'Preempting', message: 'Preempted in order to admit critical pod' };

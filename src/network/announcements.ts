@@ -2,7 +2,7 @@
  * Which addresses of load balancers a machine answers for. Pure: every machine comes to the same result from the same objects,
  * and when one fails its addresses spread over the others.
  */
-import { type AddressRange, isInPool } from '#src/api/cidr.ts';
+import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
 import { forTraffic } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';

@@ -2,13 +2,15 @@
  * Explains what decides about one flow, from a Pod to a Service or a Pod: the Service's port, its endpoints, the route, and the
  * NetworkPolicies of both sides. Pure, over the same functions that make the rules.
  */
-import { addressText, baseOf, isWithin, parseCidr } from '#src/api/cidr.ts';
+import { addressText } from '#src/api/address-pool.ts';
+import { isWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
+import { baseOf } from '#src/api/second-family.ts';
 import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { PolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';

@@ -4,11 +4,11 @@
  * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
  * Read next: policy-rules.ts (the pure part), routes.ts (the way to other machines), explain-flow.ts (what decides about one flow).
  */
-import { secondAddress } from '#src/api/cidr.ts';
-import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
+import { secondAddress } from '#src/api/second-family.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Dataplane, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';

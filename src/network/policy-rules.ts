@@ -4,7 +4,7 @@
  * gets only what some rule lets through. Pods in the network of their node are no subject and no peer.
  */
 import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
-import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
 import { hasEnded } from '#src/api/pod-state.ts';

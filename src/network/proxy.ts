@@ -4,7 +4,7 @@
  * Imports: std, ports, api, registry's Client. Never: the kubelet, controllers, Docker, nft.
  * Read next: service-rules.ts (the pure part), ports/dataplane.ts.
  */
-import { parseAddressRange } from '#src/api/cidr.ts';
+import { parseAddressRange } from '#src/api/address-pool.ts';
 import { blocksTraffic, forTraffic } from '#src/api/node-problems.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';

@@ -1,6 +1,6 @@
 /** What agents and servers tell each other every few seconds. Read next: agents.ts, agent/servers.ts. */
 import type { Problem } from '#src/base/ports/problems.ts';
-import type { AgentKeys, AgentKeysView } from '#src/cluster/own-key.ts';
+import type { AgentKeys, AgentKeysView } from '#src/cluster/agent-keys.ts';
 
 export const REPORT_METHOD = 'agent.report';
 

@@ -5,8 +5,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
-import { kubeconfigText } from '#src/cluster/access.ts';
-import { chooseRanges } from '#src/cluster/admission.ts';
+import { chooseRanges } from '#src/cluster/address-ranges.ts';
 import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {
   FORMER,
@@ -19,6 +18,7 @@ import {
   writeIdentity,
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from './config.ts';
 import { type ClusterRanges, rangeConflicts } from './range-conflicts.ts';

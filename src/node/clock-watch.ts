@@ -2,7 +2,7 @@
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { aheadOfMost, clockAlarm } from '#src/cluster/findings.ts';
+import { aheadOfMost, clockAlarm } from '#src/cluster/clocks.ts';
 
 const CLOCK_LOOK_MS = 10_000;
 

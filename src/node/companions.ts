@@ -1,6 +1,6 @@
 /** The parts that have a process of their own beside the node: the proxy for traffic from outside, and telemetry. */
 import { rereading } from '#src/client/rereading.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
 import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';

@@ -2,10 +2,11 @@
  * The settings of one node. All settings are read here, and the message about a wrong one names the field, its value and what
  * would be right.
  */
+import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
+import { ipv6RangeFault, type Ipv6Ranges, overlap } from '#src/api/second-family.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
-import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/audit.ts';
+import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { isInPool, parseAddressRange, ipv6RangeFault, overlap, type Ipv6Ranges } from '#src/api/cidr.ts';
 import { isDns1123Subdomain, isIpv4, isIpv6, isLabelValue, isQualifiedName } from '#src/api/names.ts';
 import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';

@@ -13,15 +13,13 @@ import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
+import { giveManifests, isThere, type Manifests } from '#src/server/registry/default-objects.ts';
 import {
-  giveManifests,
-  isThere,
   applyFirstObjects,
   claimHealthCheckPorts,
   createDnsService,
   firstNamespaces,
   kubernetesService,
-  type Manifests,
 } from '#src/server/registry/first-objects.ts';
 import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import type { Membership, Replica } from '#src/consensus/replica/replica.ts';

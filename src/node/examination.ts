@@ -6,7 +6,7 @@ import { askEach } from '#src/base/ask-each.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
 import { healthFindings } from './health/findings.ts';
 import type { NodeStatus } from './status.ts';
 

@@ -19,7 +19,6 @@ import {
   type FarRequest,
   type OwnApi,
 } from '#src/server/apiserver/far-clusters.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { openOwnTrust } from '#src/cluster/own-key.ts';
 import { issueAdmin } from '#src/cluster/pki.ts';
@@ -27,6 +26,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { anyVisitorOf, visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { reachOf } from '#src/federation/workloads/acceptance.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
 import type { Ground } from './ground.ts';
 

@@ -3,7 +3,7 @@
  * what it held, such as addresses of load balancers, long before its Node object says that it is not ready.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { presentMember } from '#src/cluster/record-data.ts';
+import { presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 
 /** Members say something every second, and a busy machine is late sometimes. */

@@ -2,7 +2,7 @@
  * What every node does first, server or agent: it finds its cluster, opens its links to other nodes, and gets its network.
  * Read next: bootstrap.ts.
  */
-import { secondAddress, secondRange, type Ipv6Ranges } from '#src/api/cidr.ts';
+import { type Ipv6Ranges, secondAddress, secondRange } from '#src/api/second-family.ts';
 import { checkUsable, countBoot, memberNameOf, type Identity, type Start } from '#src/cluster/identity.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';

@@ -1,6 +1,6 @@
 /** Decides who answers custom.metrics.k8s.io and external.metrics.k8s.io: an APIService of these groups goes before this node. */
-import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/health.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
+import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/computed.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
 

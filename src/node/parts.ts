@@ -2,18 +2,18 @@
  * The parts of a node, and the identity that each has. Each part is made once, from those above it.
  * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
  */
+import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';
 import type { PodNetwork } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
+import { type AuditLog, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
-import { createAuditLog, type AuditLog } from '#src/server/apiserver/audit/audit.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Records } from '#src/cluster/records.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
 import { createRequestSigner } from '#src/cluster/request-signer.ts';
 import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
 import { createRotator, type Rotator } from '#src/cluster/rotator.ts';
-import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/operations.ts';
 import { createLeaderWatch, type LeaderWatch } from '#src/cluster/slow-leader.ts';
 import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';

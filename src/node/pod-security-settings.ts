@@ -1,6 +1,11 @@
 /** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
 import { type Mode, MODES, type PodSecuritySettings, type Policy } from '#src/api/pod-security.ts';
-import { isLevel, isVersion, LEVELS, POD_SECURITY_DEFAULTS } from '#src/server/registry/admission/pod-security.ts';
+import {
+  isLevel,
+  isVersion,
+  LEVELS,
+  POD_SECURITY_DEFAULTS,
+} from '#src/server/registry/admission/pod-security-policy.ts';
 import type { Fail } from './ingress-settings.ts';
 
 const EXEMPTIONS = ['usernames', 'runtimeClasses', 'namespaces'] as const;

@@ -1,5 +1,5 @@
 /** Ranges of a cluster that would take addresses from each other, or from the machine's own network. Pure. */
-import { overlaps, parseRange } from '#src/cluster/admission.ts';
+import { overlaps, parseRange } from '#src/cluster/address-ranges.ts';
 
 export interface ClusterRanges {
   pods: string;

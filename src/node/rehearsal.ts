@@ -40,8 +40,6 @@ export interface StoredState {
 
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 
-/** A stored value in clear. Throws when it cannot be opened. */
-
 /** `crypto` and the key are those of the real cluster. */
 export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
   const open = openerOf(store, crypto, clusterKey);

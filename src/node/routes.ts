@@ -4,8 +4,11 @@
  */
 import { issueClientFor, joinTokenOf, servingAuthorityOf, createJoinToken, admitNode } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
+import { requireReachable } from '#src/cluster/reach.ts';
 import type { Records } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
+import { parseTerms } from '#src/cluster/tokens.ts';
 import type { Call, Route } from '#src/server/apiserver/route.ts';
 import type { AccessRights } from './access-rights.ts';
 import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
@@ -25,13 +28,10 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
-import { parseTerms } from '#src/cluster/record-data.ts';
 import { checkPeerAddress, hashOf, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
 import { operate, parseMemberRequest } from '#src/cluster/operations.ts';
-import { requireReachable } from '#src/cluster/findings.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
 import { leaderlessAt } from './status.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
 import type { ServerVolumes } from './volumes.ts';
 
 /** The pause between two chunks of 1 MiB. */

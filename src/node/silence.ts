@@ -12,7 +12,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
-import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
+import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { UNANSWERED } from '#src/network/node-facts.ts';
 import { heardNow } from './hearing.ts';

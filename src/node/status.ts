@@ -1,9 +1,10 @@
 /** The status of a node and of its cluster as the node sees it, for `kontiki status`. */
 import type { Peers, PeerState } from '#src/base/ports/peers.ts';
+import { clockAlarm } from '#src/cluster/clocks.ts';
+import { presentMember } from '#src/cluster/member-names.ts';
 import type { PaceMeter } from '#src/cluster/pace-meter.ts';
 import { withDiskTime } from '#src/cluster/slow-leader.ts';
-import { clockAlarm } from '#src/cluster/findings.ts';
-import { type Decision, presentMember } from '#src/cluster/record-data.ts';
+import type { Decision } from '#src/cluster/record-data.ts';
 import type { Records } from '#src/cluster/records.ts';
 import { leaderlessOf, survivalNow, troublesOf } from '#src/cluster/survival.ts';
 import { absentOf, listOf, LIVE_MS, type VoterManager } from '#src/cluster/voters.ts';

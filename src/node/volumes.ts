@@ -16,9 +16,9 @@ import { classOf, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/a
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
+import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import type { Keys } from '#src/cluster/identity.ts';
-import { nodeOf, presentMember } from '#src/cluster/record-data.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { isText, misfit, optional } from '#src/base/shape.ts';
 import { createCarrier, createVolumeContent, type Carrier, type VolumeContent } from '#src/volumes/records/carrier.ts';

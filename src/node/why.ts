@@ -3,9 +3,9 @@
  * that only a process knows are asked of the leader (controllers, scheduler) and of the Pod's node (kubelet).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
+import { presentMember } from '#src/cluster/member-names.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
-import { presentMember } from '#src/cluster/record-data.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';

@@ -8,7 +8,7 @@ import { lifeOf } from '#actors/life.ts';
 import { namespaceMachine } from '#actors/namespace/namespaces.ts';
 import { nodeMachine } from '#actors/node/plan.ts';
 import { volumeMachine } from '#actors/persistent-volume/persistent-volumes.ts';
-import { replicaSetMachine } from '#actors/replicaset/replica-sets.ts';
+import { replicaSetMachine } from '#actors/replicaset/life.ts';
 import { deviceClaimMachine } from '#actors/resource-claim/resource-claims.ts';
 import { serviceMachine } from '#actors/service/life.ts';
 import { signingRequestMachine } from '#actors/signing-request/signing-requests.ts';

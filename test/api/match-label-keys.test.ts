@@ -1,5 +1,5 @@
 import test from 'ava';
-import { mergeMatchLabelKeys } from '#src/api/pod-defaults.ts';
+import { mergeMatchLabelKeys } from '#src/api/match-label-keys.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
 test('matchLabelKeys and mismatchLabelKeys select by the labels of the Pod itself', (t) => {

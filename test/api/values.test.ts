@@ -1,7 +1,7 @@
 /** Quantities, names, selectors, ages: small values with exact texts. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { ageOf, goDuration, humanDuration } from '#src/api/usage.ts';
+import { ageOf, goDuration, humanDuration } from '#src/api/human-duration.ts';
 import { resolvePercent } from '#src/api/disruptions.ts';
 import { findKind } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual, withCondition, type ConditionLike } from '#src/api/object.ts';

@@ -1,7 +1,7 @@
 /** Scheduled backups in a simulated cluster: who writes them, when, and what stays. */
 import test from 'ava';
 import { openBackup } from '#src/backups/backup.ts';
-import { ApiClient } from '#src/lab/sim/http.ts';
+import { ApiClient } from '#src/lab/sim/api-client.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -1,6 +1,6 @@
 /** `kontiki net why` to names of clusterset.local: the way through the relays into the other clusters, and what refuses it there. */
 import test from 'ava';
-import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
+import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';

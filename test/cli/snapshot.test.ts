@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { kubeconfigText } from '#src/cluster/access.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { createTrust, issueAdmin } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';

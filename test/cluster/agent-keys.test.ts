@@ -1,5 +1,5 @@
 import test from 'ava';
-import { renewedKeys, viewOfKeys } from '#src/cluster/own-key.ts';
+import { renewedKeys, viewOfKeys } from '#src/cluster/agent-keys.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { hex } from '#src/cluster/join.ts';
 import { createTrust, issueAgent, issuePeer, publicTrust, sealTrust } from '#src/cluster/pki.ts';

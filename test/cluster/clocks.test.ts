@@ -1,6 +1,6 @@
 /** Clocks that are wrong: who is told, and when a node is not let in. */
 import test from 'ava';
-import { aheadOfMost, apartText, clockAlarm } from '#src/cluster/findings.ts';
+import { aheadOfMost, apartText, clockAlarm } from '#src/cluster/clocks.ts';
 import { Stage } from './stage.ts';
 
 const MINUTE_MS = 60_000;

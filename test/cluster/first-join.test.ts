@@ -1,6 +1,6 @@
 /** A join that fails leaves nothing: a node that was let in and never started does not count for ever. */
 import test from 'ava';
-import { UNSTARTED_MS, unstartedIn } from '#src/cluster/operations.ts';
+import { UNSTARTED_MS, unstartedIn } from '#src/cluster/unstarted.ts';
 import { Stage } from './stage.ts';
 
 test('only standbys that were never heard and never registered are given up, and only by the leader', (t) => {

@@ -1,6 +1,6 @@
 /** At a loopback address a member finds itself: who may have one, and what links that are missing cost. */
 import test from 'ava';
-import { cutOff, requireCompany, requireReachable } from '#src/cluster/findings.ts';
+import { cutOff, requireCompany, requireReachable } from '#src/cluster/reach.ts';
 import { survivalNow, troublesOf } from '#src/cluster/survival.ts';
 
 const real = { a: '192.0.2.1:7443', b: '192.0.2.2:7443', c: '192.0.2.3:7443' };

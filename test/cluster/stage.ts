@@ -1,7 +1,7 @@
 /** Whole nodes in virtual time, and an operator who asks one of them. */
+import type { AdminClient } from '#src/lab/sim/api-client.ts';
 import { apiPort, describeNodes, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
-import type { AdminClient } from '#src/lab/sim/http.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { NodeConfig } from '#src/node/config.ts';

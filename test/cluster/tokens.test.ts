@@ -1,7 +1,7 @@
 /** Who may join, until when and how often. */
 import test from 'ava';
-import { createTokens, parseTerms, TOKENS_MAX } from '#src/cluster/record-data.ts';
 import { isFault } from '#src/base/fault.ts';
+import { createTokens, parseTerms, TOKENS_MAX } from '#src/cluster/tokens.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
 const HOUR_MS = 3_600_000;

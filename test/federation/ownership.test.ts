@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/items.ts';
+import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { ownedPeers, ownershipViolation } from '#src/federation/ownership.ts';

@@ -1,8 +1,8 @@
 /** The kubeconfig in a node's directory follows the members; what people changed in it stays. */
 import test from 'ava';
 import { parse } from 'yaml';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { contextsIn, serversIn, withCurrent, withNodes } from '#src/host/kubeconfig-file.ts';
-import { kubeconfigText } from '#src/cluster/access.ts';
 
 const own = '192.0.2.1:6443';
 /** As the first node of a cluster is born with it. */

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { kubeconfigText } from '#src/cluster/access.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { credentialsIn } from '#src/host/kubeconfig-file.ts';
 import { createKubeconfigRenewal } from '#src/host/kubeconfig-renewal.ts';
 

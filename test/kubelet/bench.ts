@@ -10,17 +10,12 @@ import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
-import {
-  createSimDataplane,
-  createSimDataplaneHost,
-  createSimProber,
-  createSimVolumes,
-  createSimRuntimeHost,
-  createSimRuntime,
-  type SimDataplaneHost,
-  type SimRuntimeHost,
-} from '#src/lab/sim/runtime.ts';
+import { createSimDataplane, createSimDataplaneHost, type SimDataplaneHost } from '#src/lab/sim/dataplane.ts';
+import { createSimProber } from '#src/lab/sim/prober.ts';
+import { createSimRuntimeHost, type SimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
+import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimVolumes } from '#src/lab/sim/volumes.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 

@@ -6,7 +6,7 @@ import { createDeviceDrivers } from '#src/kubelet/devices.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
-import { endContainer } from '#src/lab/sim/runtime.ts';
+import { endContainer } from '#src/lab/sim/runtime-host.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { app, bench } from './bench.ts';

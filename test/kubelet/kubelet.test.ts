@@ -11,7 +11,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
-import { endContainer, loseSandbox } from '#src/lab/sim/runtime.ts';
+import { endContainer, loseSandbox } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
 test('the node registers itself: labels, capacity, Ready, and a Lease that it renews', async (t) => {

@@ -5,9 +5,10 @@ import type { References } from '#src/kubelet/spec/environment.ts';
 import { createPodTokens } from '#src/kubelet/volumes/tokens.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
+import { createSimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
+import { createSimVolumes } from '#src/lab/sim/volumes.ts';
 import type { TokenRequest } from '#src/server/registry/tokens/token-request.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimVolumes, createSimRuntimeHost } from '#src/lab/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 const POD: Pod = {

@@ -4,8 +4,9 @@ import { checkedReport } from '#src/api/usage.ts';
 import { createUsageMeter, FRESH_MS, SPAN_MS, WINDOW_MS_MAX, type OwnUsage } from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
-import { createSimRuntimeHost, endContainer, createSimRuntime } from '#src/lab/sim/runtime.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createSimRuntimeHost, endContainer } from '#src/lab/sim/runtime-host.ts';
+import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 async function bench(own?: () => OwnUsage) {

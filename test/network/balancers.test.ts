@@ -1,7 +1,7 @@
 /** Addresses of load balancers: who gets which, and which machine answers for it. */
 import test from 'ava';
 import { planBalancers } from '#actors/service/load-balancers.ts';
-import { freeAddress, isInPool, parseAddressRange } from '#src/api/cidr.ts';
+import { freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { gratuitousArp } from '#src/drivers/dataplane/arp.ts';

@@ -1,11 +1,11 @@
 /** A Pod is connected after its policies are in force, with its new address in them. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createPodNetwork } from '#src/network/policy-enforcer.ts';
 import type { Dataplane, PodPolicy } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/runtime.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 
 const PODS = { group: '', version: 'v1', resource: 'pods' };

@@ -1,10 +1,10 @@
 /** When the rules of a host's data plane are made and applied. */
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createProxy } from '#src/network/proxy.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/runtime.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';

@@ -9,7 +9,7 @@ import { readText } from '#src/cluster/identity.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createLogRoutes } from '#src/node/log-routes.ts';
 import { createMetricsRoutes } from '#src/node/metrics-routes.ts';
-import { AUDIT_LOG_DEFAULTS } from '#src/server/apiserver/audit/audit.ts';
+import { AUDIT_LOG_DEFAULTS } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { createGate } from '#src/server/apiserver/gate.ts';
 import { kubeletRoutes } from '#src/server/apiserver/kubelet/kubelet-server.ts';

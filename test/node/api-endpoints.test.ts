@@ -1,10 +1,10 @@
 import test from 'ava';
 import type { Endpoints } from '#src/api/objects/service.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { createApiEndpointsKeeper } from '#src/node/api-endpoints.ts';
 import type { Client } from '#src/client/client.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { apiPort } from '#src/lab/sim/node.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained, settle } from '#test/support/virtual.ts';

@@ -1,12 +1,12 @@
 /** Whole nodes in virtual time: a network that stops working is found by the self-test, and everything acts on the same list. */
 import test from 'ava';
+import { parseAddressRange } from '#src/api/address-pool.ts';
 import { problemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { troublesIn, type Seen } from '#src/dashboard/troubles.ts';
 import { explanationText, type Explanation } from '#src/node/health/why/finding.ts';
 import { announcedBy } from '#src/network/announcements.ts';
-import { parseAddressRange } from '#src/api/cidr.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const CAUSE = 'the cable is chewed';

@@ -5,7 +5,8 @@
 import test from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { isFault } from '#src/base/fault.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { Stage } from '#test/cluster/stage.ts';

@@ -1,10 +1,10 @@
 /** What an operator and his kubectl are told in an outage, by whichever node they ask: whole nodes in virtual time. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
+import { LEADERLESS_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { LEADERLESS_MS } from '#src/consensus/replica/consensus/ticker.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Stage } from '../cluster/stage.ts';

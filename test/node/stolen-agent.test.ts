@@ -4,7 +4,8 @@ import { isFault, messageOf } from '#src/base/fault.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createPrng, createSimLog, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 

@@ -1,5 +1,6 @@
 /** A registry and its server over a memory replica, in virtual time, with the first namespaces made. */
-import { createPrng, createSimLog, createSimRandom } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Client, Identity } from '#src/client/client.ts';

@@ -8,7 +8,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { createActorHost, type ActorHost } from '#actors/controllers/actor-host.ts';
 import { PODS } from '#src/api/resources.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { drained } from './virtual.ts';
 
 const EVENTS = 3;

@@ -2,7 +2,8 @@
 import type { Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng, type SimLog, type Prng } from '#src/lab/sim/random.ts';
+import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
+import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { openWal, type Recovered, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { nativeSha256, runFor, settle } from './virtual.ts';
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import type { Series } from '#src/telemetry/series/series.ts';
 import type { Answers } from '#src/telemetry/telemetry.ts';

@@ -1,14 +1,14 @@
 /** Series as a cluster has them, made from a seed, for the store and as OpenMetrics text for Prometheus. */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { compileMatchers } from '#src/telemetry/series/matchers.ts';
 import {
-  STALE,
-  compileMatchers,
   type Labels,
   type Sample,
   type Selection,
   type Series,
   type SeriesStore,
   type Source,
+  STALE,
 } from '#src/telemetry/series/series.ts';
 
 export const START_MS = Date.UTC(2026, 4, 31, 22);

@@ -1,7 +1,7 @@
 /** The form of stored samples: exact, and bounded when it is damaged. */
 import test from 'ava';
 import { encodeBlock, readBlock, valuesOf, type Part } from '#src/telemetry/series/block.ts';
-import { DamagedBlock } from '#src/telemetry/series/numbers.ts';
+import { DamagedBlock } from '#src/telemetry/series/bytes.ts';
 import fc from '#test/support/fast-check.ts';
 
 const numbers = fc.oneof(

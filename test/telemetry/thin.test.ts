@@ -1,6 +1,6 @@
 /** The samples that stay when they are old. */
 import test from 'ava';
-import { keptSamples } from '#src/telemetry/series/upkeep.ts';
+import { keptSamples } from '#src/telemetry/series/thin.ts';
 
 const SCRAPE_MS = 15_000;
 

@@ -1,14 +1,4 @@
 /** A new volume from a CSI driver, for a claim: what external-provisioner asks for, and the object that it makes. */
-import {
-  abilitiesOf,
-  capabilitiesOf,
-  CSI_FINALIZER,
-  REPLICATED,
-  SCRATCH_ANNOTATION,
-  SELECTED_NODE,
-  VOLUME_PROTECTION,
-  isBound,
-} from '#src/api/volume-binding.ts';
 import type {
   CSINode,
   PersistentVolume,
@@ -18,23 +8,21 @@ import type {
   TopologySelectorTerm,
 } from '#src/api/objects/storage.ts';
 import { formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
-import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import type { ControllerContext } from '../context.ts';
-import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { callDriver, secretOf, toldThere } from './calls.ts';
+import { CSI_NODES } from '#src/api/resources.ts';
 import {
-  belongTogether,
-  claimSourceOf,
-  contentNameOf,
-  isOlder,
-  MAY_CHANGE_MODE,
-  SNAPSHOT_CONTENTS,
-  SNAPSHOTS,
-  type VolumeSnapshot,
-  type VolumeSnapshotContent,
-} from '#src/api/snapshots.ts';
-import { findStored } from '../pod-writes.ts';
+  abilitiesOf,
+  capabilitiesOf,
+  CSI_FINALIZER,
+  REPLICATED,
+  SCRATCH_ANNOTATION,
+  SELECTED_NODE,
+  VOLUME_PROTECTION,
+} from '#src/api/volume-binding.ts';
+import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
+import type { ControllerContext } from '../context.ts';
+import { callDriver, secretOf, toldThere } from './calls.ts';
+import { contentSourceOf } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 export const DELETION_SECRET = 'volume.kubernetes.io/provisioner-deletion-secret';
@@ -208,87 +196,4 @@ function filled(template: string, { metadata }: PersistentVolumeClaim, volume: s
     .replaceAll('${pvc.name}', metadata.name ?? '')
     .replaceAll('${pvc.namespace}', metadata.namespace ?? '')
     .replaceAll('${pv.name}', volume);
-}
-
-/**
- * What a new volume begins with: the content of a snapshot or of another claim, in the same namespace. Checked as
- * external-provisioner does it, since a driver knows neither sizes of claims nor namespaces.
- */
-
-/** One member of csi.v1.VolumeContentSource. */
-type ContentSource = { snapshot: { snapshotId: string } } | { volume: { volumeId: string } };
-
-interface Wanted {
-  claim: PersistentVolumeClaim;
-  driver: string;
-  /** The node that is asked. */
-  node: string;
-}
-
-/** Undefined: the volume begins empty. Throws while the source cannot be used. */
-async function contentSourceOf(context: ControllerContext, wanted: Wanted): Promise<ContentSource | undefined> {
-  const source = claimSourceOf(wanted.claim);
-  if (source === undefined) return undefined;
-  const { driver, node, claim } = wanted;
-  const elsewhere = claim.spec?.dataSourceRef?.namespace ?? '';
-  if (elsewhere !== '' && elsewhere !== claim.metadata.namespace)
-    throw new Error(`dataSourceRef.namespace is ${elsewhere}, but a source is in the namespace of its claim`);
-  const ability = source.kind === 'claim' ? 'clone' : 'snapshot';
-  const csiNode = context.informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes(ability))
-    throw new Error(`the driver ${driver} makes no volumes from a ${source.kind === 'claim' ? 'volume' : 'snapshot'}`);
-  return source.kind === 'claim'
-    ? ofClaim(context, wanted, source.name)
-    : await ofSnapshot(context, wanted, source.name);
-}
-
-async function ofSnapshot(
-  { client }: ControllerContext,
-  { claim, driver }: Wanted,
-  name: string,
-): Promise<ContentSource> {
-  const { namespace = '' } = claim.metadata;
-  const snapshot = await findStored<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name });
-  if (snapshot === undefined) throw new Error(`volumesnapshot "${namespace}/${name}" not found`);
-  const refuse = (why: string): never => {
-    throw new Error(`snapshot ${namespace}/${name} ${why}`);
-  };
-  if (!isOlder(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
-  if (snapshot.status?.readyToUse !== true) refuse('is not ready to use yet');
-  const content = await findStored<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: contentNameOf(snapshot) });
-  if (content === undefined) return refuse('has no content any more');
-  if (!belongTogether(snapshot, content)) refuse('names a content that is for another snapshot');
-  if (content.spec.driver !== driver)
-    refuse(`is from the driver ${content.spec.driver}, and the class names ${driver}`);
-  const { snapshotHandle, restoreSize = 0 } = content.status ?? {};
-  if (snapshotHandle === undefined) return refuse('has no id at its driver yet');
-  refuseSmaller(claim, Number(restoreSize), `snapshot ${name}`);
-  if (content.metadata.annotations?.[MAY_CHANGE_MODE] !== 'true')
-    refuseOtherMode(claim, content.spec.sourceVolumeMode, `snapshot ${name}`);
-  return { snapshot: { snapshotId: snapshotHandle } };
-}
-
-function ofClaim({ informers }: ControllerContext, { claim, driver }: Wanted, name: string): ContentSource {
-  const source = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).get(claim.metadata.namespace, name);
-  if (source === undefined) throw new Error(`persistentvolumeclaim "${name}" of the dataSource not found`);
-  const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, source.spec?.volumeName ?? '');
-  if (!isBound(source) || volume === undefined) throw new Error(`the PVC ${name} of the dataSource is not bound yet`);
-  const { csi, capacity, volumeMode = 'Filesystem' } = volume.spec ?? {};
-  if (csi?.driver !== driver)
-    throw new Error(`the volume of the PVC ${name} is not from the driver ${driver}, which the class names`);
-  refuseSmaller(claim, quantityValue(parseQuantity(capacity?.['storage'] ?? '0')), `PVC ${name}`);
-  refuseOtherMode(claim, volumeMode, `PVC ${name}`);
-  return { volume: { volumeId: csi.volumeHandle } };
-}
-
-function refuseSmaller({ spec }: PersistentVolumeClaim, bytes: number, source: string): void {
-  const wanted = quantityValue(parseQuantity(spec?.resources?.requests?.['storage'] ?? '0'));
-  if (wanted < bytes)
-    throw new Error(`requested volume size ${wanted} is less than the size ${bytes} for the source ${source}`);
-}
-
-function refuseOtherMode({ spec }: PersistentVolumeClaim, mode: string | undefined, source: string): void {
-  const wanted = spec?.volumeMode ?? 'Filesystem';
-  if (mode !== undefined && mode !== wanted)
-    throw new Error(`requested volume has volumeMode ${wanted}, and the source ${source} ${mode}`);
 }

@@ -3,23 +3,21 @@
  * when the remaining requests find none. Pure.
  * Source: KEP-4381, KEP-4816 (a list to choose from), KEP-4815 (counters), KEP-5055 (taints).
  */
-import { tolerates, matchesTerm } from '#src/api/node-fit.ts';
+import { compileSelector, selects, splitName } from '#src/api/cel/device-selector.ts';
+import { tolerates } from '#src/api/node-fit.ts';
 import type {
   AllocationResult,
   DeviceAllocationConfiguration,
   DeviceClass,
+  DeviceConstraint,
   DeviceRequest,
   DeviceSubRequest,
   ExactDeviceRequest,
   ResourceClaim,
-  DeviceConstraint,
-  Device,
-  ResourceSlice,
 } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { compareQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
-import { compileSelector, selects, splitName } from '#src/api/cel/cel.ts';
-import type { NodeSelector } from '#src/api/objects/placement.ts';
+import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
+import { commonPlace, countersOf, type DevicePools, type PooledDevice } from './pools.ts';
 
 /** Devices of one claim, as in Kubernetes. */
 export const CLAIM_DEVICES_MAX = 32;
@@ -318,129 +316,4 @@ function textOf({ device, driver }: PooledDevice, name: string): string | undefi
   const value = device.attributes?.[name] ?? (domain === driver ? device.attributes?.[id] : undefined);
   // An integer past 2^53 is a bigint.
   return value && JSON.stringify(value, (_key, member: unknown) => (typeof member === 'bigint' ? `${member}` : member));
-}
-
-// The devices that drivers publish in ResourceSlices, by the node that can have them. Pure.
-
-interface PooledDevice {
-  /** `driver/pool/name`. */
-  readonly id: string;
-  readonly driver: string;
-  readonly pool: string;
-  readonly device: Device;
-  readonly place: Place;
-  /** The amounts of the pool's shared counters that the device uses, by `set/counter`. */
-  readonly consumes: readonly (readonly [string, number])[];
-}
-
-/** The nodes on which a device can be used. */
-interface Place {
-  readonly nodeName?: string;
-  readonly nodeSelector?: NodeSelector;
-  readonly allNodes?: boolean;
-}
-
-interface Pool {
-  readonly devices: PooledDevice[];
-  /** All slices of the pool are there. A request for all devices cannot use half a pool. */
-  readonly isComplete: boolean;
-  /** The amounts that the devices of the pool share, by `set/counter`. */
-  readonly counters: ReadonlyMap<string, number>;
-}
-
-export const deviceId = (driver: string, pool: string, device: string): string => `${driver}/${pool}/${device}`;
-const poolKey = (driver: string, pool: string): string => `${driver}/${pool}`;
-
-export class DevicePools {
-  readonly #pools = new Map<string, Pool>();
-  readonly #byNode = new Map<string, PooledDevice[]>();
-  /** Devices that several nodes can use. */
-  readonly #shared: PooledDevice[] = [];
-
-  constructor(slices: Iterable<ResourceSlice>) {
-    const byPool = Map.groupBy(slices, ({ spec }) => poolKey(spec.driver, spec.pool.name));
-    for (const [key, all] of byPool) {
-      // A driver that changes a pool publishes it anew with a higher generation; the older slices go later.
-      const generation = Math.max(...all.map(({ spec }) => spec.pool.generation));
-      const current = all.filter(({ spec }) => spec.pool.generation === generation);
-      const devices = current.flatMap(devicesOf);
-      const isComplete = current.length === current[0]?.spec.pool.resourceSliceCount;
-      this.#pools.set(key, { devices, isComplete, counters: countersOf(current) });
-      for (const device of devices) {
-        const { nodeName } = device.place;
-        if (nodeName === undefined || nodeName === '') this.#shared.push(device);
-        else this.#byNode.set(nodeName, [...(this.#byNode.get(nodeName) ?? []), device]);
-      }
-    }
-  }
-
-  on(node: Node): readonly PooledDevice[] {
-    const own = this.#byNode.get(node.metadata.name ?? '') ?? [];
-    return this.#shared.length === 0 ? own : [...own, ...this.#shared.filter(({ place }) => isWithin(place, node))];
-  }
-
-  poolOf({ driver, pool }: PooledDevice): Pool | undefined {
-    return this.#pools.get(poolKey(driver, pool));
-  }
-
-  all(): PooledDevice[] {
-    return [...this.#pools.values()].flatMap(({ devices }) => devices);
-  }
-}
-
-function devicesOf({ spec }: ResourceSlice): PooledDevice[] {
-  const { driver, pool, devices = [], perDeviceNodeSelection } = spec;
-  return devices
-    .filter(({ bindingConditions = [] }) => bindingConditions.length === 0)
-    .map((device) => ({
-      id: deviceId(driver, pool.name, device.name),
-      driver,
-      pool: pool.name,
-      device,
-      place: perDeviceNodeSelection === true ? device : spec,
-      consumes: consumptionOf(device),
-    }));
-}
-
-function countersOf(slices: readonly ResourceSlice[]): Map<string, number> {
-  const counters = new Map<string, number>();
-  for (const { spec } of slices)
-    for (const set of spec.sharedCounters ?? [])
-      for (const [name, { value }] of Object.entries(set.counters ?? {}))
-        counters.set(`${set.name}/${name}`, quantityValue(parseQuantity(value)));
-  return counters;
-}
-
-function consumptionOf({ consumesCounters = [] }: Device): PooledDevice['consumes'] {
-  return consumesCounters.flatMap(({ counterSet, counters = {} }) =>
-    Object.entries(counters).map(([name, { value }]): [string, number] => [
-      `${counterSet}/${name}`,
-      quantityValue(parseQuantity(value)),
-    ]),
-  );
-}
-
-function isWithin({ allNodes, nodeSelector }: Place, node: Node): boolean {
-  return allNodes === true || (nodeSelector !== undefined && isSelected(nodeSelector, node));
-}
-
-export function isSelected({ nodeSelectorTerms }: NodeSelector, node: Node): boolean {
-  return nodeSelectorTerms.some((term) => matchesTerm(term, node));
-}
-
-/** The nodes on which all these devices can be used; undefined: all nodes. `node` is one of them. */
-function commonPlace(devices: readonly PooledDevice[], node: Node): NodeSelector | undefined {
-  if (devices.some(({ place }) => (place.nodeName ?? '') !== ''))
-    return {
-      nodeSelectorTerms: [
-        { matchFields: [{ key: 'metadata.name', operator: 'In', values: [node.metadata.name ?? ''] }] },
-      ],
-    };
-  const terms = devices.flatMap(({ place }) =>
-    (place.nodeSelector?.nodeSelectorTerms ?? []).filter((term) => matchesTerm(term, node)).slice(0, 1),
-  );
-  if (terms.length === 0) return undefined;
-  const fields = terms.flatMap(({ matchFields = [] }) => matchFields);
-  const matchExpressions = terms.flatMap((term) => term.matchExpressions ?? []);
-  return { nodeSelectorTerms: [{ matchExpressions, ...(fields.length === 0 ? {} : { matchFields: fields }) }] };
 }

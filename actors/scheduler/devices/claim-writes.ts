@@ -1,6 +1,6 @@
 /** Puts on record which devices the claims of Pods have, and for whom: before the Pods are bound. */
 import { isApiError } from '#src/api/api-error.ts';
-import { CLAIM_PROTECTION } from '#src/api/csi.ts';
+import { CLAIM_PROTECTION } from '#src/api/device-claims.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
@@ -9,7 +9,8 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Binding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { writeSurely, type Errand } from '../sure-writes.ts';
-import { RESOURCE_CLAIMS, PODS_OF_CLAIM_MAX, type Devices } from './devices.ts';
+import { RESOURCE_CLAIMS } from './copies.ts';
+import { type Devices, PODS_OF_CLAIM_MAX } from './devices.ts';
 
 export interface ClaimWriter {
   /** Answers with those whose claims are all theirs; `failed` is told of the others. */

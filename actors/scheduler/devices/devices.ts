@@ -7,11 +7,8 @@
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { allocate, deviceId, DevicePools, type Stock } from './allocate.ts';
-import type { KubeObject } from '#src/api/object.ts';
-import type { Cache } from '#src/client/cache.ts';
-import type { ResourceRef } from '#src/api/resources.ts';
-import type { Informer } from '#src/client/informer.ts';
+import { allocate, type Stock } from './allocate.ts';
+import { deviceId, DevicePools } from './pools.ts';
 
 /** Pods that may have one claim at a time, as in Kubernetes. */
 export const PODS_OF_CLAIM_MAX = 256;
@@ -163,53 +160,4 @@ function idsOf(allocation: AllocationResult | undefined): string[] {
   return (allocation?.devices?.results ?? [])
     .filter(({ adminAccess }) => adminAccess !== true)
     .map(({ driver, pool, device }) => deviceId(driver, pool, device));
-}
-
-// Fills the account of devices from the node's cache, and tells of what may let a Pod that waits have its own.
-
-const refOf = (resource: string): ResourceRef => ({ group: 'resource.k8s.io', version: 'v1', resource });
-export const RESOURCE_CLAIMS = refOf('resourceclaims');
-
-export interface DeviceCopies extends Pick<Informer<never>, 'start' | 'stop'> {
-  caughtUp(): Promise<unknown>;
-  readonly devices: Devices;
-  /** Registers a handler for every change, including those that free no device. */
-  onAny(this: void, handler: () => void): void;
-}
-
-export function createDeviceCopies(cache: Cache, onChange: () => void): DeviceCopies {
-  const devices = new Devices();
-  const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS);
-  const classes = cache.whole<DeviceClass>(refOf('deviceclasses'));
-  const slices = cache.whole<ResourceSlice>(refOf('resourceslices'));
-  const all = [claims, classes, slices];
-  claims.onChange((type, claim, previous) => {
-    if (type === 'DELETED') devices.removeClaim(claim);
-    else devices.setClaim(claim);
-    const [before, now] = [previous?.status, claim.status];
-    const isFreed = before?.allocation !== undefined && now?.allocation === undefined;
-    const isLeft = (before?.reservedFor?.length ?? 0) > (now?.reservedFor?.length ?? 0);
-    if (type === 'DELETED' || previous === undefined || isFreed || isLeft) onChange();
-  });
-  classes.onChange((type, deviceClass) => {
-    devices.setClass(deviceClass.metadata.name ?? '', type === 'DELETED' ? undefined : deviceClass);
-    onChange();
-  });
-  slices.onChange((type, slice) => {
-    devices.setSlice(slice.metadata.name ?? '', type === 'DELETED' ? undefined : slice);
-    onChange();
-  });
-  return {
-    devices,
-    onAny(handler) {
-      for (const informer of all) (informer as Informer<KubeObject>).onChange(handler);
-    },
-    start() {
-      for (const informer of all) informer.start();
-    },
-    caughtUp: () => Promise.all(all.map((informer) => informer.caughtUp())),
-    stop() {
-      for (const informer of all) informer.stop();
-    },
-  };
 }

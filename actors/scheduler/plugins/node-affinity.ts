@@ -1,8 +1,7 @@
 /** spec.nodeSelector and node affinity: which nodes a Pod asks for, and which it would like. */
-import { matchesNodeSelection, matchesTerm, tolerates, toleratesAll } from '#src/api/node-fit.ts';
+import { matchesNodeSelection, matchesTerm } from '#src/api/node-fit.ts';
 import type { NodeSelectorTerm } from '#src/api/objects/placement.ts';
 import { normalizeByMax, type Plugin } from '../framework.ts';
-import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
 
 const NO_MATCH = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
 
@@ -58,46 +57,4 @@ export const nodeName: Plugin = {
     return wanted === '' ? undefined : { refuse: ({ name }) => (name === wanted ? undefined : OTHER_NODE) };
   },
   mayHelp: (_pod, change) => change.type === 'node' && change.isNew,
-};
-
-const TAINT = { key: UNSCHEDULABLE_TAINT, effect: 'NoSchedule' };
-const CORDONED = { reasons: ['node(s) were unschedulable'], unresolvable: true };
-
-/** Cordoned nodes take only Pods that tolerate it. */
-export const nodeUnschedulable: Plugin = {
-  name: 'NodeUnschedulable',
-  remembered: ['filter'],
-  filter(pod) {
-    if ((pod.pod.spec?.tolerations ?? []).some((toleration) => tolerates(toleration, TAINT))) return undefined;
-    return { refuse: ({ node }) => (node.spec?.unschedulable === true ? CORDONED : undefined) };
-  },
-  mayHelp: (_pod, change) => change.type === 'node',
-  remedy: () => 'kubectl uncordon the node',
-};
-
-// The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
-const TAINTED = { reasons: ['node(s) had untolerated taint(s)'], unresolvable: true };
-
-/** Taints keep Pods away that do not tolerate them; PreferNoSchedule only makes a node a worse choice. */
-export const taintToleration: Plugin = {
-  name: 'TaintToleration',
-  remembered: ['filter'],
-  filter({ pod }) {
-    const tolerations = pod.spec?.tolerations;
-    return {
-      refuse: ({ barriers }) => (barriers.length === 0 || toleratesAll(tolerations, barriers) ? undefined : TAINTED),
-    };
-  },
-  score({ pod }, snapshot) {
-    if (!snapshot.hasBlemishes) return undefined;
-    const tolerations = (pod.spec?.tolerations ?? []).filter(
-      ({ effect = '' }) => effect === '' || effect === 'PreferNoSchedule',
-    );
-    return {
-      score: ({ blemishes }) => blemishes.filter((taint) => !toleratesAll(tolerations, [taint])).length,
-      normalize: (scores) => normalizeByMax(scores, true),
-    };
-  },
-  mayHelp: (_pod, change) => change.type === 'node',
-  remedy: () => "a toleration of the node's taint, or kubectl taint nodes NAME KEY-",
 };

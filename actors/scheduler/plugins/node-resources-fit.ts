@@ -2,10 +2,9 @@
  * Requires that a node has the requested resources free. By default the emptier node scores higher, for bin packing the fuller
  * one.
  */
-import { SCORE_MAX, type NodeFilter, type Plugin, type Refusal } from '../framework.ts';
+import type { NodeFilter, Plugin, Refusal } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { isTaken } from '#src/api/node-fit.ts';
 
 const TOO_MANY = 'Too many pods';
 
@@ -108,89 +107,4 @@ export function mostAllocated(weights: ResourceWeights = { cpu: 1, memory: 1 }):
 /** Returns true if the Pod would fit on the empty node. */
 function fitsEmpty({ wants }: PodInfo, { allocatable }: NodeInfo): boolean {
   return wants.every(([name, amount]) => amount <= (allocatable[name] ?? 0));
-}
-
-/** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
-export const nodeResourcesBalancedAllocation: Plugin = {
-  name: 'NodeResourcesBalancedAllocation',
-  remembered: ['score'],
-  score: ({ requests, wants }) => {
-    // Best-effort Pods would all be sent to the same node.
-    if (wants.length === 0) return undefined;
-    const [moreCpu = 0, moreMemory = 0] = [requests['cpu'], requests['memory']];
-    return {
-      score({ allocatable, used }) {
-        const { cpu: cpuOffered = 0, memory: memoryOffered = 0 } = allocatable as { cpu?: number; memory?: number };
-        if (cpuOffered === 0 || memoryOffered === 0) return 75;
-        const cpu = used['cpu'] ?? 0;
-        const memory = used['memory'] ?? 0;
-        const before = evenness(cpu / cpuOffered, memory / memoryOffered);
-        const after = evenness((cpu + moreCpu) / cpuOffered, (memory + moreMemory) / memoryOffered);
-        // The score is the improvement by the Pod: a node that was uneven before is not to blame (since 1.35).
-        return 50 + Math.floor((50 + after - before) / 2);
-      },
-    };
-  },
-};
-
-/** 100 when both are equally full. */
-function evenness(cpu: number, memory: number): number {
-  return Math.floor(100 * (1 - Math.abs(Math.min(cpu, 1) - Math.min(memory, 1)) / 2));
-}
-
-const TAKEN = { reasons: ["node(s) didn't have free ports for the requested pod ports"], unresolvable: false };
-
-/** Ports of the host can be taken once; 0.0.0.0 collides with every address. */
-export const nodePorts: Plugin = {
-  name: 'NodePorts',
-  remembered: ['filter'],
-  filter({ hostPorts }) {
-    if (hostPorts.length === 0) return undefined;
-    return {
-      refuse: (node) =>
-        node.hostPorts.size > 0 && hostPorts.some((port) => isTaken(port, node.hostPorts)) ? TAKEN : undefined,
-    };
-  },
-  mayHelp: (_pod, change) => change.type === 'node' || (change.type === 'podGone' && change.pod.hostPorts.length > 0),
-  remedy: ({ hostPorts }) =>
-    `other host ports than ${hostPorts.map((port) => port.split('/')[2]).join(', ')}, or a Service`,
-};
-
-const MEGABYTE = 1024 * 1024;
-const SMALL_BYTES = 23 * MEGABYTE;
-const LARGE_BYTES_PER_IMAGE = 1_000 * MEGABYTE;
-
-/** Prefers nodes that have the images already, by their size, and less for those that only few nodes have. */
-export const imageLocality: Plugin = {
-  name: 'ImageLocality',
-  score({ pod: { spec } }, snapshot) {
-    const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
-    const volumes = (spec?.volumes ?? []).flatMap(({ image }) => image ?? []);
-    const images = [...containers.map(({ image = '' }) => image), ...volumes.map(({ reference = '' }) => reference)];
-    // An image that only one node has must not draw all Pods there: it counts more the more nodes have it.
-    const shares = images
-      .map((image) => [normalized(image), snapshot.nodesWithImage(normalized(image))] as const)
-      .filter(([, nodes]) => nodes > 0)
-      .map(([name, nodes]) => [name, nodes / snapshot.nodes.length] as const);
-    if (shares.length === 0) return undefined;
-    const most = LARGE_BYTES_PER_IMAGE * images.length;
-    return {
-      score(node) {
-        let bytes = 0;
-        for (const [name, share] of shares) bytes += Math.floor(sizeOn(node, name) * share);
-        const counted = Math.min(Math.max(bytes, SMALL_BYTES), most);
-        return Math.floor((SCORE_MAX * (counted - SMALL_BYTES)) / (most - SMALL_BYTES));
-      },
-    };
-  },
-};
-
-/** `nginx` is `nginx:latest`. */
-function normalized(image: string): string {
-  return image.lastIndexOf(':') <= image.lastIndexOf('/') ? `${image}:latest` : image;
-}
-
-function sizeOn({ node }: NodeInfo, name: string): number {
-  for (const { names = [], sizeBytes = 0 } of node.status?.images ?? []) if (names.includes(name)) return sizeBytes;
-  return 0;
 }

@@ -1,6 +1,6 @@
 /** Restricts a Pod to the nodes on which the volumes of its claims are, or could be made. */
+import { isSelected } from '../devices/pools.ts';
 import { SCORE_MAX, type Plugin, type Refusal, type NodeFilter } from '../framework.ts';
-import { volumeNeeds, type Storage } from '../storage.ts';
 import { BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { classOf } from '#src/api/volume-binding.ts';
@@ -8,8 +8,9 @@ import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { NodeSelector } from '#src/api/objects/placement.ts';
-import { allocate, isSelected } from '../devices/allocate.ts';
+import { allocate } from '../devices/allocate.ts';
 import { PODS_OF_CLAIM_MAX, type Devices } from '../devices/devices.ts';
+import { type Storage, volumeNeeds } from '../volume-needs.ts';
 
 export const volumeBinding: Plugin = {
   name: 'VolumeBinding',

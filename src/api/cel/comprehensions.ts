@@ -1,7 +1,8 @@
 /** The loops all, exists, exists_one, map, filter and the transforms, over lists and maps. */
 import type { Expr } from './ast.ts';
-import { CelFailure, noSuchOverload, CelMap, EntryMap, CostExceeded, type CelValue } from './values.ts';
-import type { CallContext, Library } from './check.ts';
+import { CelFailure, noSuchOverload } from './failure.ts';
+import { type Eval, type Frame, type Scope, withLocal } from './frame.ts';
+import { CelMap, type CelValue, EntryMap } from './values.ts';
 
 /** The cost of each iteration beside the body, equal to that of the accumulators in cel-go. */
 const TURN_COST = 3;
@@ -130,50 +131,3 @@ const LOOPS: Record<(Expr & { op: 'comprehension' })['kind'], (loop: Loop) => Ev
       return made.keys().map((key) => [key, made.get(key) as CelValue]);
     }),
 };
-
-// The state of one evaluation (variables, budget), and the scope of names at compile time.
-
-/** One evaluation: its variables, those of comprehensions, and the cost so far. */
-export class Frame implements CallContext {
-  cost = 0;
-  readonly slots: CelValue[] = [];
-  readonly #bindings: Readonly<Record<string, CelValue>>;
-  readonly #limit: number;
-
-  constructor(bindings: Readonly<Record<string, CelValue>>, limit: number) {
-    this.#bindings = bindings;
-    this.#limit = limit;
-  }
-
-  charge(units: number): void {
-    this.cost += units;
-    if (this.cost > this.#limit) throw new CostExceeded(this.#limit);
-  }
-
-  binding(name: string): CelValue {
-    const value = Object.hasOwn(this.#bindings, name) ? this.#bindings[name] : undefined;
-    if (value === undefined) throw new CelFailure(`no such attribute(s): ${name}`);
-    return value;
-  }
-}
-
-export type Eval = (frame: Frame) => CelValue;
-
-/** The names that are visible at a place in the expression. */
-export interface Scope {
-  readonly library: Library;
-  readonly isVariable: (name: string) => boolean;
-  readonly isStruct: (typeName: string) => boolean;
-  /** Variables of macros, with their places in Frame.slots. */
-  readonly locals: ReadonlyMap<string, number>;
-}
-
-export function withLocal(scope: Scope, ...names: readonly string[]): { scope: Scope; slots: number[] } {
-  const locals = new Map(scope.locals);
-  const first = scope.locals.size === 0 ? 0 : Math.max(...scope.locals.values()) + 1;
-  const slots = names.map((name, i) => {
-    locals.set(name, first + i);
-    return first + i;
-  });
-  return { scope: { ...scope, locals }, slots };
-}

@@ -4,24 +4,24 @@
  */
 import type { Expr } from './ast.ts';
 import { TYPE_NAMES } from './check.ts';
-import { comprehension, withLocal, type Eval, type Scope } from './comprehensions.ts';
+import { comprehension } from './comprehensions.ts';
+import { CelFailure, noSuchOverload } from './failure.ts';
+import { type Eval, type Scope, withLocal } from './frame.ts';
+import { callFunction } from './library.ts';
 import {
-  CelFailure,
-  noSuchOverload,
   CelMap,
+  type CelValue,
   EntryMap,
   equals,
   keyOf,
   kindOf,
   NONE,
+  Opaque,
   Optional,
   shortText,
   sizeOf,
   TypeValue,
-  Opaque,
-  type CelValue,
 } from './values.ts';
-import { callFunction } from './check.ts';
 import { qualifiedName } from './parser.ts';
 
 export function build(expr: Expr, scope: Scope): Eval {

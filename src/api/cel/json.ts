@@ -1,8 +1,10 @@
 /** Converts JSON to values and back. Objects are wrapped, not copied, so that unread members cost nothing. */
 import { exactInteger } from '#src/base/exact-integers.ts';
-import { CelFailure, CelMap, Duration, keyOf, kindOf, Optional, Timestamp, Uint, type CelValue } from './values.ts';
+import { CelFailure } from './failure.ts';
+import type { CallContext } from './library.ts';
+import type { CelType, ObjectType } from './types.ts';
+import { CelMap, type CelValue, Duration, keyOf, kindOf, Optional, Timestamp, Uint } from './values.ts';
 import { parseDuration, parseTimestamp, textOfDuration, textOfTimestamp } from './time.ts';
-import type { CelType, ObjectType, CallContext } from './check.ts';
 import { compileRegexp, RegexpProblem, type Regexp } from '#src/base/re2.ts';
 
 type Json = Record<string, unknown>;

@@ -1,6 +1,7 @@
 /** Turns tokens into the syntax tree and expands macros. Nesting and length are bounded; the grammar is langdef of cel-spec. */
-import { childrenOf, expandMacro, type Expr } from './ast.ts';
+import { childrenOf, type Expr } from './ast.ts';
 import { SyntaxProblem, tokenize, type Token } from './lexer.ts';
+import { expandMacro } from './macros.ts';
 import { INT_MAX, INT_MIN, Uint, UINT_MAX } from './values.ts';
 
 /** The length in UTF-16 units; cel-go counts code points. */

@@ -2,7 +2,8 @@
  * Timestamps and durations as text: RFC 3339 and Go's `1h30m`. The calendar is proleptic Gregorian, in UTC or with a fixed
  * offset.
  */
-import { CelFailure, Duration, INT_MAX, INT_MIN, Timestamp } from './values.ts';
+import { CelFailure } from './failure.ts';
+import { Duration, INT_MAX, INT_MIN, Timestamp } from './values.ts';
 
 export const SECOND = 1_000_000_000n;
 const TIMESTAMP_MIN = -62_135_596_800n * SECOND;

@@ -2,6 +2,7 @@
  * The values of CEL: bigint for int, number for double, string, Uint8Array for bytes, an array for list, null, and the classes
  * below. Read next: json.ts (conversion from and to JSON).
  */
+import { CelFailure } from './failure.ts';
 
 export type CelValue =
   | null
@@ -260,29 +261,4 @@ export function shortText(value: CelValue): string {
   if (typeof value === 'string') return value.length > 64 ? `${value.slice(0, 64)}…` : value;
   if (value instanceof Uint) return String(value.value);
   return typeof value === 'object' ? kindOf(value) : String(value);
-}
-
-// The exception for failed evaluations, for use in this folder only: cel.ts turns it into a value.
-
-export class CelFailure extends Error {
-  override readonly name = 'CelFailure';
-  /** The index into the expression in UTF-16 units, set by the node that failed first. */
-  at: number | undefined;
-  /** `budget` ends the evaluation at once; `&&` and `||` may ignore other failures. */
-  readonly kind: 'evaluation' | 'budget';
-
-  constructor(message: string, kind: CelFailure['kind'] = 'evaluation') {
-    super(message);
-    this.kind = kind;
-  }
-}
-
-export class CostExceeded extends CelFailure {
-  constructor(limit: number) {
-    super(`operation cancelled: actual cost limit exceeded (${limit})`, 'budget');
-  }
-}
-
-export function noSuchOverload(name: string): CelFailure {
-  return new CelFailure(`no such overload: ${name}`);
 }

@@ -105,7 +105,7 @@ const containerEffects: Effects = {
   SleepAction: all('seconds', works()),
 };
 
-export type { Effect, Effects, FieldEffect } from './pod.ts';
+export type { Effect, FieldEffect } from './pod.ts';
 
 export interface EffectTable {
   title: string;

@@ -3,7 +3,7 @@
  * anything. So the messages are those of structured-merge-diff, whatever fieldValidation says. Pure.
  */
 import { findType, typeOf, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
-import { goText } from '../patch/strategic-merge.ts';
+import { goText } from '../patch/go-text.ts';
 import { pathText } from './field-set.ts';
 import { schemaOfField, schemaOfMember, type Schema } from './schema.ts';
 import { itemElement } from './walk.ts';

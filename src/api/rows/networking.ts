@@ -1,79 +1,61 @@
+/** networking.k8s.io. */
 import type { KindRow } from '../kind.ts';
-import * as storage from '../tables/storage.ts';
-import { STATUS } from './policy.ts';
+import * as networking from '../tables/networking.ts';
+import { STATUS } from './subresources.ts';
 
-const GROUP = { group: 'storage.k8s.io', version: 'v1' };
+const GROUP = { group: 'networking.k8s.io', version: 'v1' };
 
-/** Volumes of core, and storage.k8s.io. */
-export const STORAGE_ROWS: readonly KindRow[] = [
-  {
-    group: '',
-    version: 'v1',
-    kind: 'PersistentVolumeClaim',
-    resource: 'persistentvolumeclaims',
-    namespaced: true,
-    shortNames: ['pvc'],
-    subresources: [STATUS],
-    ...storage.persistentVolumeClaim,
-  },
-  {
-    group: '',
-    version: 'v1',
-    kind: 'PersistentVolume',
-    resource: 'persistentvolumes',
-    namespaced: false,
-    shortNames: ['pv'],
-    subresources: [STATUS],
-    ...storage.persistentVolume,
-  },
+/** networking.k8s.io. */
+export const NETWORKING_ROWS: readonly KindRow[] = [
   {
     ...GROUP,
-    kind: 'CSIDriver',
-    resource: 'csidrivers',
+    kind: 'IngressClass',
+    resource: 'ingressclasses',
     namespaced: false,
-    allowUnconditionalUpdate: false,
     generationFields: ['spec'],
-    ...storage.csiDriver,
+    ...networking.ingressClass,
   },
   {
     ...GROUP,
-    kind: 'CSINode',
-    resource: 'csinodes',
-    namespaced: false,
-    allowUnconditionalUpdate: false,
-    ...storage.csiNode,
-  },
-  {
-    ...GROUP,
-    kind: 'CSIStorageCapacity',
-    resource: 'csistoragecapacities',
+    kind: 'Ingress',
+    resource: 'ingresses',
     namespaced: true,
-    allowUnconditionalUpdate: false,
-    ...storage.csiStorageCapacity,
+    shortNames: ['ing'],
+    subresources: [STATUS],
+    generationFields: ['spec'],
+    ...networking.ingress,
   },
   {
     ...GROUP,
-    kind: 'StorageClass',
-    resource: 'storageclasses',
+    kind: 'IPAddress',
+    resource: 'ipaddresses',
     namespaced: false,
-    shortNames: ['sc'],
-    ...storage.storageClass,
+    shortNames: ['ip'],
+    selectableFields: [
+      'spec.parentRef.group',
+      'spec.parentRef.resource',
+      'spec.parentRef.namespace',
+      'spec.parentRef.name',
+    ],
+    generationFields: ['spec'],
+    ...networking.ipAddress,
   },
   {
     ...GROUP,
-    kind: 'VolumeAttachment',
-    resource: 'volumeattachments',
+    kind: 'NetworkPolicy',
+    resource: 'networkpolicies',
+    namespaced: true,
+    shortNames: ['netpol'],
+    generationFields: ['spec'],
+    ...networking.networkPolicy,
+  },
+  {
+    ...GROUP,
+    kind: 'ServiceCIDR',
+    resource: 'servicecidrs',
     namespaced: false,
     subresources: [STATUS],
-    allowUnconditionalUpdate: false,
-    ...storage.volumeAttachment,
-  },
-  {
-    ...GROUP,
-    kind: 'VolumeAttributesClass',
-    resource: 'volumeattributesclasses',
-    namespaced: false,
-    shortNames: ['vac'],
-    ...storage.volumeAttributesClass,
+    generationFields: ['spec'],
+    ...networking.serviceCidr,
   },
 ];

@@ -3,8 +3,7 @@ import type { KindRow } from '../kind.ts';
 import * as autoscaling from '../tables/autoscaling.ts';
 import * as policy from '../tables/policy.ts';
 import * as workloads from '../tables/workloads.ts';
-import { SCALE, STATUS } from './policy.ts';
-import * as networking from '../tables/networking.ts';
+import { SCALE, STATUS } from './subresources.ts';
 
 const AUTOSCALER: Omit<KindRow, 'version' | 'columns' | 'cells'> = {
   group: 'autoscaling',
@@ -109,62 +108,5 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     generationFields: ['spec'],
     allowUnconditionalUpdate: false,
     ...policy.disruptionBudget,
-  },
-];
-
-const GROUP = { group: 'networking.k8s.io', version: 'v1' };
-
-/** networking.k8s.io. */
-export const NETWORKING_ROWS: readonly KindRow[] = [
-  {
-    ...GROUP,
-    kind: 'IngressClass',
-    resource: 'ingressclasses',
-    namespaced: false,
-    generationFields: ['spec'],
-    ...networking.ingressClass,
-  },
-  {
-    ...GROUP,
-    kind: 'Ingress',
-    resource: 'ingresses',
-    namespaced: true,
-    shortNames: ['ing'],
-    subresources: [STATUS],
-    generationFields: ['spec'],
-    ...networking.ingress,
-  },
-  {
-    ...GROUP,
-    kind: 'IPAddress',
-    resource: 'ipaddresses',
-    namespaced: false,
-    shortNames: ['ip'],
-    selectableFields: [
-      'spec.parentRef.group',
-      'spec.parentRef.resource',
-      'spec.parentRef.namespace',
-      'spec.parentRef.name',
-    ],
-    generationFields: ['spec'],
-    ...networking.ipAddress,
-  },
-  {
-    ...GROUP,
-    kind: 'NetworkPolicy',
-    resource: 'networkpolicies',
-    namespaced: true,
-    shortNames: ['netpol'],
-    generationFields: ['spec'],
-    ...networking.networkPolicy,
-  },
-  {
-    ...GROUP,
-    kind: 'ServiceCIDR',
-    resource: 'servicecidrs',
-    namespaced: false,
-    subresources: [STATUS],
-    generationFields: ['spec'],
-    ...networking.serviceCidr,
   },
 ];

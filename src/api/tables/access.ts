@@ -1,5 +1,5 @@
 /** Tables of rbac and certificates. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
-import { humanDuration } from '../usage.ts';
+import { humanDuration } from '../human-duration.ts';
 import type { CertificateSigningRequest, RoleBinding } from '../objects/access.ts';
 import { age, AGE, column, NAME, nameOf, printer, wide } from './printer.ts';
 

@@ -1,5 +1,5 @@
 /** Tables of autoscaling. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
-import { hpaToV2 } from '../convert.ts';
+import { hpaToV2 } from '../convert-autoscaling.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from '../objects/autoscaling-v1.ts';
 import type { HorizontalPodAutoscaler, MetricSpec, MetricStatus } from '../objects/autoscaling-v2.ts';
 import type { Scale } from '../objects/autoscaling-v1.ts';

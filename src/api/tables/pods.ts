@@ -2,7 +2,7 @@
  * The table of Pods, whose status column names the reason why a Pod is not running. Source: Kubernetes 1.36
  * pkg/printers/internalversion/printers.go.
  */
-import { ageOf } from '../usage.ts';
+import { ageOf } from '../human-duration.ts';
 import { isConditionTrue } from '../object.ts';
 import type { Container } from '../objects/container.ts';
 import type { ContainerStatus, Pod } from '../objects/pod.ts';

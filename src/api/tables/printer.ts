@@ -1,5 +1,5 @@
 /** Columns and cells that the tables of many kinds share. */
-import { ageOf } from '../usage.ts';
+import { ageOf } from '../human-duration.ts';
 import type { KubeObject } from '../object.ts';
 import type { PodSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';

@@ -1,5 +1,5 @@
 /** Tables of apps, batch and core's workloads. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
-import { ageOf, humanDuration } from '../usage.ts';
+import { ageOf, humanDuration } from '../human-duration.ts';
 import { controllerOf, isConditionTrue } from '../object.ts';
 import type { CronJob, Job } from '../objects/jobs.ts';
 import type {

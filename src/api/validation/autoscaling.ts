@@ -1,5 +1,5 @@
 /** Rules of HorizontalPodAutoscalers. Source: Kubernetes 1.36 pkg/apis/autoscaling/validation/validation.go. */
-import { hpaToV2 } from '../convert.ts';
+import { hpaToV2 } from '../convert-autoscaling.ts';
 import { isPathSegmentName } from '../names.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from '../objects/autoscaling-v1.ts';
 import type {

@@ -1,6 +1,7 @@
 /** `kontiki access`: makes, lists and withdraws kubeconfigs, of administrators and of people with a role. */
 import { readFileSync } from 'node:fs';
-import { kubeconfigText, type AccessView } from '#src/cluster/access.ts';
+import type { AccessView } from '#src/cluster/access.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type Credentials, serversIn } from '#src/host/kubeconfig-file.ts';
 import { tableOf } from '../help.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';

@@ -1,7 +1,7 @@
 /** `kontiki join TOKEN@ADDRESS`: makes this machine a node of the cluster that answers there. */
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { isLoopbackAddress } from '#src/cluster/findings.ts';
+import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { layoutOf } from '../local/layout.ts';
 import { joinAnew } from '../machine/anew.ts';
 import { settingsFor, startMachine } from '../machine/machine.ts';

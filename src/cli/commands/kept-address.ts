@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLoopbackAddress } from '#src/cluster/findings.ts';
+import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { API_ADDRESS, PEER_ADDRESS } from '#src/host/last-addresses.ts';
 import { isHost } from '#src/node/addresses.ts';
 import { type Flags, hostFlag, portFlags } from '../usage.ts';

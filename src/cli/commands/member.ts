@@ -2,8 +2,8 @@
  * `kontiki member`, `transfer-leader` and `cluster-version`: shows and changes who votes, who leads, and the version of the log's
  * commands.
  */
+import { nodeOf } from '#src/cluster/member-names.ts';
 import type { MemberAction } from '#src/cluster/operations.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
 import { tableOf } from '../help.ts';
 import { askAny, askNode, bestFirst, noAnswer, readCredentials } from '../local/admin.ts';

@@ -1,7 +1,7 @@
 /** The shortest way to give a user a right that is missing: a binding of a role that exists, or a role for exactly this. Pure. */
 import type { ObjectMeta } from '#src/api/object.ts';
 import type { PolicyRule } from '#src/api/objects/access.ts';
-import { holdsUrl } from '#src/server/registry/authorize.ts';
+import { holdsUrl } from '#src/server/registry/path-rules.ts';
 import { ruleAllows } from '#src/server/registry/rbac.ts';
 
 export type Asked =

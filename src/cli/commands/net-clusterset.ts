@@ -1,5 +1,5 @@
 /** `kontiki net why POD NAME.NAMESPACE.svc.clusterset.local`: follows a connection to a Service of several clusters into each of them. */
-import { CLUSTERSET_ZONE, importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
+import { CLUSTERSET_ZONE, importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';

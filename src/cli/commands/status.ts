@@ -1,7 +1,7 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
 import { problemText } from '#src/base/problems.ts';
 import { poorLinksOf } from '#src/cluster/findings.ts';
-import { lastRemoved, nodeOf, presentMember } from '#src/cluster/record-data.ts';
+import { lastRemoved, nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import { slowDisksOf } from '#src/cluster/slow-leader.ts';
 import { NO_LEADER } from '#src/cluster/survival.ts';
 import { listOf, LIVE_MS } from '#src/cluster/voters.ts';

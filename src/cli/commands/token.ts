@@ -1,10 +1,10 @@
 /** `kontiki token`: makes, lists and withdraws the tokens with which other machines join. */
 import { Fault } from '#src/base/fault.ts';
-import type { TokenView } from '#src/cluster/record-data.ts';
 import { tableOf } from '../help.ts';
 import { askAny, bestFirst } from '../local/admin.ts';
 import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import type { TokenView } from '#src/cluster/tokens.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;

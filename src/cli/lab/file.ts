@@ -7,7 +7,7 @@ import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { NODE_FAULTS } from '#src/lab/sim/lab/nodes-run.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
-import { SITE_FAULTS } from '#src/lab/sim/sites/sites.ts';
+import { SITE_FAULTS } from '#src/lab/sim/sites/site-faults.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 import { isProgram } from './programs.ts';

@@ -5,7 +5,7 @@ import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import { ownCode } from '#src/lab/sim/lab/recorder.ts';
+import { ownCode } from '#src/lab/sim/lab/own-code.ts';
 import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { withMistakes } from './programs.ts';

@@ -2,7 +2,8 @@
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { drawCase, shrink, type ConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
+import { type ConsensusCase, type ConsensusResult, drawCase } from '#src/lab/sim/consensus/run.ts';
+import { shrink } from '#src/lab/sim/consensus/shrink.ts';
 import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
 import { played } from '../sim/consensus.ts';
 import { runNodesSeed } from '../sim/event-loop.ts';

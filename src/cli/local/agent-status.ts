@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemText } from '#src/base/problems.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import { startTimeOf } from './processes.ts';

@@ -1,5 +1,5 @@
 /** What became of the scheduled backups, as the cluster keeps it (docs/operations.md). */
-import { humanDuration } from '#src/api/usage.ts';
+import { humanDuration } from '#src/api/human-duration.ts';
 import {
   type ClusterSettings,
   type Section,

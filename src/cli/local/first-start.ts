@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
-import { kubeconfigText } from '#src/cluster/access.ts';
+import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { isWritten } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import type { NodeTimes } from '#src/node/config.ts';

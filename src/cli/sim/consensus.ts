@@ -2,20 +2,22 @@
 import { readFile } from 'node:fs/promises';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import {
-  drawCase,
-  runConsensus,
-  shrink,
   type ConsensusCase,
   type ConsensusResult,
+  drawCase,
+  runConsensus,
   type Watcher,
 } from '#src/lab/sim/consensus/run.ts';
 import { withPresentNames } from '#src/lab/sim/consensus/faults.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
+import { shrink } from '#src/lab/sim/consensus/shrink.ts';
 import { KONTIKI } from '../self.ts';
 import { coreFrom } from './cores.ts';
-import { createSimHost, type SimOptions, type SeedOutcome } from './event-loop.ts';
+import { createSimHost } from './event-loop.ts';
 import { UsageError } from '../usage.ts';
+import type { SimOptions } from './options.ts';
+import type { SeedOutcome } from './totals.ts';
 
 const shrinkRunsMax = 400;
 

@@ -4,37 +4,27 @@
  * federation of clusters with its workloads. A failing seed is printed with the command that replays it.
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
-import { profiles, type Profile } from '#src/lab/sim/faults.ts';
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/rules.ts';
+import { readFederationKinds } from '#src/host/dashboard-files.ts';
+import { profiles } from '#src/lab/sim/faults.ts';
+import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/mistakes.ts';
+import { runSites, type SitesResult } from '#src/lab/sim/sites/run.ts';
 import { marksMissed } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';
-import { choiceFlag, type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { playFile, runConsensusSeed, shrinkSeed, played } from './consensus.ts';
-import { isSearch, SEARCH_FLAGS, searchCommand } from './search.ts';
-import { coreChoice } from './cores.ts';
-import {
-  runNodesSeed,
-  addTo,
-  emptyTotals,
-  tellTotals,
-  TIERS,
-  withTurns,
-  type SeedOutcome,
-  type Totals,
-  type SimOptions,
-} from './event-loop.ts';
-import { readFederationKinds } from '#src/host/dashboard-files.ts';
-import { runSites, type SitesResult } from '#src/lab/sim/sites/run.ts';
 import { KONTIKI } from '../self.ts';
-import { drawCase } from '#src/lab/sim/consensus/run.ts';
+import { choiceFlag, type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
+import { playFile, runConsensusSeed, shrinkSeed } from './consensus.ts';
+import { coreChoice } from './cores.ts';
+import { runNodesSeed, withTurns } from './event-loop.ts';
+import { huntMutants } from './mutants.ts';
+import { type SimOptions, TIERS } from './options.ts';
+import { isSearch, SEARCH_FLAGS, searchCommand } from './search.ts';
+import { addTo, emptyTotals, type SeedOutcome, tellTotals, type Totals } from './totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(SITE_MISTAKES)];
 
 /** Of one cluster of a federation. */
 const CLUSTER_NODES_MAX = 5;
-
-export type { SimOptions } from './event-loop.ts';
 
 export const FLAGS = {
   tier: {
@@ -249,97 +239,4 @@ function replayCommand(seed: number, { profile, nodes, mutation, mistake }: SimO
     ...(planted === 'none' ? [] : [`--mutation ${planted}`]),
     '--story',
   ].join(' ');
-}
-
-/** `kontiki sim --mutants`: plants each mistake in turn and measures how long the simulator needs to find it. */
-
-interface MutantFound {
-  mutation: ReplicaMutation;
-  found: boolean;
-  seeds: number;
-  /** Processor time. */
-  seconds: number;
-  /** The seed that showed the mistake. */
-  seed: number | undefined;
-  profile: Profile | undefined;
-  violation: string;
-}
-
-const messageLength = 90;
-/** Runs are short, so that many different settings are tried. */
-const huntMs = 6000;
-
-/** Exit code 1 when a mistake is not found within its share of the time. */
-async function huntMutants(options: {
-  /** Real time for all mistakes together. */
-  minutes: number;
-  seed: number;
-  only?: readonly ReplicaMutation[];
-  write: (value: unknown) => Promise<void>;
-}): Promise<number> {
-  const { minutes, seed, write, only = REPLICA_MUTATIONS } = options;
-  const table: MutantFound[] = [];
-  const endMs = performance.now() + minutes * 60_000;
-  // Each mistake gets a short time in turn, so that a hard one does not use up the time of the others.
-  const waiting = new Map(only.map((mutation) => [mutation, { at: seed, seconds: 0 }]));
-  const shareMs = 3000;
-  while (waiting.size > 0 && performance.now() < endMs) {
-    for (const [mutation, spent] of waiting) {
-      const startedMs = cpuMs();
-      let found: MutantFound | undefined;
-      while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
-        const profile: Profile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
-        const { violations } = await played(
-          drawCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
-        );
-        spent.at += 1;
-        const [first] = violations;
-        if (first === undefined) continue;
-        // A seed that fails without the mistake, too, is a finding of its own.
-        const { violations: baseline } = await played(drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }));
-        if (baseline[0] !== undefined) {
-          console.log(
-            `seed ${spent.at - 1} ${profile} fails without any mistake: ${baseline[0].kind}: ${baseline[0].message}`,
-          );
-          continue;
-        }
-        const violation = `${first.kind}: ${first.message.split('\n')[0]?.slice(0, messageLength)}`;
-        const seeds = spent.at - seed;
-        const seconds = spent.seconds + (cpuMs() - startedMs) / 1000;
-        found = { mutation, found: true, seeds, seconds, seed: spent.at - 1, profile, violation };
-      }
-      spent.seconds += (cpuMs() - startedMs) / 1000;
-      if (found === undefined) continue;
-      waiting.delete(mutation);
-      table.push(found);
-      console.log(rowOf(found));
-    }
-  }
-  for (const [mutation, { at, seconds }] of waiting) {
-    const missed = {
-      mutation,
-      found: false,
-      seeds: at - seed,
-      seconds,
-      seed: undefined,
-      profile: undefined,
-      violation: '',
-    };
-    table.push(missed);
-    console.log(rowOf(missed));
-  }
-  console.log(`${table.length - waiting.size} of ${table.length} mutants found`);
-  await write(table);
-  return waiting.size > 0 ? 1 : 0;
-}
-
-/** Processor time of this process, so that the result does not depend on how busy the machine is. */
-function cpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
-}
-
-function rowOf({ mutation, found, seeds, seconds, seed, profile, violation }: MutantFound): string {
-  const where = found ? `${profile} seed ${seed}  ${violation}` : 'not found';
-  return `${found ? '✔' : '✘'} ${mutation.padEnd(32)} ${String(seeds).padStart(5)} seeds ${seconds.toFixed(1).padStart(6)} s  ${where}`;
 }

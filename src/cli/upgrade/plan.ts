@@ -1,6 +1,6 @@
 /** `kontiki upgrade --plan`: what an upgrade of all machines, one after the other, would do. It changes nothing. */
 import type { Finding } from '#src/cluster/findings.ts';
-import { nodeOf } from '#src/cluster/record-data.ts';
+import { nodeOf } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { commitOf } from '#src/host/commit.ts';
 import type { Examination } from '#src/node/examination.ts';

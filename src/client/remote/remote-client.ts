@@ -3,10 +3,10 @@
  * Owns: paths, queries, and what an answer means. Who is asked, and how, is decided by `ask`.
  */
 import { ApiError, type StatusDetails, type StatusReason } from '#src/api/api-error.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
 import { findKind, KINDS } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
+import type { TokenRequest } from '#src/api/token-request.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HttpAnswer, HttpHeaders } from '#src/base/ports/http.ts';

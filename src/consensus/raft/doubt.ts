@@ -16,7 +16,7 @@
  * to come back without it.
  */
 import type { RaftLog } from './log.ts';
-import type { RaftMark } from './options.ts';
+import type { RaftMark } from './marks.ts';
 import type { Outbox } from './replication.ts';
 import type { Message, NodeId } from './types.ts';
 

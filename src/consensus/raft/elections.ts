@@ -1,5 +1,6 @@
 /** Elections: when a member stands, who votes for it, and how votes are counted (Raft §5.2, §5.4.1; Ongaro thesis §9.6). */
-import { takeEntries, becomeLeader } from './leading.ts';
+import { takeEntries } from './committing.ts';
+import { becomeLeader } from './leading.ts';
 import { isLost, isVoter, membersOf } from './configuration.ts';
 import type { Core } from './core.ts';
 import { answerTo, inquire, isInDoubt, onAnswer } from './doubt.ts';

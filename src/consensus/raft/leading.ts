@@ -2,20 +2,13 @@
  * The work of a leader: it takes office, sends entries and heartbeats, takes the members' answers, and hands over (thesis §3.10).
  */
 import { assert } from '#src/base/fault.ts';
-import {
-  isJoint,
-  changedVoters,
-  encodeConfiguration,
-  leaveJoint,
-  nextConfiguration,
-  quorumIndex,
-} from './configuration.ts';
-import { READ_IDS, type Core } from './core.ts';
+import { advanceCommit, append, goOnWithChange } from './committing.ts';
+import { isJoint } from './configuration.ts';
+import { answerReads, confirmReads, holdsLease } from './confirming.ts';
+import type { Core } from './core.ts';
 import { accept } from './progress.ts';
 import type { Waiting } from './rules.ts';
-import type { Message, NodeId, Configuration, ConfigurationChange, Entry } from './types.ts';
-import type { ReadRequest } from './reads.ts';
-import type { Proposal } from './options.ts';
+import type { Message, NodeId } from './types.ts';
 
 export function becomeLeader(core: Core): void {
   if (isJoint(core.configuration)) core.mark('raft: elected in a joint configuration');
@@ -186,147 +179,4 @@ export function beginTransfer(core: Core, to: NodeId): void {
   core.transferElapsed = 0;
   core.leaseGivenUp = core.safeguards.isLeaseGivenUp(core);
   finishTransfer(core, to);
-}
-
-// How the leader confirms reads: by a round of heartbeats, or under its lease (Ongaro thesis §6.4). reads.ts keeps the reads that wait.
-
-export function takeRead(core: Core, from: NodeId, id: number): void {
-  const termCommitted = core.safeguards.isTermCommitted(core);
-  if (!termCommitted) core.mark('raft: read waited for an entry of the term');
-  core.reads.take({ from, id }, { termCommitted });
-}
-
-function confirmReads(core: Core): void {
-  const hasConfirmed = (id: NodeId, context: number): boolean =>
-    id === core.id || (core.progress.get(id)?.readContext ?? 0) >= context;
-  const byQuorum = (context: number): boolean => core.safeguards.isConfirmed(core, (id) => hasConfirmed(id, context));
-  if (core.config.readMode === 'lease') core.reads.renewLease(byQuorum);
-  for (const { index, requests } of core.reads.confirmed(byQuorum)) answerReads(core, index, requests);
-}
-
-function answerReads(core: Core, index: number, requests: readonly ReadRequest[]): void {
-  const term = core.currentTerm;
-  for (const { from, id } of requests) {
-    if (from === core.id) core.outbox.confirmRead({ id, index });
-    else core.outbox.send(from, { type: 'readIndexReply', term, id, index });
-  }
-}
-
-/** Reads that come before an entry of this term is committed wait for it under a lease, too (A3.4). */
-export function holdsLease(core: Core, nowMs = core.nowMs): boolean {
-  const isOn = core.config.readMode === 'lease' && !core.leaseGivenUp;
-  return isOn && core.reads.holdsLease(nowMs, core.safeguards.leaseMs(core));
-}
-
-/** The leader's answer to a read of this member. */
-export function onReadIndexReply(core: Core, { id, index }: Message & { type: 'readIndexReply' }): void {
-  if (core.safeguards.isOfThisProcess(id, { from: core.readBase, count: READ_IDS }))
-    core.outbox.confirmRead({ id: id % READ_IDS, index });
-  else core.mark('raft: answer to a read of an earlier life ignored');
-}
-
-// The leader's log: entries are appended and committed (Raft §5.4.2), and members change (§6).
-
-export function append(core: Core, entries: Entry[]): void {
-  core.log.append(entries);
-  for (const entry of entries) {
-    core.unstable.push(entry);
-    core.uncommittedBytes += entry.data.length;
-    if (entry.type === 'configuration') core.replication.syncMembers(core.tick);
-  }
-  core.appendDue = true;
-}
-
-/** Entries of a leader, which follow an entry that this log has. Whatever conflicts with them is cut. False when all are here already. */
-export function takeEntries(core: Core, entries: readonly Entry[]): boolean {
-  const firstNew = core.safeguards.firstConflict(core.log, entries);
-  if (firstNew < 0) return false;
-  const fresh = entries.slice(firstNew);
-  const at = fresh[0]?.index ?? 0;
-  if (at <= core.log.lastIndex) {
-    core.mark('raft: entries cut by another leader');
-    if (core.log.configurationIndex >= at) core.mark('raft: configuration rolled back with the log');
-    core.log.truncateFrom(at, core.commitIndex);
-    if (core.safeguards.writesWereCut(core, at)) core.mark('raft: write overtaken by a cut');
-    core.unstable = core.unstable.filter((entry) => entry.index < at);
-  }
-  core.log.append(fresh);
-  core.unstable.push(...fresh);
-  return true;
-}
-
-function appendConfiguration(core: Core, configuration: Configuration): Proposal {
-  const index = core.log.lastIndex + 1;
-  append(core, [{ index, term: core.currentTerm, type: 'configuration', data: encodeConfiguration(configuration) }]);
-  return { accepted: true, firstIndex: index, term: core.currentTerm };
-}
-
-/** Leader: commit the entries that a quorum has on its disks. */
-export function advanceCommit(core: Core): void {
-  const { safeguards } = core;
-  const index = quorumIndex(safeguards.decidingVoters(core.configuration), (id) =>
-    id === core.id ? safeguards.ownMatchIndex(core) : (core.progress.get(id)?.matchIndex ?? 0),
-  );
-  if (index <= core.commitIndex) return;
-  if (!safeguards.isOfOwnTerm(core, index)) {
-    core.mark('raft: commit withheld from an entry of an older term');
-    return;
-  }
-  if (core.log.termAt(core.commitIndex + 1) !== core.currentTerm)
-    core.mark('raft: entry of an older term committed through a newer one');
-  if (index > core.log.persistedIndex) core.mark('raft: committed before the own disk had it');
-  commitTo(core, index);
-}
-
-export function commitTo(core: Core, index: number): void {
-  if (index <= core.commitIndex) return;
-  assert(index <= core.log.lastIndex, 'commit % is past the log end %', index, core.log.lastIndex);
-  const before = core.commitIndex;
-  const wasImpaired = core.impaired;
-  core.commitIndex = index;
-  if (wasImpaired && !core.impaired) core.mark('raft: damaged member refilled');
-  if (core.role !== 'leader') return;
-  for (let at = before + 1; at <= index; at += 1) core.uncommittedBytes -= core.log.entryAt(at)?.data.length ?? 0;
-  core.uncommittedBytes = Math.max(0, core.uncommittedBytes);
-  core.appendDue = true;
-  if (core.commitIndex >= core.termStartIndex) core.reads.termCommitted();
-  goOnWithChange(core);
-}
-
-/** When the configuration is committed: end a joint change, or the office of a leader that removed itself. */
-function goOnWithChange(core: Core): void {
-  if (core.log.configurationIndex > core.commitIndex) return;
-  if (!isJoint(core.configuration)) {
-    // This happens during a transfer, too, which asks for the same, and whose heir may be no voter any more.
-    if (core.safeguards.isRemoved(core)) leaveOffice(core);
-    return;
-  }
-  // The next leader appends the entry then, or this one when nobody has taken over.
-  if (core.safeguards.isHandingOver(core)) return;
-  appendConfiguration(core, leaveJoint(core.configuration));
-}
-
-/** A leader that removed itself tells the members of the commit, and asks another one to lead. */
-function leaveOffice(core: Core): void {
-  core.mark('raft: leader removed itself');
-  core.replication.sendToAll();
-  const heir = core.configuration.voters.find((id) => core.progress.get(id)?.matchIndex === core.log.lastIndex);
-  if (heir !== undefined) core.outbox.send(heir, { type: 'timeoutNow', term: core.currentTerm });
-  core.becomeFollower(core.currentTerm, undefined);
-}
-
-/** See Raft.proposeConfiguration. */
-export function changeConfiguration(core: Core, change: ConfigurationChange): Proposal {
-  const reason = core.safeguards.refusalOfChange(core);
-  if (reason !== undefined) {
-    core.mark(
-      reason === 'termNotCommitted'
-        ? 'raft: change refused before an entry of the term is committed'
-        : 'raft: change refused while another is under way',
-    );
-    return { accepted: false, reason, leader: core.id };
-  }
-  const next = nextConfiguration(core.safeguards.configurationToChange(core.configuration), change);
-  if (changedVoters(next) > 1) core.mark('raft: several voters changed at once');
-  return appendConfiguration(core, next);
 }

@@ -9,21 +9,16 @@
  * hangs, invariants.ts checks what must hold, and docs/developers/internals.md tells the life of a failover.
  */
 import { assert } from '#src/base/fault.ts';
+import { advanceCommit, append, changeConfiguration, commitTo, takeEntries } from './committing.ts';
+import { onReadIndexReply, takeRead } from './confirming.ts';
 import {
-  advanceCommit,
-  append,
-  changeConfiguration,
-  commitTo,
-  takeEntries,
-  onReadIndexReply,
-  takeRead,
   beginTransfer,
   endTransfer,
   hearsQuorum,
   onAppendReply,
   onHeartbeatReply,
-  tickLeader,
   sendAppends,
+  tickLeader,
 } from './leading.ts';
 import { decodeConfiguration } from './configuration.ts';
 import {
@@ -49,8 +44,7 @@ export type { Proposal } from './options.ts';
 export type { RaftConfig } from './core.ts';
 export type { RaftOptions } from './core.ts';
 export type { RaftRules } from './rules.ts';
-export type { RaftMutation } from './safeguards.ts';
-export { RAFT_MUTATIONS } from './safeguards.ts';
+export { RAFT_MUTATIONS, type RaftMutation } from './mutations.ts';
 
 export class Raft extends RaftView {
   readonly #readies = new Readies();

@@ -1,9 +1,9 @@
 /** How the leader brings the members' logs to its own: appends, probes and heartbeats (Raft §5.3). */
 import { membersOf } from './configuration.ts';
 import type { RaftLog } from './log.ts';
+import type { RaftMark } from './marks.ts';
 import { becomeProbe, forget, mayReceive, newProgress, reject, type Progress } from './progress.ts';
 import type { Message, NodeId, Ready } from './types.ts';
-import type { RaftMark } from './options.ts';
 
 export interface ReplicationLimits {
   /** Bytes of entry data in one append; one entry may exceed it. */

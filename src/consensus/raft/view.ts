@@ -1,5 +1,5 @@
 /** The view that others have of a member: the replica, its status, the simulator's checkers. Nothing here changes anything. */
-import { holdsLease } from './leading.ts';
+import { holdsLease } from './confirming.ts';
 import { Core, type RaftOptions, type RaftConfig } from './core.ts';
 import { isInDoubt } from './doubt.ts';
 import type { RaftLog } from './log.ts';

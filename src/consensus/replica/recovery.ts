@@ -1,4 +1,5 @@
 /** Reads what a replica has on its disk, and makes log, state machine and consensus core of it. */
+import { type Fault, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import {
@@ -9,23 +10,18 @@ import {
   type RaftMutation,
   type RaftRules,
 } from '#src/consensus/raft/raft.ts';
-import { isFault, type Fault } from '#src/base/fault.ts';
+import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { CommandRange } from '#src/consensus/store/codec.ts';
 import {
   createStore,
   SnapshotReader,
-  STORE_MUTATIONS,
   type Store,
+  STORE_MUTATIONS,
   type StoreMutation,
 } from '#src/consensus/store/store.ts';
-import type { CommandRange } from '#src/consensus/store/codec.ts';
-import type { NodeId } from '#src/consensus/raft/types.ts';
 import { openWal, type Recovered, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import { LEASE_OF_ELECTION, RESTING_HEARTBEATS, settingsFor, type ReplicaSettings } from './settings.ts';
-import { WAL_MUTATIONS, type WalMutation } from '#src/consensus/wal/safeguards.ts';
-import type { Consensus } from './consensus/consensus.ts';
-import type { Members } from './members/members.ts';
-import type { Reads } from './reads/reads.ts';
-import type { Writes } from './writes/writes.ts';
+import type { ReplicaMutation } from './mutations.ts';
+import { LEASE_OF_ELECTION, type ReplicaSettings, RESTING_HEARTBEATS, settingsFor } from './settings.ts';
 
 export interface ReplicaConfig {
   /** Settings that differ from DEFAULT_SETTINGS. */
@@ -157,68 +153,4 @@ function storeMutations(mutations: ReadonlySet<ReplicaMutation>): ReadonlySet<St
 
 function raftMutations(mutations: ReadonlySet<ReplicaMutation>): ReadonlySet<RaftMutation> {
   return new Set(RAFT_MUTATIONS.filter((one) => mutations.has(one)));
-}
-
-// Mistakes that tests and the simulator plant in a replica (docs/developers/raft-traps.md), beside those in its core, its log and its store. Each takes
-// the place of a method of one part.
-
-interface Parts {
-  readonly consensus: Consensus;
-  readonly writes: Writes;
-  readonly reads: Reads;
-  readonly members: Members;
-}
-
-const MISTAKES = {
-  /** A linearizable read is answered without asking the leader. */
-  'stale-read': ({ reads }) => {
-    const confirm = reads.confirm.bind(reads);
-    reads.confirm = (freshness, options) =>
-      confirm(freshness.type === 'linearizable' ? { type: 'atLeast', revision: 0 } : freshness, options);
-  },
-  /** A change of members counts as done when its index is applied, whatever the term of the entry there (A3.20). */
-  'result-by-index-only': ({ members }) => {
-    members.isApplied = (place, entry) => place.index === entry.index;
-  },
-  /** A lease is revoked without the condition on the leader's term (A3.22). */
-  'old-leader-revoke': ({ writes }) => {
-    const propose = writes.propose.bind(writes);
-    writes.propose = (transactions, options) =>
-      propose(
-        transactions.map((one) =>
-          one.operations[0]?.type === 'revokeLease' && one.conditions[0]?.type === 'entryTerm'
-            ? { ...one, conditions: [] }
-            : one,
-        ),
-        options,
-      );
-  },
-  /** A leader whose disk hangs goes on (A3.19). */
-  'disk-hang-ignored': ({ consensus }) => {
-    consensus.pauseForDisk = () => false;
-  },
-  /** Entries of a voter are written while a snapshot is being installed (A3.30). */
-  'missing-during-snapshot': ({ consensus }) => {
-    consensus.writesToLog = ({ type }) => type === 'append';
-  },
-  /** Where every timer is late, an election that is due waits for a timer that is not. */
-  'late-timers-wait-for-ever': ({ consensus }) => {
-    consensus.ticker.isPutOff = () => true;
-  },
-} satisfies Record<string, (parts: Parts) => void>;
-
-export type OwnMutation = keyof typeof MISTAKES;
-/** Everything that the simulator must find. */
-export type ReplicaMutation = RaftMutation | StoreMutation | OwnMutation | WalMutation;
-
-const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly OwnMutation[];
-export const REPLICA_MUTATIONS: readonly ReplicaMutation[] = [
-  ...RAFT_MUTATIONS,
-  ...STORE_MUTATIONS,
-  ...OWN_MUTATIONS,
-  ...WAL_MUTATIONS,
-];
-
-export function plantMistakes(parts: Parts, mutations: ReadonlySet<ReplicaMutation> = new Set()): void {
-  for (const name of OWN_MUTATIONS) if (mutations.has(name)) MISTAKES[name](parts);
 }

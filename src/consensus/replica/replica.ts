@@ -17,22 +17,23 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import { Consensus } from './consensus/consensus.ts';
+import { plantMistakes } from './mutations.ts';
 import type { ReplicaMark, Shared } from './parts.ts';
 import { Members, type Membership } from './members/members.ts';
-import { plantMistakes, recoverReplica, type Found, type ReplicaOptions } from './recovery.ts';
+import { type Found, recoverReplica, type ReplicaOptions } from './recovery.ts';
 import { Reads } from './reads/reads.ts';
 import { settingsFor, type ReplicaSettings } from './settings.ts';
 import { notedDivergence } from './state/refill.ts';
-import type { Moment } from './state/snapshots.ts';
+import type { Moment } from './state/retention.ts';
 import { State } from './state/state.ts';
 import { Writes } from './writes/writes.ts';
 
 export type { ReplicaSettings } from './settings.ts';
-export { DEFAULT_SETTINGS } from './settings.ts';
 export type { Membership } from './members/members.ts';
 export type { ReplicaStatus } from './members/status.ts';
-export type { OwnMutation, ReplicaConfig, ReplicaMutation, ReplicaOptions } from './recovery.ts';
-export { REPLICA_MUTATIONS, recoverReplica, type Found } from './recovery.ts';
+export type { ReplicaOptions } from './recovery.ts';
+export { REPLICA_MUTATIONS, type ReplicaMutation } from './mutations.ts';
+export { type Found, recoverReplica } from './recovery.ts';
 
 /** Deadlines, retries and duties are looked at this often. */
 const HOUSEKEEPING_MS = 20;

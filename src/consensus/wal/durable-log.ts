@@ -2,14 +2,14 @@
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
 import type { HardState, Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
+import type { BatchPart } from './batch.ts';
 import {
   batchBytesOf,
   encodeBatch,
-  segmentSeed,
   type EncodedBatch,
   type LogRecord,
+  segmentSeed,
   type SnapshotRecord,
-  type BatchPart,
 } from './format.ts';
 import type { WalStats } from './interface.ts';
 import type { Segments, Found, LogTerms } from './segments.ts';

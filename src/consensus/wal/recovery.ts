@@ -21,8 +21,8 @@ import {
   type SegmentHeader,
 } from './format.ts';
 import { segmentIdOf, segmentName, slotFile } from './names.ts';
-import { readWorn, type Hole } from './notes.ts';
 import { type FoundSegment, type Found, slotSeed, LogTerms } from './segments.ts';
+import { type Hole, readWorn } from './worn-file.ts';
 
 /** The state of the log after its records were replayed. */
 export type Replayed = Pick<Found, 'entries' | 'snapshot' | 'hardState'>;

@@ -18,8 +18,8 @@ import {
 import { segmentIdOf, segmentName, snapshotIdOf } from './names.ts';
 import { isUnreadable, readBatch, readSlot, replayRecord, type Replayed } from './recovery.ts';
 import { measureSnapshotFile, verifySnapshotFile } from './snapshot-file.ts';
-import { readWorn } from './notes.ts';
 import type { Place } from './safeguards.ts';
+import { readWorn } from './worn-file.ts';
 
 export interface Salvage {
   hardState: HardState;

@@ -30,7 +30,7 @@ import {
 } from './names.ts';
 import type { OpenPlace, Place } from './safeguards.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Hole } from './notes.ts';
+import type { Hole } from './worn-file.ts';
 
 /** How many spares are kept: as many as lie between two snapshots of a busy log (about 160 MB). Others are removed. */
 const sparesMax = 10;

@@ -10,7 +10,9 @@ import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';
-import { safeguardsWith, type WalMark, type OpenPlace, type Place } from './safeguards.ts';
+import type { WalMark } from './marks.ts';
+import { safeguardsWith } from './mutations.ts';
+import type { OpenPlace, Place } from './safeguards.ts';
 import type { Wal } from './interface.ts';
 import { isSnapshot } from './names.ts';
 import { finishRepair, readRepairNote, repairLog } from './repair.ts';
@@ -19,7 +21,7 @@ import { Segments, type Found } from './segments.ts';
 import { mendSnapshotFile } from './snapshot-file.ts';
 import { LogWriter } from './writer.ts';
 
-export type { PartialSnapshot, SnapshotOffer, SnapshotReader, Wal, WalStats } from './interface.ts';
+export type { SnapshotOffer, SnapshotReader, Wal } from './interface.ts';
 
 /** The default size of a segment, and of the reserve that is given up on a full disk. On a small disk both are smaller. */
 export const segmentBytesDefault = 16 * 1024 * 1024;

@@ -6,22 +6,17 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { BatchPart } from './batch.ts';
+import { endDoubt } from './doubt.ts';
 import { DurableLog, EndNotes, type LogPlan } from './durable-log.ts';
-import { endDoubt } from './notes.ts';
-import type { SnapshotRecord, BatchPart } from './format.ts';
-import {
-  SnapshotFiles,
-  type PartialSnapshot,
-  type SnapshotOffer,
-  type SnapshotReader,
-  type Wal,
-  type WalStats,
-} from './interface.ts';
+import type { SnapshotRecord } from './format.ts';
+import type { PartialSnapshot, SnapshotOffer, SnapshotReader, Wal, WalStats } from './interface.ts';
 import { snapshotName } from './names.ts';
 import { endRepair, noteLoss } from './repair.ts';
 import type { Segments, Found } from './segments.ts';
 import type { Chunks } from './snapshot-file.ts';
 import type { OpenPlace } from './safeguards.ts';
+import { SnapshotFiles } from './snapshot-files.ts';
 
 /** One sync takes this much of what waits; a single larger append goes alone. */
 const batchBytesMax = 8 * 1024 * 1024;

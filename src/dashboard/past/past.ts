@@ -15,10 +15,10 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
-import { isSealed } from '#src/server/registry/sealing/keyring.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { foundRaw, objectOf } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
+import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
 import { momentOf } from '#src/telemetry/log-query.ts';
 import type {
   Between,

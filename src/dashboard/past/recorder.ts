@@ -10,8 +10,9 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { StoreEvent, Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { decodeValue, skimManagedFields } from '#src/server/registry/bytes.ts';
-import { isSealed } from '#src/server/registry/sealing/keyring.ts';
+import { decodeValue } from '#src/server/registry/bytes.ts';
+import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
+import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
 
 const EVERY_MS = 5_000;

@@ -1,6 +1,6 @@
 /** Writes what a cluster has of the exports of others, only where it differs from what was written last, and removes what is left of them. */
 import { isApiError } from '#src/api/api-error.ts';
-import { importedName } from '#src/api/claims.ts';
+import { importedName } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, type ResourceRef, SERVICES } from '#src/api/resources.ts';

@@ -1,5 +1,5 @@
 /** What a cluster has of a Service that clusters export: a ServiceImport, and a Service with its endpoints that leads there. Pure. */
-import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/claims.ts';
+import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';

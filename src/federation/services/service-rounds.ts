@@ -3,7 +3,7 @@
  * lead there, and the table of the nodes' relays.
  * Read next: exports.ts and imports.ts (the pure part), exports.ts.
  */
-import { importedName } from '#src/api/claims.ts';
+import { importedName } from '#src/api/clusterset.ts';
 import { deepEqual, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';

@@ -1,5 +1,7 @@
 /** What a cluster gets by being in a federation: the kinds of its API, an object for each cluster, and the cluster's own name. */
 import { isApiError } from '#src/api/api-error.ts';
+import { importedName } from '#src/api/clusterset.ts';
+import { nothingOfSpec } from '#src/api/local-share.ts';
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
 import {
@@ -18,7 +20,6 @@ import type { LocalWriter } from './default-access.ts';
 import { performStep } from './local-writes.ts';
 import { PROVIDER_LABEL, SILENT_MS } from './members.ts';
 import { typeOf } from './records.ts';
-import { importedName, nothingOfSpec } from '#src/api/claims.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { KNOWN_CLUSTERS } from './known-clusters.ts';
 import { KEYS_SECRET } from './secret-keys.ts';

@@ -1,5 +1,5 @@
 /** The form that an object has in one cluster: its share of the replicas, and what overrides change. */
-import { nothingOfSpec } from '#src/api/claims.ts';
+import { nothingOfSpec } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { differenceOf } from '#src/api/patch/merge-patch.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';

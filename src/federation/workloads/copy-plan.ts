@@ -1,5 +1,7 @@
 /** What a cluster does for the placements that concern it: copies to write and to delete, and what it reports about them. Pure. */
-import { asHere, changesOf, isSuspendedIn, nothingOfSpec } from '#src/api/claims.ts';
+import { isSuspendedIn } from '#src/api/claims.ts';
+import { changesOf } from '#src/api/copy-changes.ts';
+import { asHere, nothingOfSpec } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { CHANGES_ANNOTATION, HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
 import { isFault } from '#src/base/fault.ts';

@@ -7,7 +7,7 @@
  *   3. take     The home applies each edit to its object, and records author and id on the object in the same write.
  *   4. publish  The home replaces the record by one without edits, unless another edit has come meanwhile.
  */
-import { changesAfter, changesOf, type CopyChange } from '#src/api/claims.ts';
+import { changesAfter, changesOf, type CopyChange } from '#src/api/copy-changes.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { withEmptied } from '#src/api/patch/emptied.ts';

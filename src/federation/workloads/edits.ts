@@ -1,5 +1,5 @@
 /** How a copy differs from the form that it was given, and the steps that bring it back to that form. Pure. */
-import { EDITABLE } from '#src/api/claims.ts';
+import { EDITABLE } from '#src/api/copy-changes.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';

@@ -1,6 +1,7 @@
 /** The part of a home cluster: it publishes its objects, and gives these the changes that were made to copies. */
 import { isApiError } from '#src/api/api-error.ts';
-import { decidingPolicy, EDITABLE, isSuspendedIn } from '#src/api/claims.ts';
+import { decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
+import { EDITABLE } from '#src/api/copy-changes.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { HERE_ANNOTATION } from '#src/api/well-known.ts';

@@ -1,5 +1,6 @@
 /** What people see at home of an object that runs in several clusters: its summed status, its ResourceBinding, and Events. */
-import { asHere, isSuspendedIn } from '#src/api/claims.ts';
+import { isSuspendedIn } from '#src/api/claims.ts';
+import { asHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { LocalWriter } from './default-access.ts';

@@ -1,7 +1,7 @@
 /** The rounds in which the leader of a cluster works for the objects that run in several clusters. Each begins from what is stored. */
 import { isApiError } from '#src/api/api-error.ts';
-import { asHere } from '#src/api/claims.ts';
 import type { Kind } from '#src/api/kinds.ts';
+import { asHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';

@@ -3,7 +3,7 @@
  * answers as events.
  */
 import type { ContainerIntent } from '#actors/container/container.ts';
-import { goDuration } from '#src/api/usage.ts';
+import { goDuration } from '#src/api/human-duration.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';

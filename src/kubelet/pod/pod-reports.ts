@@ -1,6 +1,6 @@
 /** The reports of a Pod's worker to other parts: Events, the status, and the facts that containers get. */
-import { secondAddress } from '#src/api/cidr.ts';
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
+import { secondAddress } from '#src/api/second-family.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletParts } from '../parts.ts';

@@ -1,5 +1,5 @@
 /** The sandbox of one Pod with its network and volumes: made, adopted, given back, cleaned up. */
-import { secondAddress } from '#src/api/cidr.ts';
+import { secondAddress } from '#src/api/second-family.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';

@@ -1,6 +1,6 @@
 /** Making a container run: pull, create, start, each told in Kubernetes' words. */
+import { goDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
-import { goDuration } from '#src/api/usage.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { wrongImageName } from '../image-name.ts';

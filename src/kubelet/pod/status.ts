@@ -9,7 +9,7 @@ import type {
   PodCondition,
   PodStatus,
 } from '#src/api/objects/pod.ts';
-import { qosClassOf } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 

@@ -1,8 +1,8 @@
 /** Makes the request to the runtime for a Pod as a whole. Pure. */
-import { secondAddress } from '#src/api/cidr.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
+import { secondAddress } from '#src/api/second-family.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';

@@ -1,7 +1,7 @@
 /** A container's security settings from its own and its Pod's. Pure. */
 import type { Container, SeccompProfile, SecurityContext } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { qosClassOf } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';

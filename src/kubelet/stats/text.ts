@@ -3,7 +3,7 @@
  * the kubelet's own. Pure. Source: cAdvisor 0.52 docs/storage/prometheus.md, Kubernetes 1.36 pkg/kubelet/metrics/collectors.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { qosClassOf } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
 import type { ContainerStats, MeasuredNode, NodeStats, PodStats } from './measurements.ts';

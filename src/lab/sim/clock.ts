@@ -8,8 +8,8 @@
  * The caller's loop is: `world.runNext()`, let all promises settle, again. Promises are settled
  * by the caller because only the embedder has a way to yield to them (test/support/virtual.ts).
  */
-import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 /** 2026-01-01T00:00:00Z: where every simulated run begins. */
 export const simEpochMs = Date.UTC(2026, 0, 1);
@@ -417,8 +417,7 @@ class VirtualClock implements NodeClock {
   }
 }
 
-// The events of the simulated world in the order of their times.
-
+/** The events of the simulated world in the order of their times. */
 class Event implements Timer {
   readonly dueMs: number;
   readonly sequence: number;

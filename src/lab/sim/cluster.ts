@@ -13,14 +13,20 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
+import type { AdminClient } from './api-client.ts';
 import { createWorld, type World } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
-import { createSimDatagrams, createSimNetwork, type SimNetwork } from './transport.ts';
-import { createSimDataplane, createSimProber, createSimVolumes, loseSandbox, createSimRuntime } from './runtime.ts';
+import { createSimDatagrams } from './datagrams.ts';
+import { createSimDataplane } from './dataplane.ts';
+import { createSimLog, type LogLine } from './log.ts';
+import { createSimProber } from './prober.ts';
+import { loseSandbox } from './runtime-host.ts';
+import { createSimNetwork, type SimNetwork } from './transport.ts';
+import { createSimRuntime } from './runtime.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from './disk.ts';
 import { Stage } from './engine.ts';
-import { createSimHttp, type AdminClient, type SimHttp } from './http.ts';
-import { createSimLog, createPrng, createSimRandom, type LogLine, type Prng } from './random.ts';
+import { createSimHttp, type SimHttp } from './http.ts';
+import { createPrng, createSimRandom, type Prng } from './random.ts';
 import {
   agentAsNode,
   apiPort,
@@ -33,6 +39,7 @@ import {
   type SimNode,
 } from './node.ts';
 import { StateChecks, createTrace, type Trace } from './state-checks.ts';
+import { createSimVolumes } from './volumes.ts';
 
 /** A process that ended by itself is started again after this, as a supervisor does. */
 const restartMs = 500;

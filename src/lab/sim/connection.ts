@@ -1,6 +1,9 @@
-/** A connection between two places of the simulated world: items in order, delays, buffers, timeouts and resets. */
-import type { Timer } from '#src/base/ports/clock.ts';
+/**
+ * Connections between places of the simulated world, and the fabric that makes them: items in order, delays, buffers,
+ * timeouts, resets and partitions.
+ */
 import { Fault } from '#src/base/fault.ts';
+import type { Timer } from '#src/base/ports/clock.ts';
 import type { NodeClock, World } from './clock.ts';
 import type { Prng } from './random.ts';
 
@@ -225,11 +228,6 @@ class ConnectionEnd implements End {
   }
 }
 
-// Connections between places of the simulated world: what TCP gives, no more. Bytes arrive in order or the connection breaks; a
-// cut holds them back until it heals or the connection times out.
-// Owns: places, listeners, latency, partitions. Imports: ports, std.
-// Read next: transport.ts and http.ts, which speak over it.
-
 /** The delay in one direction: `minMs`, some jitter, and now and then much more. */
 export interface Quality {
   minMs: number;
@@ -285,6 +283,11 @@ export interface End {
   spoil(): void;
 }
 
+/**
+ * Connections between places of the simulated world: what TCP gives, no more. Bytes arrive in order or the connection breaks; a
+ * cut holds them back until it heals or the connection times out.
+ * Owns: places, listeners, latency, partitions. Imports: ports, std.
+ */
 export class Fabric {
   readonly world: World;
   readonly #prng: Prng;

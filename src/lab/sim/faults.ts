@@ -1,9 +1,10 @@
 /** Random faults of whole nodes, drawn from the seed. They hit the leader more often, because that does more harm. */
 import type { FaultKind } from '#src/lab/faults.ts';
-import type { Incarnation, SimNode } from './node.ts';
 import type { SimCluster } from './cluster.ts';
 import type { End, Quality } from './connection.ts';
-import { drawKind, Faults, Rounds, type FaultRecord } from './engine.ts';
+import { drawKind, type FaultRecord, Faults, Rounds } from './engine.ts';
+import { beginNodeFault, cutBetween } from './node-faults.ts';
+import type { Incarnation, SimNode } from './node.ts';
 import type { Prng } from './random.ts';
 
 export type Profile = 'calm' | 'flaky' | 'hostile';
@@ -318,53 +319,4 @@ function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRe
 function someEnds(ends: End[], prng: Prng): End[] {
   const some = ends.filter(() => prng.chance(0.5));
   return some.length > 0 ? some : ends.slice(0, 1);
-}
-
-// Faults that the simulator draws and that experiments plan (lab/nodes-run.ts): processes that end or stand still, and links that are cut.
-
-/** Returns a function that ends the fault; undefined for other kinds of faults. */
-export function beginNodeFault(cluster: SimCluster, kind: FaultKind, node: SimNode): (() => void) | undefined {
-  const { name, process } = node;
-  const others = cluster.nodes.filter((one) => one !== node).map((one) => one.name);
-  switch (kind) {
-    case 'kill':
-    case 'power':
-      cluster.crash(name, kind === 'kill' ? 'process' : 'power');
-      return () => cluster.start(name);
-    case 'pause':
-      process?.clock.pause();
-      return () => process?.clock.resume();
-    case 'isolate':
-      return cutBetween(cluster, name, others);
-    case 'deaf':
-      return cutWays(
-        cluster,
-        others.map((other) => [other, name]),
-      );
-    case 'mute':
-      return cutWays(
-        cluster,
-        others.map((other) => [name, other]),
-      );
-    default:
-      return undefined;
-  }
-}
-
-/** Cuts both directions between the node and the others. Returns a function that heals them. */
-export function cutBetween(cluster: SimCluster, name: string, others: readonly string[]): () => void {
-  return cutWays(
-    cluster,
-    others.flatMap((other) => [
-      [name, other],
-      [other, name],
-    ]),
-  );
-}
-
-function cutWays({ network }: SimCluster, ways: readonly (readonly [string, string])[]): () => void {
-  for (const [from, to] of ways) network.partition(from, to, { oneWay: true });
-  return () => {
-    for (const [from, to] of ways) network.healWay(from, to);
-  };
 }

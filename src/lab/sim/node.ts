@@ -6,16 +6,11 @@ import type { Node } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { NodeClock, World } from './clock.ts';
-import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './transport.ts';
-import {
-  createSimDataplaneHost,
-  createSimRuntimeHost,
-  type SimDataplane,
-  type SimDataplaneHost,
-  type SimRuntimeHost,
-} from './runtime.ts';
+import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './datagrams.ts';
+import { createSimDataplaneHost, type SimDataplane, type SimDataplaneHost } from './dataplane.ts';
+import type { SimLog } from './log.ts';
+import { createSimRuntimeHost, type SimRuntimeHost } from './runtime-host.ts';
 import type { DiskMedium, SimDisk } from './disk.ts';
-import type { SimLog } from './random.ts';
 
 export const apiPort = 6443;
 export const peerPort = 7443;

@@ -3,7 +3,7 @@
  * engines. Two promises: a running container whose Pod exists is never removed, and
  * when all is mended there is exactly what was asked for, in the store and on the engines.
  */
-import { ApiClient } from './http.ts';
+import { ApiClient } from './api-client.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestView } from './node.ts';

@@ -1,9 +1,7 @@
 /** The Random port from a seed. */
-import type { Random, Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
 import { assert } from '#src/base/fault.ts';
+import type { Random } from '#src/base/ports/clock.ts';
 import { toHex } from '#src/base/sha256.ts';
-import { logOf } from '#src/base/log.ts';
-import { createProblems } from '#src/base/problems.ts';
 
 /** Bytes and uuids that repeat with the seed; uuids keep the form of RFC 9562 version 4. */
 export function createSimRandom(prng: Prng): Random {
@@ -67,41 +65,4 @@ export function hash(text: string): number {
   let result = 0x811c9dc5;
   for (let i = 0; i < text.length; i += 1) result = Math.imul(result ^ text.charCodeAt(i), 0x01000193);
   return result >>> 0;
-}
-
-// A log in memory: lines that tests read and a failing run prints. Imports: ports.
-
-export interface LogLine {
-  atMs: number;
-  level: LogLevel;
-  subsystem: string;
-  message: string;
-  fields: LogFields;
-}
-
-export interface SimLog extends Log {
-  /** Oldest first; shared by all scopes of this log. */
-  readonly lines: LogLine[];
-}
-
-/** Lines kept; the oldest go first, so that a long run does not fill the memory. */
-const linesMax = 10_000;
-
-/** `onLine` is called for every line at once, for checks. */
-export function createSimLog(
-  clock: Pick<Clock, 'monotonicMs'> & Partial<Pick<Clock, 'wallMs'>>,
-  onLine?: (line: LogLine) => void,
-): SimLog {
-  const lines: LogLine[] = [];
-  const problems = createProblems({ monotonicMs: () => clock.monotonicMs(), wallMs: () => clock.wallMs?.() ?? 0 });
-  const scoped = (subsystem: string): SimLog => {
-    const write = (level: LogLevel, message: string, fields: LogFields = {}): void => {
-      const line = { atMs: clock.monotonicMs(), level, subsystem, message, fields };
-      lines.push(line);
-      onLine?.(line);
-      if (lines.length > linesMax) lines.splice(0, linesMax / 10);
-    };
-    return { lines, ...logOf({ write, scope: scoped, problems }) };
-  };
-  return scoped('node');
 }

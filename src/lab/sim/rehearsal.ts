@@ -11,11 +11,12 @@ import { rebuild } from '#src/node/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
+import type { AdminClient } from './api-client.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
-import type { AdminClient } from './http.ts';
 import { createSimCrypto } from './crypto.ts';
 import { createSimDisk } from './disk.ts';
-import { createSimLog, createPrng, createSimRandom } from './random.ts';
+import { createSimLog } from './log.ts';
+import { createPrng, createSimRandom } from './random.ts';
 import { apiPort, peerPort } from './node.ts';
 import { areLevel } from './run.ts';
 

@@ -1,13 +1,13 @@
 /** Checks after every event: the invariants of consensus, and equal states of all replicas at an equal applied index. */
 import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
+import { RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Violation } from './history.ts';
 import type { SimNode } from './node.ts';
 import { REPLICA_MARKS } from '#src/consensus/replica/parts.ts';
 import { STORE_MARKS } from '#src/consensus/store/marks.ts';
-import { WAL_MARKS } from '#src/consensus/wal/safeguards.ts';
-import { RAFT_MARKS } from '#src/consensus/raft/options.ts';
+import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
 
 interface Checked {
   readonly nodes: readonly SimNode[];

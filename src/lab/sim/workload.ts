@@ -3,7 +3,8 @@
  * watchers that resume on another node. Everything they saw becomes a history (history.ts).
  * Owns: the history of a run.
  */
-import { ApiClient, configMapsPath, revisionOf, type TokenObject, type HttpStream } from './http.ts';
+import { ApiClient, configMapsPath, revisionOf, type TokenObject } from './api-client.ts';
+import type { HttpStream } from './http.ts';
 import type { SimCluster } from './cluster.ts';
 import { Rounds } from './engine.ts';
 import type { History, WatchHistory, WriteOperation } from './history.ts';

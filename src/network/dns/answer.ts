@@ -14,7 +14,7 @@
  */
 import type { Answer, Question, RecordType } from 'dns-packet';
 import { isWithin, parseCidr } from '#src/api/cidr.ts';
-import { CLUSTERSET_ZONE, importedName, SOURCE_LABEL } from '#src/api/claims.ts';
+import { CLUSTERSET_ZONE, importedName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';

@@ -1,6 +1,6 @@
 /** From packet to packet: most questions are answered from what was encoded before, by their bytes. */
 import type { Answer } from 'dns-packet';
-import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Log } from '#src/base/ports/clock.ts';

@@ -3,7 +3,7 @@
  * first question is answered with what the last one would have found, behind an alias.
  */
 import type { Answer, Question } from 'dns-packet';
-import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import { answer, TTL_SECONDS } from './answer.ts';
 import { CODE, type Told } from './message.ts';
 import type { DnsView } from './view.ts';

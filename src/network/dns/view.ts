@@ -3,7 +3,7 @@
  * by address.
  */
 import { parseCidr } from '#src/api/cidr.ts';
-import type { NetworkPod } from '#src/api/node-fit.ts';
+import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { hasEnded } from '#src/api/pod-state.ts';

@@ -15,15 +15,15 @@ import type { Proposer } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createMetrics, type Counted } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
-import type { ServedKinds } from '#src/server/registry/keys.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { createSealing } from '#src/server/registry/sealing/sealing.ts';
-import { isSpent } from '#src/server/registry/tokens/person.ts';
+import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { NodeConfig } from '../config.ts';
 import { createAccessGuard, registryOf } from '../ground.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblemSender, type ProblemMessage } from '#src/base/problem-relay.ts';
+import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 
 /** The keys that serve the API and read the state. */
 export type WorkerKeys = Omit<Keys, 'peer' | 'sealedTrust'>;

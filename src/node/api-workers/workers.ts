@@ -8,7 +8,6 @@ import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Counted } from '#src/base/metrics.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { AuditLog } from '#src/server/apiserver/audit/audit.ts';
 import type { NodeConfig } from '../config.ts';
 import type { Ground } from '../ground.ts';
 import type { HostFacts } from '../options.ts';
@@ -18,6 +17,7 @@ import { createFeed, type Feed } from './feed.ts';
 import type { FromWorker, ToWorker, WorkerKeys } from './worker.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { AuditLog } from '#src/server/apiserver/audit/log-file.ts';
 
 const WORKER_HANGS: ExpiringProblemKind = {
   part: 'api-worker',

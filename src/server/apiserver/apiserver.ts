@@ -19,24 +19,25 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
+import { tellApiServices } from './aggregator-metrics.ts';
 import type { AuditOptions } from './audit/audit.ts';
+import { answerComputed, type ComputedApis, computedDiscovery } from './computed.ts';
 import type { Exchange } from './exchange.ts';
-import { createRemoteDiscovery, isFixed, passOn, passUpgradeOn, createRemoteOpenApi } from './aggregated.ts';
-import { answerComputed, computedDiscovery, type ComputedApis, type HealthCheck } from './health.ts';
+import { createRemoteDiscovery, isFixed, passOn, passUpgradeOn } from './aggregated.ts';
+import type { HealthCheck } from './health.ts';
 import { farClusterOf, passToCluster, passUpgradeToCluster, type FarClusters } from './far-clusters.ts';
 import { followFlowObjects } from './fairness/objects.ts';
 import { createGate, type Gate } from './gate.ts';
+import { createRemoteOpenApi } from './remote-openapi.ts';
+import type { Target } from './request-path.ts';
 import type { Route } from './route.ts';
 import { createPaths, type PathHandler, type PathSettings } from './paths.ts';
-import type { Target } from './request-info.ts';
-import { tellApiServices } from './request-metrics.ts';
 import { handleResource } from './resources.ts';
 import { notFoundPath } from './status.ts';
 import { serveUpgradeOf } from './upgrades.ts';
 import { FrameCache } from './watch-answer.ts';
 
 export type { VersionInfo } from './paths.ts';
-export type { HealthCheck } from './health.ts';
 
 /** Reads with the identity of the server. */
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters', 'system:authenticated'] };

@@ -3,7 +3,7 @@
  * which the server never selects. Source: k8s.io/apiserver/pkg/authentication/request/websocket, 1.36.
  */
 import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
-import { listOf } from './connect-options.ts';
+import { listOf } from './stream-negotiation.ts';
 
 const PREFIX = 'base64url.bearer.authorization.k8s.io.';
 /** Refused like an invalid token. */

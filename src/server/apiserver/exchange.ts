@@ -5,13 +5,13 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import type { OfRequest } from '#src/server/registry/core.ts';
 import type { Waits } from '#src/server/registry/waits.ts';
 import { ApiError } from '#src/api/api-error.ts';
+import { NotPermitted } from '../registry/access-questions.ts';
 import { statusOf } from './status.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { prefersProtobuf, prefersYaml, PROTOBUF_TYPE } from './negotiate.ts';
 import { booleanOf } from './query.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { NotPermitted } from '../registry/authorize.ts';
 
 /** Warnings of one answer, and the length of each: clients limit the size of headers. */
 const WARNINGS_MAX = 16;

@@ -14,7 +14,7 @@ import { authorize, bodyOf } from './aggregated.ts';
 import type { Exchange } from './exchange.ts';
 import { joined } from './list-answer.ts';
 import { joinRaw } from './proxy.ts';
-import { parseTarget, type ResourceRoute, type Route } from './request-info.ts';
+import { parseTarget, type ResourceRoute, type Route } from './request-path.ts';
 
 const HEAD_BYTES_MAX = 64 * 1024;
 const REFUSAL_BYTES_MAX = 64 * 1024;

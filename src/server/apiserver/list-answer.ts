@@ -6,8 +6,8 @@ import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { Exchange } from './exchange.ts';
-import { sendProtobufList } from './present.ts';
 import { PARTIAL_END, partialStart, presentMany, tableFor, type Presenter } from './present.ts';
+import { sendProtobufList } from './protobuf-answer.ts';
 
 /** Bytes that are sent before other work may run. */
 export const LIST_CHUNK_BYTES = 256 * 1024;

@@ -14,7 +14,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 import { chosenContainer } from './pod-logs.ts';
 import { booleanOf } from './query.ts';
-import { clientDrained, idleGuard } from './kubelet-stream.ts';
+import { clientDrained, idleGuard } from './stream-socket.ts';
 
 /** This version can close stdin (KEP-4006). */
 export const CLOSING_EXEC_PROTOCOL = 'v5.channel.k8s.io';

@@ -11,7 +11,7 @@ import type { Exchange } from './exchange.ts';
 import { openKubeletStream, refusalOf } from './kubelet-stream.ts';
 import { writeAndYield } from './list-answer.ts';
 import { booleanOf } from './query.ts';
-import type { ResourceRoute } from './request-info.ts';
+import type { ResourceRoute } from './request-path.ts';
 
 const LOG_HEADERS = { 'content-type': 'text/plain' };
 

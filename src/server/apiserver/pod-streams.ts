@@ -1,17 +1,16 @@
 /** exec, attach and port-forward of a Pod, once it is known who asks and for which Pod. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { openKubeletStream, acceptSpdy, acceptTunnel, type ServedSpdy } from './kubelet-stream.ts';
+import type { HttpUpgrade } from '#src/base/ports/http.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { acceptChannels } from './base64-channels.ts';
+import { openKubeletStream } from './kubelet-stream.ts';
 import {
   CLOSING_EXEC_PROTOCOL,
+  type ExecRequest,
   execRequestOf,
   relayWebSocketExec,
   WEBSOCKET_EXEC_PROTOCOLS,
-  type ExecRequest,
-  EXEC_MESSAGE_BYTES_MAX,
-  statusFor,
 } from './pod-exec.ts';
 import {
   channelPorts,
@@ -21,10 +20,9 @@ import {
   PORT_FORWARD_TUNNEL,
   PortForwarder,
 } from './port-forward.ts';
-import { negotiateSpdy, negotiateWebSocket, upgradeKind } from './connect-options.ts';
-import type { SpdyStream } from '#src/base/spdy/spdy.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { ExecStreams, relaySpdyExec, SPDY_EXEC_PROTOCOLS } from './spdy-exec.ts';
+import { negotiateSpdy, negotiateWebSocket, upgradeKind } from './stream-negotiation.ts';
+import { acceptSpdy, acceptTunnel } from './stream-socket.ts';
 
 export interface PodUpgrade {
   upgrade: HttpUpgrade;
@@ -86,203 +84,4 @@ async function servePortForward({ upgrade, query, pod, streams, clock }: PodUpgr
   }
   const ports = channelPorts(query);
   await forwardChannels(await acceptChannels(upgrade, protocol), target, ports);
-}
-
-const DIGIT_ZERO = 0x30;
-
-/**
- * `base64.channel.k8s.io`, for clients that can send only text: each message is the channel as a digit and its bytes in base64.
- * The relaying code sees a WebSocket with binary channels.
- */
-async function acceptChannels(upgrade: HttpUpgrade, protocol: string | undefined): Promise<HttpWebSocket> {
-  const socket = await upgrade.acceptWebSocket(protocol);
-  return /^(?:v\d\.)?base64\./.test(protocol ?? '') ? inBase64(socket) : socket;
-}
-
-function inBase64(socket: HttpWebSocket): HttpWebSocket {
-  return {
-    send: (message) => socket.send(encoded(message), { text: true }),
-    bufferedBytes: () => socket.bufferedBytes(),
-    onMessage: (handle) =>
-      socket.onMessage((message, isText) => {
-        const plain = decoded(message);
-        if (plain === undefined) socket.close(1007, 'a message is a digit and base64');
-        else handle(plain, isText);
-      }),
-    onClose: (handle) => socket.onClose(handle),
-    pause: () => socket.pause(),
-    resume: () => socket.resume(),
-    close: (code, reason) => socket.close(code, reason),
-  };
-}
-
-function encoded(message: Uint8Array): Uint8Array {
-  const digit = String.fromCharCode(DIGIT_ZERO + (message[0] ?? 0));
-  return new TextEncoder().encode(`${digit}${message.subarray(1).toBase64()}`);
-}
-
-function decoded(message: Uint8Array): Uint8Array | undefined {
-  try {
-    const bytes = Uint8Array.fromBase64(new TextDecoder().decode(message.subarray(1)));
-    const plain = new Uint8Array(bytes.length + 1);
-    plain[0] = (message[0] ?? DIGIT_ZERO) - DIGIT_ZERO;
-    plain.set(bytes, 1);
-    return plain;
-  } catch {
-    return undefined;
-  }
-}
-
-/**
- * exec and attach over SPDY/3.1. There is a stream each for error, stdin, stdout, stderr and resize, named by the header
- * `streamType`. They are relayed to and from the channels of the kubelet (pod-exec.ts).
- */
-
-/** The newest comes first. On SPDY v5 equals v4, since a stream can be closed without a message. */
-const SPDY_EXEC_PROTOCOLS = [
-  'v5.channel.k8s.io',
-  'v4.channel.k8s.io',
-  'v3.channel.k8s.io',
-  'v2.channel.k8s.io',
-  'channel.k8s.io',
-] as const;
-const WITHOUT_RESIZE = ['v2.channel.k8s.io', 'channel.k8s.io'];
-/** Time for the client to open all streams; streamCreationTimeout of Kubernetes. */
-const STREAMS_WITHIN_MS = 30_000;
-/** Time after the last byte until a client that keeps the connection open is cut off. */
-const CLOSE_GRACE_MS = 5_000;
-const RESIZE_BYTES_MAX = 4096;
-
-type StreamType = 'error' | 'stdin' | 'stdout' | 'stderr' | 'resize';
-
-/** Collects the streams that these options need. */
-class ExecStreams {
-  readonly #wanted: Set<StreamType>;
-  readonly #streams = new Map<StreamType, SpdyStream>();
-  readonly #complete = Promise.withResolvers<void>();
-
-  constructor(request: ExecRequest, protocol: string) {
-    const wanted: StreamType[] = ['error'];
-    for (const type of ['stdin', 'stdout', 'stderr'] as const) if (request[type]) wanted.push(type);
-    if (request.tty && !WITHOUT_RESIZE.includes(protocol)) wanted.push('resize');
-    this.#wanted = new Set(wanted);
-    this.#complete.promise.catch(() => undefined); // The caller of the method that returns it handles the failure.
-  }
-
-  /** @throws Fault to refuse the stream. */
-  add(stream: SpdyStream): void {
-    const type = (stream.headers.get('streamtype') ?? '') as StreamType;
-    if (!this.#wanted.has(type) || this.#streams.has(type))
-      throw new Fault('EXEC_STREAM', `invalid stream type ${JSON.stringify(type.slice(0, 100))}`, 'never');
-    this.#streams.set(type, stream);
-    if (this.#streams.size === this.#wanted.size) this.#complete.resolve();
-  }
-
-  /** @throws Fault EXEC_STREAM when the client does not open them in time. */
-  async complete(clock: Clock, closed: Promise<string>): Promise<void> {
-    const late = new Fault('EXEC_STREAM', 'timed out waiting for client to create streams', 'never');
-    const timer = clock.after(STREAMS_WITHIN_MS, () => this.#complete.reject(late));
-    void closed.then((reason) => this.#complete.reject(new Fault('EXEC_STREAM', reason, 'never')));
-    try {
-      await this.#complete.promise;
-    } finally {
-      timer.cancel();
-    }
-  }
-
-  get(type: StreamType): SpdyStream | undefined {
-    return this.#streams.get(type);
-  }
-}
-
-/** Relays from the first stream until the connection ends. Never rejects. */
-async function relaySpdyExec(
-  served: ServedSpdy,
-  stream: ByteStream,
-  at: { streams: ExecStreams; protocol: string; clock: Clock },
-): Promise<void> {
-  const { streams, clock } = at;
-  void served.closed.then((reason) => stream.cancel(reason));
-  try {
-    await streams.complete(clock, served.closed);
-    const write = messageWriter(stream);
-    void relayStdin(streams.get('stdin'), write);
-    void relayResizes(streams.get('resize'), write);
-    await relayOutput(streams, stream, at.protocol);
-  } catch (error) {
-    stream.cancel(messageOf(error));
-    // A failure on the way is reported on the error stream, where the client looks for the outcome.
-    await streams
-      .get('error')
-      ?.write(statusFor(at.protocol, failure(messageOf(error))))
-      .catch(() => undefined); // The client has gone, so that the failure cannot be reported.
-  }
-  for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) streams.get(type)?.end();
-  const timer = clock.after(CLOSE_GRACE_MS, () => served.connection.close('all has been sent'));
-  await served.closed;
-  timer.cancel();
-}
-
-/** Writes whole messages one after another, since the window of a stream may split a write. */
-function messageWriter(stream: ByteStream): (channel: number, payload: Uint8Array) => Promise<void> {
-  let last: Promise<void> = Promise.resolve();
-  return (channel, payload) => {
-    const message = new Uint8Array(payload.length + 1);
-    message[0] = channel;
-    message.set(payload, 1);
-    last = last.then(async () => await stream.write(encodeLengthFrame(message)));
-    last.catch(() => undefined); // The caller that awaits this write handles the failure.
-    return last;
-  };
-}
-
-type Write = ReturnType<typeof messageWriter>;
-
-async function relayStdin(stdin: SpdyStream | undefined, write: Write): Promise<void> {
-  if (stdin === undefined) return;
-  try {
-    for (let chunk = await stdin.read(); chunk !== undefined; chunk = await stdin.read()) await write(0, chunk);
-    await write(255, new Uint8Array([0]));
-  } catch {
-    // Either side has ended, which also ends the relay of the output.
-  }
-}
-
-/** One JSON text for each line, as the encoder of Go writes them. */
-async function relayResizes(resize: SpdyStream | undefined, write: Write): Promise<void> {
-  if (resize === undefined) return;
-  const decoder = new TextDecoder();
-  let rest = '';
-  try {
-    for (let chunk = await resize.read(); chunk !== undefined; chunk = await resize.read()) {
-      rest += decoder.decode(chunk, { stream: true });
-      const lines = rest.split('\n');
-      rest = lines.pop() ?? '';
-      if (rest.length > RESIZE_BYTES_MAX) return; // No valid size is this long: the server stops reading sizes.
-      for (const line of lines) if (line.trim() !== '') await write(4, new TextEncoder().encode(line));
-    }
-  } catch {
-    // A failed resize is ignored, as above.
-  }
-}
-
-async function relayOutput(streams: ExecStreams, stream: ByteStream, protocol: string): Promise<void> {
-  const reader = new LengthFrameReader(EXEC_MESSAGE_BYTES_MAX);
-  const targets: Record<number, SpdyStream | undefined> = {
-    1: streams.get('stdout'),
-    2: streams.get('stderr'),
-    3: streams.get('error'),
-  };
-  for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) {
-    for (const message of reader.push(chunk)) {
-      const [channel = 0] = message;
-      const payload = channel === 3 ? statusFor(protocol, message.subarray(1)) : message.subarray(1);
-      if (payload.length > 0) await targets[channel]?.write(payload);
-    }
-  }
-}
-
-function failure(message: string): Uint8Array {
-  const status = { metadata: {}, status: 'Failure', message, reason: 'InternalError', code: 500 };
-  return new TextEncoder().encode(JSON.stringify(status));
 }

@@ -10,7 +10,8 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { openKubeletStream, clientDrained, idleGuard } from './kubelet-stream.ts';
+import { openKubeletStream } from './kubelet-stream.ts';
+import { clientDrained, idleGuard } from './stream-socket.ts';
 
 export const PORT_FORWARD_PROTOCOL = 'portforward.k8s.io';
 export const PORT_FORWARD_TUNNEL = `SPDY/3.1+${PORT_FORWARD_PROTOCOL}`;

@@ -2,19 +2,11 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { tableOf, type Table, type TableOptions } from '#src/api/table.ts';
+import { type Table, tableOf, type TableOptions } from '#src/api/table.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import type { Exchange } from './exchange.ts';
-import { negotiate, prefersProtobuf, PROTOBUF_TYPE, type Presentation } from './negotiate.ts';
-import type { RawList } from '#src/server/registry/read.ts';
-import {
-  encodeProtobufEvent,
-  encodeProtobufList,
-  encodeProtobufObject,
-  protobufTypeOf,
-} from '#src/api/protobuf-encode.ts';
+import { negotiate, type Presentation } from './negotiate.ts';
 
 export type IncludeObject = TableOptions['includeObject'];
 
@@ -94,51 +86,4 @@ export function tableFor(
     version,
     ...extra,
   });
-}
-
-// Answers in protobuf, which client-go prefers for built-in kinds. Kinds without a protobuf form (custom resources,
-// definitions, tables, discovery) and large answers are sent as JSON, which these clients also read.
-
-/**
- * The size of a list as JSON. A protobuf list is built in memory, since its length comes first; a longer list is streamed as
- * JSON.
- */
-export const PROTOBUF_LIST_BYTES_MAX = 16 * 1024 * 1024;
-/** JSON bytes that are encoded before other work may run. */
-const SLICE_BYTES = 256 * 1024;
-export const PROTOBUF_WATCH_TYPE = `${PROTOBUF_TYPE};stream=watch`;
-
-export function wantsProtobuf(exchange: Exchange, { presentation, kind }: Presenter): boolean {
-  if (presentation.form !== 'object' || kind.custom !== undefined) return false;
-  return (
-    prefersProtobuf(exchange.request.headers['accept']) && protobufTypeOf(kind.apiVersion, kind.kind) !== undefined
-  );
-}
-
-/** False: the client does not prefer protobuf, or the answer is too long. */
-export async function sendProtobufList(
-  exchange: Exchange,
-  presenter: Presenter,
-  list: RawList,
-  metadata: object,
-): Promise<boolean> {
-  if (!wantsProtobuf(exchange, presenter)) return false;
-  const { kind, clock } = presenter;
-  if (list.items.reduce((sum, { value }) => sum + value.bytes.length, 0) > PROTOBUF_LIST_BYTES_MAX) return false;
-  const encoder = encodeProtobufList(kind, metadata);
-  let bytes = 0;
-  for (const item of list.items) {
-    encoder.add(item.object());
-    bytes += item.value.bytes.length;
-    if (bytes < SLICE_BYTES) continue;
-    bytes = 0;
-    await new Promise<void>((resolve) => clock.soon(resolve));
-  }
-  exchange.sendBytes(200, PROTOBUF_TYPE, encoder.end());
-  return true;
-}
-
-/** Encodes events, bookmarks and errors. */
-export function eventFrame(type: string, object: object): Uint8Array {
-  return encodeProtobufEvent(type, encodeProtobufObject(object as Record<string, unknown>) ?? new Uint8Array());
 }

@@ -5,29 +5,23 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind, Verb } from '#src/api/kinds.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import { isOwnCookie, withoutOwnCookies } from '#src/base/own-cookies.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
 import { connectOptionsOf } from './connect-options.ts';
 import type { Exchange, ResponseHeaders } from './exchange.ts';
-import { answerOfKubelet, upgradeAtKubelet, type AskedKubelet } from './kubelet/kubelet-server.ts';
-import { askOver, headerOf, type Answer, type HeaderList } from './http-client.ts';
+import { type Answer, askOver, type HeaderList, headerOf } from './http-client.ts';
+import { answerOfKubelet, type AskedKubelet, upgradeAtKubelet } from './kubelet/paths.ts';
 import { writeAndYield } from './list-answer.ts';
-import {
-  rewriteLink,
-  LinkRewriter,
-  podTargetOf,
-  splitSchemeNamePort,
-  unavailable,
-  type PageAddress,
-  type PodTarget,
-} from './proxy-target.ts';
-import type { ResourceRoute } from './request-info.ts';
-import { idleGuard } from './kubelet-stream.ts';
-import { isOwnCookie, withoutOwnCookies } from '#src/base/own-cookies.ts';
+import { type PageAddress, rewriteLink } from './proxy-links.ts';
+import { PAGE_ENCODINGS, pageOf } from './proxy-page.ts';
+import { type PodTarget, podTargetOf, splitSchemeNamePort, unavailable } from './proxy-target.ts';
+import type { ResourceRoute } from './request-path.ts';
+import { idleGuard } from './stream-socket.ts';
 
 /** The size of a body that is sent as a whole; streamed bodies have no limit. */
 export const PROXY_BODY_BYTES_MAX = 16 * 1024 * 1024;
@@ -338,47 +332,4 @@ export async function joinRaw(
   }
   idle.stop();
   raw.end();
-}
-
-/** Streams a page of a proxied server: decompresses it and rewrites its links (proxy-target.ts). */
-
-/** Encodings that we can decompress; a page in another one keeps its links. */
-const PAGE_ENCODINGS = ['gzip', 'deflate'];
-const ZLIB_FIRST_BYTE = 0x78;
-
-/** Undefined when the answer is no page, or only a part of one. */
-function pageOf(
-  { status, headers, body }: Answer,
-  { method, address }: { method: string; address: PageAddress },
-): { headers: HeaderList; body: AsyncGenerator<Uint8Array>; wasPacked: boolean } | undefined {
-  const encoding = (headerOf(headers, 'content-encoding') ?? '').trim().toLowerCase();
-  const isPage = /^\s*text\/html\s*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '');
-  const isReadable = encoding === '' || encoding === 'identity' || PAGE_ENCODINGS.includes(encoding);
-  // The page of a redirect does not change, as in Kubernetes.
-  const isWhole = method !== 'HEAD' && status !== 206 && headerOf(headers, 'location') === undefined;
-  if (!isPage || !isReadable || !isWhole) return undefined;
-  const wasPacked = PAGE_ENCODINGS.includes(encoding);
-  return {
-    headers: headers.filter(([name]) => name !== 'content-length' && name !== 'content-encoding'),
-    body: rewritten(wasPacked ? unpacked(body, encoding) : body, new LinkRewriter(address)),
-    wasPacked,
-  };
-}
-
-async function* rewritten(body: AsyncIterable<Uint8Array>, links: LinkRewriter): AsyncGenerator<Uint8Array> {
-  for await (const chunk of body) yield* links.push(chunk);
-  const rest = links.end();
-  if (rest.length > 0) yield rest;
-}
-
-async function* unpacked(body: AsyncGenerator<Uint8Array>, encoding: string): AsyncGenerator<Uint8Array> {
-  const { value: first, done } = await body.next();
-  if (done === true) return;
-  // Some servers send deflate without the zlib header that RFC 9110 §8.4.1.2 requires.
-  const format = encoding === 'gzip' ? 'gzip' : first[0] === ZLIB_FIRST_BYTE ? 'deflate' : 'deflate-raw';
-  async function* whole(): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-    yield Uint8Array.from(first as Uint8Array);
-    for await (const chunk of body) yield Uint8Array.from(chunk);
-  }
-  yield* ReadableStream.from(whole()).pipeThrough(new DecompressionStream(format));
 }

@@ -2,12 +2,10 @@
  * Metrics about requests, under the names of kube-apiserver (k8s.io/apiserver/pkg/endpoints/metrics, 1.36). Labels have only
  * known values: methods and resources that a client invents count as one.
  */
-import { findKind, KINDS, type Kind } from '#src/api/kinds.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
+import { findKind, type Kind, KINDS } from '#src/api/kinds.ts';
 import type { Labels, Metrics, MetricSeries } from '#src/base/metrics.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { RequestInfo } from './request-info.ts';
-import { findCondition } from '#src/api/object.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
 
 const LATENCY_SECONDS = [
   0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
@@ -222,41 +220,5 @@ function objectCounts(metrics: Metrics, countOf: (kind: (typeof KINDS)[number]) 
       stored.set({ resource: group === '' ? resource : `${resource}.${group}` }, count);
       counted.set({ group, resource }, count);
     }
-  });
-}
-
-// Metrics about APIServices that do not answer, under the names of kube-aggregator (status/metrics, 1.36).
-
-/** The values are computed when the metrics are requested. */
-export function tellApiServices(
-  metrics: Metrics,
-  from: { kinds: () => readonly Kind[]; remote: () => readonly ApiService[] },
-): void {
-  const unavailable = metrics.gauge('aggregator_unavailable_apiservice', '1 for an APIService that does not answer', [
-    'name',
-  ]);
-  const failures = metrics.counter(
-    'aggregator_unavailable_apiservice_total',
-    'How often an APIService stopped to answer, by the reason',
-    ['name', 'reason'],
-  );
-  /** The time since which each APIService does not answer, by name; '' while it does. */
-  const known = new Map<string, string>();
-  metrics.onCollect(() => {
-    const now = new Map<string, string>();
-    for (const { group, version } of from.kinds()) now.set(`${version}.${group}`, '');
-    for (const { metadata, status } of from.remote()) {
-      const { name = '' } = metadata;
-      const condition = findCondition(status?.conditions ?? [], 'Available');
-      // An APIService that nobody has requested yet has not failed.
-      const since = condition === undefined || condition.status === 'True' ? '' : (condition.lastTransitionTime ?? '-');
-      now.set(name, since);
-      if (since !== '' && since !== known.get(name)) failures.add({ name, reason: condition?.reason ?? '' });
-    }
-    // A removed APIService no longer counts as failed.
-    for (const name of known.keys()) if (!now.has(name)) unavailable.set({ name }, 0);
-    for (const [name, since] of now) unavailable.set({ name }, since === '' ? 0 : 1);
-    known.clear();
-    for (const [name, since] of now) known.set(name, since);
   });
 }

@@ -9,7 +9,7 @@ import type { Verbs } from '#src/server/registry/verbs.ts';
 import { changedQuery, connectOptionsOf } from './connect-options.ts';
 import { servePodStream, type PodUpgrade } from './pod-streams.ts';
 import { proxyUpgrade } from './proxy.ts';
-import type { Target } from './request-info.ts';
+import type { Target } from './request-path.ts';
 import { notFoundPath } from './status.ts';
 
 interface UpgradeContext {

@@ -11,7 +11,7 @@ import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
 import type { Exchange } from './exchange.ts';
 import { joined, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-answer.ts';
 import { PARTIAL_END, partialOf, partialStart, tableFor, type Presenter } from './present.ts';
-import { eventFrame, PROTOBUF_WATCH_TYPE, wantsProtobuf } from './present.ts';
+import { eventFrame, PROTOBUF_WATCH_TYPE, wantsProtobuf } from './protobuf-answer.ts';
 import { apiErrorOf, statusOf } from './status.ts';
 
 /** Bytes that the client has not read yet; beyond it the watch is cut. */

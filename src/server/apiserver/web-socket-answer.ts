@@ -6,9 +6,9 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 import { joined } from './list-answer.ts';
-import { PROTOBUF_WATCH_TYPE } from './present.ts';
-import { listOf, negotiateWebSocket } from './connect-options.ts';
-import { CLIENT_BUFFERED_BYTES_MAX, clientDrained } from './kubelet-stream.ts';
+import { PROTOBUF_WATCH_TYPE } from './protobuf-answer.ts';
+import { listOf, negotiateWebSocket } from './stream-negotiation.ts';
+import { CLIENT_BUFFERED_BYTES_MAX, clientDrained } from './stream-socket.ts';
 
 const BASE64_LOG = 'base64.binary.k8s.io';
 const LOG_PROTOCOLS = ['binary.k8s.io', BASE64_LOG];

@@ -5,6 +5,7 @@
 import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Value } from '#src/base/store/command.ts';
+import { skimManagedFields } from './skim-metadata.ts';
 
 const encoder = new TextEncoder();
 
@@ -68,116 +69,4 @@ export function markerBytes(holder: Record<string, string>): { head: Uint8Array;
 export function isHeldBy(marker: Value, holder: Record<string, string>): boolean {
   const { holder: found } = parseExactJson(marker.bytes) as { holder?: Record<string, string> };
   return deepEqual(found, holder);
-}
-
-// Reads the labels of a stored object without decoding the rest. The stored bytes begin `metadata` with the gap for the
-// revision (bytes.ts), so that little stands before `labels`. A string is skipped by a search for its end.
-
-type Labels = Record<string, string>;
-
-const decoder = new TextDecoder();
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
-const COMMA = 0x2c;
-const COLON = 0x3a;
-const OPEN_BRACE = 0x7b;
-const CLOSE_BRACE = 0x7d;
-const OPEN_BRACKET = 0x5b;
-const CLOSE_BRACKET = 0x5d;
-/** `labels":` */
-const LABELS = new TextEncoder().encode('labels":');
-
-/** `known: false`: the bytes have another form than we write, and must be decoded. */
-export type Skimmed = { known: true; labels: Labels | undefined } | { known: false };
-
-const UNKNOWN: Skimmed = { known: false };
-const NONE: Skimmed = { known: true, labels: undefined };
-
-export function skimLabels({ bytes, revisionAt, revisionLength }: Value): Skimmed {
-  let at = revisionAt + revisionLength;
-  if (bytes[at] !== QUOTE) return UNKNOWN;
-  at += 1;
-  while (bytes[at] === COMMA) {
-    if (bytes[at + 1] !== QUOTE) return UNKNOWN;
-    if (isLabels(bytes, at + 2)) {
-      const from = at + 2 + LABELS.length;
-      const end = valueEnd(bytes, from);
-      if (end < 0 || bytes[from] !== OPEN_BRACE) return UNKNOWN;
-      return { known: true, labels: JSON.parse(decoder.decode(bytes.subarray(from, end))) as Labels };
-    }
-    const key = stringEnd(bytes, at + 1);
-    if (key < 0 || bytes[key] !== COLON) return UNKNOWN;
-    at = valueEnd(bytes, key + 1);
-    if (at < 0) return UNKNOWN;
-  }
-  return bytes[at] === CLOSE_BRACE ? NONE : UNKNOWN;
-}
-
-/** `{"resourceVersion":"` */
-const META_START = new TextEncoder().encode('{"resourceVersion":"');
-
-/** The bytes of `metadata`; undefined: the bytes have another form than we write. */
-export function skimMetadata({ bytes, revisionAt }: Value): Uint8Array | undefined {
-  const from = revisionAt - META_START.length;
-  for (let i = 0; i < META_START.length; i += 1) if (bytes[from + i] !== META_START[i]) return undefined;
-  const end = valueEnd(bytes, from);
-  return end < 0 ? undefined : bytes.subarray(from, end);
-}
-
-/** The search includes the start of the list, since a label may have this name. */
-const BOOKS = new TextEncoder().encode(',"managedFields":[');
-const { indexOf } = Buffer.prototype;
-
-/** The place of `managedFields`, the last member of `metadata`, with the comma before it; undefined: there are none. */
-export function skimManagedFields({ bytes, revisionAt }: Value): { from: number; to: number } | undefined {
-  const from = indexOf.call(bytes, BOOKS, revisionAt);
-  const to = from < 0 ? -1 : valueEnd(bytes, from + BOOKS.length - 1);
-  return to < 0 || bytes[to] !== CLOSE_BRACE ? undefined : { from, to };
-}
-
-function isLabels(bytes: Uint8Array, at: number): boolean {
-  for (let i = 0; i < LABELS.length; i += 1) if (bytes[at + i] !== LABELS[i]) return false;
-  return true;
-}
-
-/** Strings up to this many bytes are searched here; for longer ones the native search is faster than its call costs. */
-const SHORT_STRING_BYTES = 40;
-
-/** The place after the string that begins at `at`; negative: the string does not end. */
-export function stringEnd(bytes: Uint8Array, at: number): number {
-  let end = at + 1;
-  for (const short = at + SHORT_STRING_BYTES; end < short;) {
-    const code = bytes[end];
-    if (code === QUOTE) return end + 1;
-    end += code === BACKSLASH ? 2 : 1;
-  }
-  for (end -= 1; ;) {
-    end = bytes.indexOf(QUOTE, end + 1);
-    if (end < 0) return -1;
-    let escapes = 0;
-    while (bytes[end - 1 - escapes] === BACKSLASH) escapes += 1;
-    if (escapes % 2 === 0) return end + 1;
-  }
-}
-
-/** The place after the value that begins at `at`, in JSON without spaces; negative: the value does not end. */
-export function valueEnd(bytes: Uint8Array, at: number): number {
-  if (bytes[at] === QUOTE) return stringEnd(bytes, at);
-  let depth = 0;
-  for (let place = at; place < bytes.length;) {
-    const code = bytes[place];
-    if (code === QUOTE) {
-      place = stringEnd(bytes, place);
-      if (place < 0) return -1;
-      continue;
-    }
-    if (code === OPEN_BRACE || code === OPEN_BRACKET) depth += 1;
-    else if (code === CLOSE_BRACE || code === CLOSE_BRACKET) {
-      if (depth === 0) return place; // The enclosing value ends the number or word.
-      depth -= 1;
-      if (depth === 0) return place + 1;
-    } else if (code === COMMA && depth === 0) return place;
-    place += 1;
-  }
-  return -1;
 }

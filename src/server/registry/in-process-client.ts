@@ -4,7 +4,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import type { RawObject } from './raw.ts';
-import { requireKind } from './keys.ts';
+import { requireKind } from './served-kinds.ts';
 import type { Verbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
 

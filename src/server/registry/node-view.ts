@@ -3,12 +3,13 @@
  * volumes that are its directories. The right to these reduced lists is a rule of node-authorizer.ts.
  */
 import type { Kind } from '#src/api/kinds.ts';
-import { networkPodOf } from '#src/api/node-fit.ts';
+import { networkPodOf } from '#src/api/network-pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import type { Value } from '#src/base/store/command.ts';
-import { isAllowed, NotPermitted } from './authorize.ts';
+import { NotPermitted } from './access-questions.ts';
+import { isAllowed } from './authorize.ts';
 import { viewOf, type RegistryCore } from './core.ts';
 import { REDUCED } from './node-authorizer.ts';
 import { foundRaw, type RawObject } from './raw.ts';

@@ -7,17 +7,11 @@ import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject 
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
+import type { Question, Rbac, RoleGrant, RoleRefLike } from './access-questions.ts';
 import { objectKey } from './keys.ts';
-import {
-  hasFirstRoles,
-  holdsUrl,
-  type Question,
-  type RoleRefLike,
-  type RoleGrant,
-  type Grant,
-  type Rbac,
-} from './authorize.ts';
-import { type DecodedCache, type NamedObject, Lookups } from './raw.ts';
+import { hasFirstRoles, holdsUrl } from './path-rules.ts';
+import type { DecodedCache, NamedObject } from './raw.ts';
+import { Lookups } from './stored-objects.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 
@@ -159,48 +153,4 @@ export function covers(held: readonly PolicyRule[], wanted: PolicyRule): boolean
     }
   }
   return true;
-}
-
-// What allows a request, and its description for people. The words for roles and bindings are those of Kubernetes.
-
-/** The answer to "why?", as it stands in `status.reason` of a SubjectAccessReview. */
-export function reasonOf(grant: Grant, { user, groups }: Identity): string {
-  switch (grant.by) {
-    case 'unlimited':
-      return groups.includes('system:masters')
-        ? 'the group "system:masters" may do everything, without any role'
-        : `the component "${user}" may do everything, without any role`;
-    case 'review':
-      return 'every authenticated user may ask about itself';
-    case 'path':
-      return 'everybody may see this path';
-    case 'first':
-      return 'everybody may see this path until the cluster has its first roles';
-    case 'node':
-      return `rule ${grant.rule} of the fixed rules for nodes, which no role changes`;
-    case 'component':
-      return `rule ${grant.rule} of the fixed rules for the component "${user}", which no role changes`;
-    case 'webhook':
-      return `the authorization webhook allows it${reason(grant.reason)}`;
-    case 'role':
-      return `RBAC: allowed by ${bindingText(grant)}, rule ${grant.rule}: ${ruleText(grant.held)}`;
-  }
-}
-
-const reason = (given: string): string => (given === '' ? '' : `: ${given}`);
-
-function bindingText({ binding: { name, namespace }, role, subject }: RoleGrant): string {
-  const binding = namespace === undefined ? `ClusterRoleBinding "${name}"` : `RoleBinding "${name}/${namespace}"`;
-  const home = subject.kind === 'ServiceAccount' ? `/${subject.namespace ?? namespace ?? ''}` : '';
-  return `${binding} of ${role.kind} "${role.name}" to ${subject.kind} "${subject.name}${home}"`;
-}
-
-/** A rule may name hundreds of resources, and a reason is one line. */
-const NAMES_MAX = 8;
-
-function ruleText({ verbs, resources = [], nonResourceURLs = [], resourceNames = [] }: PolicyRule): string {
-  const listed = (names: readonly string[]): string =>
-    names.slice(0, NAMES_MAX).join(', ') + (names.length > NAMES_MAX ? ', …' : '');
-  const named = resourceNames.length === 0 ? '' : ` named ${listed(resourceNames)}`;
-  return `${listed(verbs)} of ${listed([...resources, ...nonResourceURLs])}${named}`;
 }

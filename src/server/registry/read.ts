@@ -1,18 +1,20 @@
 /** GET and LIST: as fresh as asked (reference api-server §4), in pages of one revision, with the stored bytes. */
-import type { ApiError, StatusCause } from '#src/api/api-error.ts';
+import type { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Freshness, RangeResult, StoreView } from '#src/base/store/view.ts';
-import type { ListOptions, WatchOptions } from '#src/client/client.ts';
-import { parseRevision, viewOf, type RegistryCore } from './core.ts';
-import { keyAfter, objectKey, objectRange } from './keys.ts';
-import { isStoredForm, rawOf, type NamedObject, type RawObject } from './raw.ts';
-import { badRequest, expired, notFound, invalidListOptions } from './refusals.ts';
-import { skimLabels, utf8, type Skimmed } from './bytes.ts';
-import { fieldSkimmer } from './skim.ts';
 import { Slices } from '#src/base/slices.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
+import type { Freshness, RangeResult, StoreView } from '#src/base/store/view.ts';
+import type { ListOptions } from '#src/client/client.ts';
+import { parseRevision, type RegistryCore, viewOf } from './core.ts';
+import { keyAfter, objectKey, objectRange } from './keys.ts';
+import { checkListOptions } from './list-options.ts';
+import { decodeToken, encodeToken } from './list-token.ts';
+import { isStoredForm, type NamedObject, type RawObject, rawOf } from './raw.ts';
+import { badRequest, expired, notFound } from './refusals.ts';
+import { fieldSkimmer } from './skim-fields.ts';
+import { skimLabels, type Skimmed } from './skim-metadata.ts';
 
 export interface RawList {
   revision: number;
@@ -265,88 +267,4 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
     found = rangeAt(page, keyAfter(last.key), step, { revision, uncounted: true });
   }
   return { revision, items, continue: undefined, remainingItemCount: undefined };
-}
-
-interface ListToken {
-  /** The revision of the first page; -1: the newest (an inconsistent continuation). */
-  revision: number;
-  /** The last key of the page, relative to the range, so that a token cannot lead out of it. */
-  after: string;
-}
-
-/** The `continue` token of a paged list: the next key and the revision. */
-function encodeToken(token: ListToken): string {
-  const json = JSON.stringify({ v: 'meta.k8s.io/v1', rv: token.revision, start: `${token.after}\u0000` });
-  // Encoded as UTF-8 first: btoa refuses characters beyond Latin-1, which names of roles may contain.
-  const bytes = Array.from(utf8(json), (byte) => String.fromCharCode(byte)).join('');
-  return btoa(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
-}
-
-/** @throws ApiError 400 when the token is not from this server. */
-function decodeToken(encoded: string): ListToken {
-  try {
-    const text = atob(encoded.replaceAll('-', '+').replaceAll('_', '/'));
-    const bytes = Uint8Array.from(text, (letter) => letter.charCodeAt(0));
-    const parsed = JSON.parse(new TextDecoder().decode(bytes)) as unknown;
-    if (typeof parsed === 'object' && parsed !== null) {
-      const { v, rv, start } = parsed as { v?: unknown; rv?: unknown; start?: unknown };
-      const known = v === 'meta.k8s.io/v1' && typeof start === 'string' && start.endsWith('\u0000');
-      if (known && Number.isSafeInteger(rv)) return { revision: rv as number, after: start.slice(0, -1) };
-    }
-  } catch {
-    // The code below refuses every token that cannot be read.
-  }
-  throw badRequest(
-    'invalid continue token: continue key is not valid: it must be the metadata.continue of an earlier answer to the same list',
-  );
-}
-
-// Which combinations of resourceVersion, resourceVersionMatch, continue and sendInitialEvents are allowed.
-// Source: k8s.io/apimachinery/pkg/apis/meta/internalversion/validation, 1.36. Pure.
-
-const MATCH = 'resourceVersionMatch';
-
-function forbidden(field: string, why: string): StatusCause {
-  return { reason: 'FieldValueForbidden', field, message: `Forbidden: ${why}` };
-}
-
-function notSupported(value: string, supported: string[]): StatusCause {
-  const known = supported.map((one) => JSON.stringify(one)).join(', ');
-  const message = `Unsupported value: ${JSON.stringify(value)}: supported values: ${known}`;
-  return { reason: 'FieldValueNotSupported', field: MATCH, message };
-}
-
-/** @throws ApiError 422 with all causes. */
-function checkListOptions(options: ListOptions): void {
-  const match = options.resourceVersionMatch ?? '';
-  const revision = options.resourceVersion ?? '';
-  const causes: StatusCause[] = [];
-  if (match !== '') {
-    if (revision === '')
-      causes.push(forbidden(MATCH, 'resourceVersionMatch is forbidden unless resourceVersion is provided'));
-    if ((options.continue ?? '') !== '')
-      causes.push(forbidden(MATCH, 'resourceVersionMatch is forbidden for continue'));
-    if (match !== 'Exact' && match !== 'NotOlderThan') causes.push(notSupported(match, ['Exact', 'NotOlderThan', '']));
-    if (match === 'Exact' && revision === '0')
-      causes.push(forbidden(MATCH, 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'));
-  }
-  if (options.sendInitialEvents !== undefined)
-    causes.push(forbidden('sendInitialEvents', 'sendInitialEvents is forbidden for list'));
-  if (causes.length > 0) throw invalidListOptions(causes);
-}
-
-/** @throws ApiError 422 with all causes. */
-export function checkWatchOptions(options: WatchOptions): void {
-  const match = options.resourceVersionMatch ?? '';
-  const causes: StatusCause[] = [];
-  if (options.sendInitialEvents !== undefined && match !== 'NotOlderThan')
-    causes.push(forbidden(MATCH, 'sendInitialEvents requires setting resourceVersionMatch to NotOlderThan'));
-  if (match !== '') {
-    if (options.sendInitialEvents === undefined)
-      causes.push(forbidden(MATCH, 'resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided'));
-    if (match !== 'NotOlderThan') causes.push(notSupported(match, ['NotOlderThan']));
-    if ((options.continue ?? '') !== '')
-      causes.push(forbidden(MATCH, 'resourceVersionMatch is forbidden for continue'));
-  }
-  if (causes.length > 0) throw invalidListOptions(causes);
 }

@@ -17,8 +17,10 @@ import type {
 } from '#src/api/objects/access.ts';
 import { invalid, validateFields } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
-import { pathGrantOf, grantOf, hasFixedRules, isAllowed, type AccessQuestion, type Rbac } from './authorize.ts';
-import { reasonOf } from './rbac.ts';
+import type { AccessQuestion, Rbac } from './access-questions.ts';
+import { pathGrantOf } from './authorize-path.ts';
+import { grantOf, hasFixedRules, isAllowed } from './authorize.ts';
+import { reasonOf } from './grants.ts';
 import { userInfoOf, type Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';

@@ -10,10 +10,11 @@ import { invalid } from '#src/api/validation.ts';
 import type { Condition, Key, Operation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { isHeldBy, markerBytes } from './bytes.ts';
-import { clusterIpKey, fillClusterIps, pick, refusedOf, settleFamilies } from './cluster-ips.ts';
+import { clusterIpKey, fillClusterIps, pick } from './cluster-ips.ts';
 import type { RegistryCore } from './core.ts';
 import { nodePortKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
+import { refusedOf, settleFamilies } from './service-families.ts';
 
 export interface Allocation {
   conditions: Condition[];

@@ -10,8 +10,9 @@ import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
 import { viewOf, type RegistryCore } from './core.ts';
+import { checkWatchOptions } from './list-options.ts';
 import { MadeRaw, rawOf, type NamedObject, type RawObject } from './raw.ts';
-import { freshnessOf, readRange, selectedRange, selectionOf, checkWatchOptions, type Selection } from './read.ts';
+import { freshnessOf, readRange, selectedRange, type Selection, selectionOf } from './read.ts';
 import { expired, tooOldRevision } from './refusals.ts';
 import { Slices } from '#src/base/slices.ts';
 

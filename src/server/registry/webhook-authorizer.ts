@@ -8,7 +8,7 @@ import type { Identity } from '#src/client/client.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Attributes, AccessQuestion, Verdict, AccessWebhook } from './authorize.ts';
+import type { AccessQuestion, AccessWebhook, Attributes, Verdict } from './access-questions.ts';
 import { utf8 } from './bytes.ts';
 import { withCleanPath } from './webhook-client.ts';
 import type { ReviewServer, AccessWebhookSettings } from './config.ts';

@@ -1,5 +1,6 @@
 /** The answers of a node about its own series to the questions of other nodes, which everywhere.ts asks. */
-import { type Edges, inTurns, type Matcher, type SeriesStore } from '../series/series.ts';
+import type { Edges, Matcher, SeriesStore } from '../series/series.ts';
+import { inTurns } from '../series/turns.ts';
 import { packEach, packing, packJson } from './pack.ts';
 
 /** The most samples that one node gives to another for one selector. */

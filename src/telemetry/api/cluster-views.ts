@@ -1,7 +1,8 @@
 /** The targets, rules and alerts of the whole cluster. Each node knows its own targets; the leader's node evaluates the rules. */
 import type { Answers } from '#src/telemetry/telemetry.ts';
 import type { Metadata } from '../scrape/exposition.ts';
-import { compileMatchers, type Labels } from '../series/series.ts';
+import { compileMatchers } from '../series/matchers.ts';
+import type { Labels } from '../series/series.ts';
 import { ANSWER_MS_MAX, type Data, limited } from './data.ts';
 import { unpackJson } from './pack.ts';
 import { Params, selectorOf } from './params.ts';

@@ -3,16 +3,16 @@
  * by time.
  */
 import type { Answers } from '#src/telemetry/telemetry.ts';
+import { lossesBetween } from '../series/losses.ts';
 import {
-  lossesBetween,
-  Room,
-  STALE,
   type Labels,
   type Matcher,
+  Room,
   type Selection,
   type Series,
   type SeriesStore,
   type Source,
+  STALE,
 } from '../series/series.ts';
 import { unpackEach, unpackJson, unpackSeries } from './pack.ts';
 import type { Selected } from './answers.ts';

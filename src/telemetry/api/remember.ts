@@ -5,7 +5,8 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Point } from '../promql/answer.ts';
 import { type Answer, evaluate, type Expression, type QueryLimits } from '../promql/promql.ts';
-import { keyOf, type Labels, type Source } from '../series/series.ts';
+import { keyOf } from '../series/labels.ts';
+import type { Labels, Source } from '../series/series.ts';
 
 /** Steps that are younger are evaluated again: samples may come late, and a node may have been slow. */
 const UNSURE_MS = 5 * 60_000;

@@ -4,18 +4,18 @@
  * Imports: std, ports, telemetry, some drivers, Node.
  * Never: the API, the node's ports.
  */
-import { mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pause } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { logOf } from '#src/base/log.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { createProblemSender } from '#src/base/problem-relay.ts';
 import { answerOf, createDialogue, type Handler } from '#src/telemetry/dialogue.ts';
 import type { FromTelemetry, ToTelemetry } from '#src/telemetry/messages.ts';
 import type { Answers, Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import type { PARTS } from './parts.ts';
-import { logOf } from '#src/base/log.ts';
-import { createProblemSender } from '#src/base/problem-relay.ts';
-import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { takeFolder } from './predecessor.ts';
 
 const PART_CLOSED: ProblemKind = {
   part: 'telemetry',
@@ -153,37 +153,4 @@ function logTo(tell: (message: FromTelemetry) => void): Log {
       scope: (name) => prefixed(`${name}: `),
     });
   return prefixed('');
-}
-
-/**
- * Waits for the process before this one, which a node may have left behind: two processes must not write to one folder. Each leaves its
- * process id in the folder.
- */
-
-const FILE = 'pid';
-const LOOK_MS = 100;
-/** The time that the old process gets to write its data. After that it is killed. */
-const WAIT_MS_MAX = 15_000;
-
-/** Resolves when this process has the folder for itself. */
-async function takeFolder(directory: string, clock: Clock): Promise<void> {
-  const file = join(directory, FILE);
-  const endMs = clock.monotonicMs() + WAIT_MS_MAX;
-  for (let before = runningIn(directory, file); before !== undefined; before = runningIn(directory, file)) {
-    if (clock.monotonicMs() > endMs) process.kill(before, 'SIGKILL');
-    await pause(clock, LOOK_MS);
-  }
-  writeFileSync(file, String(process.pid));
-}
-
-/** Returns the process that the file names, if it still runs in this folder: its id may belong to another one by now. */
-function runningIn(directory: string, file: string): number | undefined {
-  try {
-    const pid = Number(readFileSync(file, 'utf8'));
-    if (pid === process.pid || readlinkSync(`/proc/${pid}/cwd`) !== realpathSync(directory)) return undefined;
-    // A process that has ended is listed until its parent has asked for its result.
-    return /^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')) ? undefined : pid;
-  } catch {
-    return undefined; // There is no file, no such process, or no /proc.
-  }
 }

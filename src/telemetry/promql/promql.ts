@@ -5,7 +5,8 @@
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
 import { RegexpProblem } from '#src/base/re2.ts';
-import { SelectorProblem, type Source } from '../series/series.ts';
+import { SelectorProblem } from '../series/matchers.ts';
+import type { Source } from '../series/series.ts';
 import { matrixAnswer, pointAt, type QueryResult, vectorAnswer } from './answer.ts';
 import { typeOf } from './check.ts';
 import { Budget, type Context, type QueryLimits } from './context.ts';

@@ -1,5 +1,6 @@
 /** Reads selectors and subqueries: finds the samples that each step sees. */
-import { lossesBetween, Room, STALE, type Labels, type Series } from '../series/series.ts';
+import { lossesBetween } from '../series/losses.ts';
+import { type Labels, Room, type Series, STALE } from '../series/series.ts';
 import type { Context, Times } from './context.ts';
 import { QueryProblem } from './problems.ts';
 import { ABSENT, isEmpty, type Row } from './rows.ts';

@@ -5,7 +5,8 @@
  */
 import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
-import { compileMatcher, SelectorProblem, type Matcher } from '../series/series.ts';
+import { compileMatcher, SelectorProblem } from '../series/matchers.ts';
+import type { Matcher } from '../series/series.ts';
 import { check } from './check.ts';
 import { numberOf } from './literals.ts';
 import { MISSING, SIGNATURES } from './signatures.ts';

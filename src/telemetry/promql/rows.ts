@@ -2,7 +2,8 @@
  * The rows that a query computes with: for each series one number a step, all steps at once. A step without a sample holds `ABSENT`. Labels
  * are compared by keys: names and values in the order of the names.
  */
-import { keyOf, type Labels, STALE } from '../series/series.ts';
+import { keyOf } from '../series/labels.ts';
+import { type Labels, STALE } from '../series/series.ts';
 import { QueryProblem } from './problems.ts';
 
 /** The number for a step without a value. It is the stale marker, which has the same meaning; no computation gives it. */

@@ -2,7 +2,8 @@
 import { ColumnPool, findInBlock, type Column, type Places } from './block.ts';
 import type { BlockRow, Database, OutlineRow } from './database.ts';
 import { findInOutline, hasEdges, SLOT_MS, type OutlineColumn } from './outline.ts';
-import { SPAN_WINDOWS, spanOf, WINDOW_MS, type Edges } from './series.ts';
+import type { Edges } from './series.ts';
+import { SPAN_WINDOWS, spanOf, WINDOW_MS } from './window.ts';
 
 interface Asked {
   metric: number;

@@ -7,7 +7,8 @@
  *   series  = count; for each: id (difference to the one before), column, length in bytes × 2 + 1 if the values only rise;
  *             then all their values (numbers.ts)
  */
-import { Bytes, Cursor, DamagedBlock, isDecimal, readNumbers, writeNumbers } from './numbers.ts';
+import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
+import { isDecimal, readNumbers, writeNumbers } from './numbers.ts';
 import { STALE } from './series.ts';
 
 /** Version 1 had columns of fewer forms; it is still read. */

@@ -1,13 +1,7 @@
 /** All series that the store knows, by labels and by metric. */
-import {
-  labelsOfKey,
-  tidyKeyOf,
-  unnamedHash,
-  compileMatcher,
-  compileMatchers,
-  type Labels,
-  type Matcher,
-} from './series.ts';
+import { labelsOfKey, tidyKeyOf, unnamedHash } from './labels.ts';
+import { compileMatcher, compileMatchers } from './matchers.ts';
+import type { Labels, Matcher } from './series.ts';
 import { Cut, type OpenSamples } from './open-samples.ts';
 
 export interface KnownSeries {

@@ -2,18 +2,20 @@
  * The samples on disk and how they get there: the journal, the closing of windows, and the handling of a full disk or a damaged file.
  * Read next: upkeep.ts (thinning and deletion).
  */
-import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { encodeBlock, readBlock, type Part, type Places, valuesOf, type Stored } from './block.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import type { BlockReader } from './block-reader.ts';
-import { DamagedBlock } from './numbers.ts';
+import { encodeBlock, type Part, type Places, readBlock } from './block.ts';
+import { DamagedBlock } from './bytes.ts';
 import type { Catalog, KnownSeries } from './catalog.ts';
 import { Database, failureOf, freeMb, putAside } from './database.ts';
-import type { LateSamples } from './stored-series.ts';
+import { replay, unwritten } from './journal.ts';
+import type { LateSamples } from './late.ts';
 import { Scrape } from './open-samples.ts';
-import { SENT_AHEAD_MS_MAX, indexAfter, SPAN_WINDOWS, spanOf, windowOf, WINDOW_MS } from './series.ts';
+import { SENT_AHEAD_MS_MAX } from './series.ts';
 import { Upkeep, type UpkeepLimits } from './upkeep.ts';
-import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
+import { indexAfter, SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
 
 const NOT_WRITTEN: ProblemKind = {
   part: 'metric-history',
@@ -343,46 +345,5 @@ export class History {
     this.#database?.close();
     this.#database = undefined;
     this.#isClosed = true;
-  }
-}
-
-/** The journal: samples that are in no block yet, written every minute as one block of all series, so that a crash does not lose them. */
-
-/** The samples that came after the last entry of the journal. */
-function unwritten(catalog: Catalog): { parts: Part[]; untilMs: number } {
-  const parts: Part[] = [];
-  let untilMs = 0;
-  for (const { id, open } of catalog.all()) {
-    if (open === undefined || open.count === open.written) continue;
-    parts.push({ id, times: open.column.times, values: open.values, from: open.written, to: open.count });
-    untilMs = Math.max(untilMs, open.lastMs);
-  }
-  return { parts, untilMs };
-}
-
-interface Member {
-  series: KnownSeries;
-  values: Float64Array;
-}
-
-/** Puts the samples of a journal back into memory, those of one scrape together. */
-function replay(block: readonly Stored[], byId: ReadonlyMap<number, KnownSeries>, fromMs: number): void {
-  const columns = new Map<Float64Array, Member[]>();
-  for (const stored of block) {
-    const series = byId.get(stored.id);
-    if (series === undefined) continue;
-    const column = columns.get(stored.times) ?? [];
-    column.push({ series, values: valuesOf(stored) });
-    columns.set(stored.times, column);
-  }
-  for (const [times, members] of columns)
-    for (const [at, time] of times.entries()) if (time >= fromMs) replayScrape(new Scrape(time), members, at);
-}
-
-/** A function of its own: as a loop within the others V8 would compile all of them anew for each scrape. */
-function replayScrape(scrape: Scrape, members: readonly Member[], at: number): void {
-  for (const { series, values } of members) {
-    series.open ??= scrape.begin();
-    scrape.add(series.open, values[at] ?? 0);
   }
 }

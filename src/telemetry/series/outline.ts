@@ -9,7 +9,8 @@
  *             length of the losses; then all their values and losses
  */
 import { bounded, findPlaces, onlyRises, type Column, type ColumnPool, type Part, type Places } from './block.ts';
-import { Bytes, Cursor, DamagedBlock, readNumbers, writeNumbers } from './numbers.ts';
+import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
+import { readNumbers, writeNumbers } from './numbers.ts';
 import { STALE, type Edges } from './series.ts';
 
 const VERSION = 1;

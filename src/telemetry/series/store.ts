@@ -10,23 +10,14 @@
 import type { Log } from '#src/base/ports/clock.ts';
 import { Catalog, type KnownSeries } from './catalog.ts';
 import { History } from './history.ts';
-import { LateSamples, StoredSeries, type Joined } from './stored-series.ts';
+import { LateSamples } from './late.ts';
+import { type Joined, StoredSeries } from './stored-series.ts';
 import { Scrape } from './open-samples.ts';
-import {
-  inTurns,
-  type Edges,
-  type Labels,
-  type Matcher,
-  type Refused,
-  type Sample,
-  type Selection,
-  type SeriesStore,
-  type StoreStats,
-  type Series,
-} from './series.ts';
+import type { Edges, Labels, Matcher, Refused, Sample, Selection, Series, SeriesStore, StoreStats } from './series.ts';
 import { Batch } from './batch.ts';
 import { COLUMN, ENTRY, VALUES_AT, type Column, type Places } from './block.ts';
 import { BlockReader } from './block-reader.ts';
+import { inTurns } from './turns.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const REPORT_MS = 10_000;

@@ -1,9 +1,10 @@
 /** Thins old blocks and later deletes them, a little at each check so that nothing else waits long. */
 import type { Log } from '#src/base/ports/clock.ts';
-import { readBlock, valuesOf, type Part, type Stored } from './block.ts';
+import { type Part, readBlock, type Stored, valuesOf } from './block.ts';
 import type { Catalog, KnownSeries } from './catalog.ts';
 import type { BlockRow, Database } from './database.ts';
-import { SPAN_WINDOWS, spanOf, windowOf, WINDOW_MS, STALE } from './series.ts';
+import { keptSamples } from './thin.ts';
+import { SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
 
 export interface UpkeepLimits {
   ageMsMax: number;
@@ -163,53 +164,4 @@ function joined(pieces: readonly Float64Array[]): Float64Array {
 
 function chosen(numbers: Float64Array, kept: Uint32Array): Float64Array {
   return Float64Array.from(kept, (index) => numbers[index] ?? 0);
-}
-
-/** Thins old samples: chooses the few that are kept. */
-
-/** The endings of counters' names. Series with other names are judged by their values. */
-const COUNTER = /_(total|count|sum|bucket)$/;
-/** A series without such a name is a counter if at most one value in so many is below the one before. */
-const FALLS_OF_A_GAUGE = 8;
-/** A series with such a name is none if it begins again more often than once in so many samples, and more than a few times at all. */
-const FALLS_OF_NO_COUNTER = 4;
-const FALLS_OF_ANY_COUNTER = 10;
-
-/**
- * Returns the indexes of the samples that stay: the last one of each interval, so that a counter loses nothing of its increase; where a
- * counter begins again, also the last before and the first after; and stale markers with the last sample before them. `intervalMs` counts
- * from 1970, so that series of one scrape keep the same times.
- */
-export function keptSamples(
-  { name, times, values }: { name: string; times: Float64Array; values: Float64Array },
-  intervalMs: number,
-): Uint32Array {
-  const keepsFalls = isCounter(name, values);
-  const kept: number[] = [];
-  const last = times.length - 1;
-  for (let at = 0; at <= last; at++) {
-    const [value, next] = [values[at] ?? 0, values[at + 1] ?? 0];
-    const endsInterval = at === last || slot(times[at], intervalMs) !== slot(times[at + 1], intervalMs);
-    const borders = value === STALE || (at < last && next === STALE) || values[at - 1] === STALE;
-    const resets = keepsFalls && ((at < last && next < value) || (at > 0 && value < (values[at - 1] ?? 0)));
-    if (endsInterval || borders || resets) kept.push(at);
-  }
-  return Uint32Array.from(kept);
-}
-
-function isCounter(name: string, values: Float64Array): boolean {
-  const count = falls(values);
-  if (!COUNTER.test(name)) return count * FALLS_OF_A_GAUGE <= values.length;
-  return count <= FALLS_OF_ANY_COUNTER || count * FALLS_OF_NO_COUNTER <= values.length;
-}
-
-/** A sample at the very end of an interval belongs to it: windows of queries include their right edge. */
-function slot(time: number | undefined, intervalMs: number): number {
-  return Math.ceil((time ?? 0) / intervalMs);
-}
-
-function falls(values: Float64Array): number {
-  let count = 0;
-  for (let at = 1; at < values.length; at++) if ((values[at] ?? 0) < (values[at - 1] ?? 0)) count++;
-  return count;
 }

@@ -6,7 +6,7 @@ import { lifeOf } from '#actors/life.ts';
 import { createActorHost, IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { JOBS } from '#src/api/resources.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { settle } from '#test/support/virtual.ts';
 
 test('an impossible transition is reported with the object, both states and the event; the controller goes on', async (t) => {

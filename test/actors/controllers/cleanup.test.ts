@@ -1,5 +1,7 @@
 /** Garbage collection, namespaces and housekeeping against the real registry, in virtual time. */
 import test from 'ava';
+import { EVENTS_PER_SWEEP } from '#actors/controllers/event-expiry.ts';
+import { sweepContent } from '#actors/namespace/namespace-content.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -9,7 +11,6 @@ import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createInformers } from '#actors/controllers/informers.ts';
-import { sweepContent } from '#actors/namespace/namespace-sweep.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import {
@@ -25,7 +26,6 @@ import {
   SERVICE_ACCOUNTS,
   SERVICES,
 } from '#src/api/resources.ts';
-import { EVENTS_PER_SWEEP } from '#actors/controllers/pod-collector.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { runFor } from '#test/support/virtual.ts';

@@ -1,7 +1,8 @@
 /** CronJobs against the real registry, in virtual time. */
 import test from 'ava';
 import { planCronJob, SCHEDULED_AT } from '#actors/cronjob/cron-jobs.ts';
-import { parseCron, nextCronTime } from '#src/api/cron.ts';
+import { nextCronTime } from '#src/api/cron-times.ts';
+import { parseCron } from '#src/api/cron.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { CronJob, CronJobSpec, Job } from '#src/api/objects/jobs.ts';
 import { CRON_JOBS, EVENTS, JOBS } from '#src/api/resources.ts';

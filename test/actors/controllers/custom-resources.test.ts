@@ -1,6 +1,7 @@
 import test from 'ava';
+import { RECHECK_MS, RETRY_MS } from '#actors/controllers/api-services.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { RECHECK_MS, RETRY_MS, CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
+import { CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';

@@ -1,6 +1,6 @@
 /** Endpoints of a Service without a selector, against the real registry, in virtual time. */
 import test from 'ava';
-import { MIRRORED_ADDRESSES_MAX, planMirror } from '#actors/mirrored-endpoints/mirrored-endpoints.ts';
+import { MIRRORED_ADDRESSES_MAX, planMirror } from '#actors/mirrored-endpoints/plan.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, EVENTS, SERVICES } from '#src/api/resources.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';

@@ -13,7 +13,7 @@ import type { Going } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { createEngine } from '#actors/scheduler/policy-engine.ts';
 import { nodeInfo, Snapshot } from '#actors/scheduler/snapshot.ts';
-import { createSimPolicies } from '#src/lab/sim/lab/nodes-run.ts';
+import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
 import { podOf, schedulerLab } from '#test/support/scheduler-lab.ts';
 import cheapAndQuiet from '../../../cluster-config/examples/cheap-and-quiet.ts';
 

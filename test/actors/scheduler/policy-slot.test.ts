@@ -1,9 +1,10 @@
 /** How a policy's file is looked at, loaded and given up, by a clock that is moved by hand. */
 import test from 'ava';
-import { PolicySlot, type PolicyQuestion } from '#actors/scheduler/policy-engine.ts';
+import type { PolicyQuestion } from '#actors/scheduler/policy-engine.ts';
+import { PolicySlot } from '#actors/scheduler/policy-slot.ts';
 import { Snapshot } from '#actors/scheduler/snapshot.ts';
 import type { StorageCopies } from '#actors/scheduler/storage.ts';
-import { createSimPolicies } from '#src/lab/sim/lab/nodes-run.ts';
+import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';

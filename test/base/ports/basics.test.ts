@@ -17,7 +17,7 @@ import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/transport.ts';
+import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { standStill } from '#test/support/stand-still.ts';

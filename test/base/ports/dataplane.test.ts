@@ -18,7 +18,7 @@ import { findTools } from '#src/drivers/dataplane/routed.ts';
 import { rulesetText } from '#src/drivers/dataplane/ruleset.ts';
 import type { Dataplane, NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
 import { runInShell, WAITING_MAX } from '#src/drivers/system/shells.ts';
-import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/runtime.ts';
+import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 

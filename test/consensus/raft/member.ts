@@ -2,10 +2,10 @@
  * One node of the in-memory cluster: a core, and a disk that is durable only after a sync. Readies wait
  * on the disk in their order, several at a time; a crash loses those that wait and what they would have sent.
  */
+import type { RaftMark } from '#src/consensus/raft/marks.ts';
 import { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
 import type { Entry, HardState, Message, NodeId, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { RaftMark } from '#src/consensus/raft/options.ts';
 
 /** What was applied, by index; a snapshot holds a copy. */
 export type State = readonly string[];

@@ -5,13 +5,13 @@
  */
 import test from 'ava';
 
+import { RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { Network } from './network.ts';
 import type { Envelope } from './network.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 import { randomRun } from './random-run.ts';
-import { RAFT_MARKS } from '#src/consensus/raft/options.ts';
 
 const RUNS = isLong ? 200 : 8;
 const STEPS = 2500;

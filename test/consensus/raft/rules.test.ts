@@ -1,6 +1,6 @@
 /** Rules that somebody wrote for an experiment: what each may answer, and what is said when it answers something else. */
 import test from 'ava';
-import { checkedRules } from '#src/consensus/raft/options.ts';
+import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import { TODAYS_RULES, type Member, type RaftRules } from '#src/consensus/raft/rules.ts';
 import { isFault } from '#src/base/fault.ts';
 import { core, leader } from './core.ts';

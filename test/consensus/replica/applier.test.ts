@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { Applier } from '#src/consensus/replica/state/checks.ts';
+import { Applier } from '#src/consensus/replica/state/applier.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Entry } from '#src/consensus/raft/types.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';

@@ -11,7 +11,8 @@ import {
 } from '#src/consensus/replica/replica.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng, createSimRandom, type SimLog } from '#src/lab/sim/random.ts';
+import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';

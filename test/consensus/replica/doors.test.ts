@@ -1,5 +1,5 @@
 import test from 'ava';
-import { compactionTarget, addSample, type RetentionSample } from '#src/consensus/replica/state/snapshots.ts';
+import { addSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { Writes } from '#src/consensus/replica/writes/writes.ts';
 import { Reads } from '#src/consensus/replica/reads/reads.ts';

@@ -1,6 +1,6 @@
 /** How long calls wait for a leader: an election is hidden from them, a lost quorum is told within seconds. */
 import test from 'ava';
-import { LEADERLESS_MS, LEADERLESS_WAIT_MS, LeaderWait } from '#src/consensus/replica/consensus/ticker.ts';
+import { LEADERLESS_MS, LEADERLESS_WAIT_MS, LeaderWait } from '#src/consensus/replica/consensus/leader-wait.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { Cluster } from './cluster.ts';
 import { put } from './cluster.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
-import { Outgoing } from '#src/consensus/replica/consensus/log-writes.ts';
+import { Outgoing } from '#src/consensus/replica/consensus/outgoing.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 type Sent = [atMs: number, to: NodeId, what: string];

@@ -1,8 +1,8 @@
 /** Traps of docs/developers/raft-traps.md that lie between the core and the node. */
 import test from 'ava';
-import { LeaderBatch } from '#src/consensus/replica/writes/items.ts';
 import { checkedRaft } from '#src/consensus/replica/received.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
+import { LeaderBatch } from '#src/consensus/replica/writes/leader-batch.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';

@@ -1,6 +1,6 @@
 /** Planted mistakes that only show on a disk that fails or rots; crash.test.ts has the others. */
 import test from 'ava';
-import { WAL_MUTATIONS } from '#src/consensus/wal/safeguards.ts';
+import { WAL_MUTATIONS } from '#src/consensus/wal/mutations.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { createLab, entries } from '#test/support/wal-lab.ts';
 

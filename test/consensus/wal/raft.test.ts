@@ -8,7 +8,8 @@ import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts
 import type { Entry, Message, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng, type Prng } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { openWal, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { readAll, walOptions } from '#test/support/wal-lab.ts';
 import { runFor } from '#test/support/virtual.ts';

@@ -13,7 +13,7 @@ import type { HardState } from '#src/consensus/raft/types.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeBatch, findRecord, segmentSeed } from '#src/consensus/wal/format.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { mendSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { createLab, entries, metaAt, readAll, walOptions } from '#test/support/wal-lab.ts';

@@ -3,11 +3,11 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
   checkLinearizable,
-  registerModel,
   type Operation,
   type RegisterInput,
+  registerModel,
   type RegisterOutcome,
-} from '#src/lab/sim/history.ts';
+} from '#src/lab/sim/linearizability.ts';
 
 type Op = Operation<RegisterInput>;
 const at = (input: RegisterInput, invokedAt: number, completedAt?: number): Op => ({ input, invokedAt, completedAt });

@@ -3,7 +3,8 @@ import test from 'ava';
 
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng } from '#src/lab/sim/random.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { createPrng } from '#src/lab/sim/random.ts';
 import { runEvents, runFor, settle } from '#test/support/virtual.ts';
 
 test('a fast clock reaches its timers early, by its own time exactly', async (t) => {

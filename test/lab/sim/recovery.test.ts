@@ -5,6 +5,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import type { Leftover } from '#src/node/leftover.ts';
 import { beginAnew, type Held, look, mostComplete } from '#src/node/recover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
@@ -12,7 +13,7 @@ import { apiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
-import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorkload } from '#src/lab/sim/workload.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';

@@ -1,17 +1,17 @@
 /** A rehearsal of a restore says PASS for a state that works, and names what is wrong with another one. */
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
+import { ApiClient } from '#src/lab/sim/api-client.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
 import { storeFrom } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { isSealed } from '#src/server/registry/sealing/keyring.ts';
-import { ApiClient } from '#src/lab/sim/http.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
+import { isSealed } from '#src/server/registry/sealing/sealed-value.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 

@@ -1,5 +1,5 @@
 /** Fault scripts: what must go wrong, and when, for one planted mistake to show; on the same cluster and checkers as the seeds. */
-import { ApiClient, configMapsPath, revisionOf, type TokenObject } from '#src/lab/sim/http.ts';
+import { ApiClient, configMapsPath, revisionOf, type TokenObject } from '#src/lab/sim/api-client.ts';
 import { describeNodes, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
 import type { SimDisk } from '#src/lab/sim/disk.ts';

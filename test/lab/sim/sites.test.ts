@@ -4,7 +4,7 @@ import test from 'ava';
 import { experimentFrom } from '#src/cli/lab/file.ts';
 import { Player } from '#src/cli/lab/player.ts';
 import { withTurns } from '#src/cli/sim/event-loop.ts';
-import { FOUND_AS, SITE_MISTAKES, type SiteMistake } from '#src/lab/sim/sites/rules.ts';
+import { FOUND_AS, SITE_MISTAKES, type SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
 import { runSites, SitesRun } from '#src/lab/sim/sites/run.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { isLong, seedsOf } from './seeds.ts';

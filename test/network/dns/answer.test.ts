@@ -2,7 +2,7 @@
 import type { Answer, RecordType } from 'dns-packet';
 import test from 'ava';
 
-import { SOURCE_LABEL } from '#src/api/claims.ts';
+import { SOURCE_LABEL } from '#src/api/clusterset.ts';
 import { answer } from '#src/network/dns/answer.ts';
 import type { Endpoint, EndpointSlice } from '#src/api/objects/service.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';

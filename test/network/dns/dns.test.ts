@@ -3,10 +3,10 @@ import { decode, encode, type RecordType } from 'dns-packet';
 import test from 'ava';
 
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
+import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
 import { createDns, type Dns } from '#src/network/dns/dns.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
-import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/transport.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';

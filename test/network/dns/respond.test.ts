@@ -2,11 +2,12 @@
 import { decode, encode, type Answer, type DecodedPacket, type RecordType } from 'dns-packet';
 import test from 'ava';
 
+import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { createForwarder } from '#src/network/dns/forward.ts';
 import { createResponder, type DnsSurroundings, type Responder } from '#src/network/dns/respond.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/transport.ts';
-import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
 

@@ -1,16 +1,14 @@
 import test from 'ava';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import {
-  AUDIT_BODY_BYTES_MAX,
-  AUDIT_BUFFER_BYTES_MAX,
-  AUDIT_FLUSH_MS,
-  createAuditLog,
-} from '#src/server/apiserver/audit/audit.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
+import { AUDIT_BODY_BYTES_MAX } from '#src/server/apiserver/audit/audit.ts';
+import { AUDIT_BUFFER_BYTES_MAX, AUDIT_FLUSH_MS, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
 import { decide, parseAuditPolicy, type AuditLevel } from '#src/server/apiserver/audit/policy.ts';
-import { requestInfoOf, parseTarget } from '#src/server/apiserver/request-info.ts';
+import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
-import { createPrng, createSimLog, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 

@@ -3,15 +3,8 @@ import fc from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import {
-  classify,
-  inOrder,
-  SUGGESTED,
-  OBJECTS_PER_SEAT,
-  WIDTH_MAX,
-  widthOf,
-  type FlowConfiguration,
-} from '#src/server/apiserver/fairness/configuration.ts';
+import { classify, inOrder } from '#src/server/apiserver/fairness/classify.ts';
+import { type FlowConfiguration, SUGGESTED } from '#src/server/apiserver/fairness/configuration.ts';
 import {
   createFairness,
   EXEMPT_MAX,
@@ -21,7 +14,9 @@ import {
 } from '#src/server/apiserver/fairness/fairness.ts';
 import { configurationOf, withSuggested } from '#src/server/apiserver/fairness/objects.ts';
 import { hand } from '#src/server/apiserver/fairness/queue-set.ts';
-import { requestInfoOf, parseTarget, type RequestInfo } from '#src/server/apiserver/request-info.ts';
+import { OBJECTS_PER_SEAT, WIDTH_MAX, widthOf } from '#src/server/apiserver/fairness/width.ts';
+import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';

@@ -1,12 +1,8 @@
 import test from 'ava';
-import {
-  BodyReader,
-  READING_BYTES_PER_USER_MAX,
-  READING_PER_USER_MAX,
-  BODY_BYTES_MAX,
-} from '#src/server/apiserver/body.ts';
+import { BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
+import { BodyReader, READING_BYTES_PER_USER_MAX, READING_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
 
 interface Slow {
   request: HttpRequest;

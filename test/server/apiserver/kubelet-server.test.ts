@@ -1,7 +1,8 @@
 /** The kubelet's own HTTP server: who may ask it what, and which port it gets. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { accessTo, createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
+import { accessTo } from '#src/server/apiserver/kubelet/access.ts';
+import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import type { Http, HttpServeOptions } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';

@@ -1,6 +1,6 @@
 /** What keeps the event loop free: one encode for all watchers, slices, turns. Counted, never timed. */
 import test from 'ava';
-import { STEPS_A_TURN } from '#src/server/apiserver/paths.ts';
+import { STEPS_A_TURN } from '#src/server/apiserver/openapi-v2.ts';
 import { FrameCache } from '#src/server/apiserver/watch-answer.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { findKind } from '#src/api/kinds.ts';

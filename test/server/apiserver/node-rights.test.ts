@@ -2,7 +2,8 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { parseTarget, requestInfoOf } from '#src/server/apiserver/request-info.ts';
+import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
 const N1 = { commonName: 'system:node:n1', organizations: ['system:nodes'] };

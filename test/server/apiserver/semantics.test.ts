@@ -1,9 +1,9 @@
 /** Kubernetes' rules of reading and answering, as clients meet them: a row each, in its words. */
+import { READING_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import test, { type ExecutionContext } from 'ava';
-import { READING_PER_USER_MAX } from '#src/server/apiserver/body.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';

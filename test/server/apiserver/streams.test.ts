@@ -8,8 +8,8 @@ import { WebSocket } from 'ws';
 import { createRandom } from '#src/drivers/random.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { rewriteLocation } from '#src/server/apiserver/proxy.ts';
-import { parseTarget } from '#src/server/apiserver/request-info.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
+import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { patchOf, webhookServer } from '#test/support/webhook-server.ts';
 import { listen, twoNodes, type SpdyClient, type TwoNodes } from '#test/support/two-nodes.ts';
 

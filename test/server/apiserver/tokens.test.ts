@@ -1,6 +1,6 @@
 /** Bearers of tokens at the HTTP edge: requests, reviews, the issuer's documents, and standing in for others. */
 import test from 'ava';
-import { decodeJwt } from '#src/server/registry/tokens/tokens.ts';
+import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';

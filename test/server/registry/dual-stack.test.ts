@@ -1,7 +1,7 @@
 /** Services of two families: which they get, which addresses, and what is refused. */
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { ipv6RangeFault, secondAddress, secondRange } from '#src/api/cidr.ts';
+import { ipv6RangeFault, secondAddress, secondRange } from '#src/api/second-family.ts';
 import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 

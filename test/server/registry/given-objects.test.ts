@@ -5,7 +5,8 @@ import type { Definition } from '#src/api/custom/definition.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { readManifests } from '#src/host/dashboard-files.ts';
 import { publishAuthentication } from '#src/server/registry/api-services.ts';
-import { applyFirstObjects, FIRST_NAMESPACES, giveManifests, isThere } from '#src/server/registry/first-objects.ts';
+import { giveManifests, isThere } from '#src/server/registry/default-objects.ts';
+import { applyFirstObjects, FIRST_NAMESPACES } from '#src/server/registry/first-objects.ts';
 import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 

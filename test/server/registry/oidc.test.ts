@@ -2,10 +2,10 @@
 import { generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { createIssuerKeys, FETCH_PAUSE_MS, KEYS_FRESH_MS, createOidcJudge } from '#src/server/registry/tokens/oidc.ts';
 import type { Judgement } from '#src/server/registry/tokens/tokens.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
-import { createSimLog } from '#src/lab/sim/random.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { runFor } from '#test/support/virtual.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';

@@ -3,8 +3,8 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import { kindOf } from '#src/api/kinds.ts';
 import { typedProblems } from '#src/api/managed-fields/typed.ts';
-import { GO_TEXT_MAX } from '#src/api/patch/strategic-merge.ts';
-import { applyPatch } from '#src/server/registry/plan.ts';
+import { GO_TEXT_MAX } from '#src/api/patch/go-text.ts';
+import { applyPatch } from '#src/server/registry/apply-patch.ts';
 import type { Patch } from '#src/client/client.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 

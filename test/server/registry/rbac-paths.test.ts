@@ -1,5 +1,5 @@
 import test from 'ava';
-import { gathered } from '#actors/controllers/definitions.ts';
+import { gathered } from '#actors/controllers/cluster-roles.ts';
 import type { ClusterRole } from '#src/api/objects/access.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';

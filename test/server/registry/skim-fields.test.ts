@@ -8,7 +8,7 @@ import { fieldValue, parseFieldSelector, type FieldMatcher, type FieldTerm } fro
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isStoredForm, rawOf } from '#src/server/registry/raw.ts';
 import { selectionOf } from '#src/server/registry/read.ts';
-import { fieldSkimmer } from '#src/server/registry/skim.ts';
+import { fieldSkimmer } from '#src/server/registry/skim-fields.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 

@@ -1,10 +1,11 @@
 /** Tokens of ServiceAccounts: what is in them, for whom, and when they are believed no more. */
 import test from 'ava';
-import { createAccountKeys } from '#src/cluster/own-key.ts';
+import { createAccountKeys } from '#src/cluster/account-keys.ts';
 import { hex } from '#src/cluster/join.ts';
 import { createTrust, publicTrust, sealTrust, type Trust } from '#src/cluster/pki.ts';
 import { beginRotation, distrustFormer, signWithNext } from '#src/cluster/rotation.ts';
-import { decodeJwt, ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
+import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
+import { ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
 import type { TokenRequest } from '#src/server/registry/tokens/token-request.ts';
 import { VERIFIED_TOKENS_MAX } from '#src/server/registry/tokens/token-judge.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';

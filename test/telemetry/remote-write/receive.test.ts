@@ -1,7 +1,7 @@
 import test from 'ava';
 import snappy from 'snappyjs';
+import { createReceiver } from '#src/telemetry/process/receive.ts';
 import type { WriteRequest } from '#src/telemetry/remote-write/read-request.ts';
-import { createReceiver } from '#src/telemetry/process/collecting.ts';
 import { writeRequest, type Written } from '#src/telemetry/remote-write/write-request.ts';
 import { STALE, type Sample } from '#src/telemetry/series/series.ts';
 

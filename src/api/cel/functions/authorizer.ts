@@ -1,5 +1,5 @@
 /** `authorizer.group('apps').resource('deployments').check('create').allowed()`: builds the question; the caller answers it. */
-import type { Definitions } from '../check.ts';
+import type { Definitions } from '../library.ts';
 import { Opaque, type CelValue } from '../values.ts';
 
 /** The question of a check. `path` is for paths that are no resources. */

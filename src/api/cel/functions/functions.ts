@@ -1,22 +1,12 @@
 /** The list of all functions. */
-import { defineLibrary, count, type Library, type Definitions, type CallContext } from '../check.ts';
+import { CelFailure, noSuchOverload } from '../failure.ts';
+import { type CallContext, count, defineLibrary, type Definitions, type Library } from '../library.ts';
 import { authorizers } from './authorizer.ts';
 import { kubernetes } from './kubernetes.ts';
 import { networks } from './networks.ts';
-import { standard, checkInt, strings } from './strings.ts';
-import {
-  CelFailure,
-  noSuchOverload,
-  CelMap,
-  Duration,
-  NONE,
-  Optional,
-  Timestamp,
-  Uint,
-  compare,
-  equals,
-  type CelValue,
-} from '../values.ts';
+import { checkInt, standard } from './standard.ts';
+import { strings } from './strings.ts';
+import { CelMap, type CelValue, compare, Duration, equals, NONE, Optional, Timestamp, Uint } from '../values.ts';
 import { civilTime, SECOND, zoneOffset, type CivilTime, duration } from '../time.ts';
 
 type Items = readonly CelValue[];

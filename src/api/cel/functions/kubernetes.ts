@@ -1,130 +1,19 @@
 /** Libraries of Kubernetes: regular expressions, URLs, quantities, semantic versions, named formats. */
-import { isFault } from '#src/base/fault.ts';
 import {
   addQuantity,
   compareQuantity,
   isQuantity,
   parseQuantity,
-  subtractQuantity,
   type Quantity,
+  subtractQuantity,
 } from '#src/api/quantity.ts';
-import {
-  CelFailure,
-  EntryMap,
-  INT_MAX,
-  INT_MIN,
-  NONE,
-  Opaque,
-  Optional,
-  compareStrings,
-  type CelValue,
-} from '../values.ts';
-import { count, type Definitions } from '../check.ts';
+import { isFault } from '#src/base/fault.ts';
+import { CelFailure } from '../failure.ts';
 import { findAll } from '../json.ts';
-import { isDns1035Label, isDns1123Label, isDns1123Subdomain, isLabelValue, isQualifiedName } from '../../names.ts';
-import { readTimestamp } from '../time.ts';
-
-/** Semantic versions 2.0.0 (semver.org). */
-
-interface Semver {
-  readonly major: bigint;
-  readonly minor: bigint;
-  readonly patch: bigint;
-  /** The identifiers after the hyphen. */
-  readonly prerelease: readonly string[];
-}
-
-const CORE = /^(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})/;
-const REST =
-  /^(?:-((?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(?:\.(?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*))?(?:\+[0-9a-zA-Z-]+(?:\.[0-9a-zA-Z-]+)*)?$/;
-const LENGTH_MAX = 256;
-
-/** `normalize` accepts a leading `v`, missing parts (`1.2`) and leading zeros. */
-function parseSemver(text: string, normalize: boolean): Semver | undefined {
-  if (text.length > LENGTH_MAX) return undefined;
-  const given = normalize ? normalized(text) : text;
-  const core = CORE.exec(given);
-  if (core === null) return undefined;
-  const rest = REST.exec(given.slice(core[0].length));
-  if (rest === null) return undefined;
-  const [major = 0n, minor = 0n, patch = 0n] = core.slice(1).map(BigInt);
-  if (major > INT_MAX || minor > INT_MAX || patch > INT_MAX) return undefined;
-  return { major, minor, patch, prerelease: rest[1]?.split('.') ?? [] };
-}
-
-function normalized(text: string): string {
-  const [, core = '', rest = ''] = /^v?([0-9.]*)(.*)$/s.exec(text) ?? [];
-  const parts = core.split('.').map((part) => part.replace(/^0+(?=\d)/, ''));
-  while (parts.length < 3) parts.push('0');
-  return parts.join('.') + rest;
-}
-
-function isSemver(text: string, normalize: boolean): boolean {
-  return parseSemver(text, normalize) !== undefined;
-}
-
-function compareSemver(a: Semver, b: Semver): number {
-  for (const part of ['major', 'minor', 'patch'] as const) {
-    if (a[part] !== b[part]) return a[part] < b[part] ? -1 : 1;
-  }
-  // A version with a prerelease comes before the one without.
-  if (a.prerelease.length === 0 || b.prerelease.length === 0) {
-    return Math.sign(b.prerelease.length - a.prerelease.length);
-  }
-  for (let i = 0; i < Math.min(a.prerelease.length, b.prerelease.length); i++) {
-    const order = compareIdentifiers(a.prerelease[i] as string, b.prerelease[i] as string);
-    if (order !== 0) return order;
-  }
-  return Math.sign(a.prerelease.length - b.prerelease.length);
-}
-
-function compareIdentifiers(a: string, b: string): number {
-  const [isNumberA, isNumberB] = [/^\d+$/.test(a), /^\d+$/.test(b)];
-  if (isNumberA && isNumberB) return BigInt(a) < BigInt(b) ? -1 : BigInt(a) > BigInt(b) ? 1 : 0;
-  if (isNumberA !== isNumberB) return isNumberA ? -1 : 1;
-  return Math.sign(compareStrings(a, b));
-}
-
-type Check = (text: string) => string[];
-
-const UUID = /^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$/;
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
-
-const simple =
-  (isRight: (text: string) => boolean, problem: string): Check =>
-  (text) =>
-    isRight(text) ? [] : [problem];
-
-/** A generateName prefix may end with a dash, since a suffix follows. */
-const prefix =
-  (check: Check): Check =>
-  (text) =>
-    check(text.endsWith('-') ? `${text.slice(0, -1)}a` : text);
-
-function isUri(text: string): boolean {
-  return /^(?:\/|[a-zA-Z][a-zA-Z0-9+.-]*:)[^\s]*$/.test(text);
-}
-
-function isDate(text: string): boolean {
-  return readTimestamp(`${text}T00:00:00Z`) !== undefined;
-}
-
-/** The named formats of Kubernetes' `format` library; each function returns the problems of a text. */
-const FORMATS: ReadonlyMap<string, Check> = new Map<string, Check>([
-  ['dns1123Label', isDns1123Label],
-  ['dns1123LabelPrefix', prefix(isDns1123Label)],
-  ['dns1123Subdomain', isDns1123Subdomain],
-  ['dns1123SubdomainPrefix', prefix(isDns1123Subdomain)],
-  ['dns1035Label', isDns1035Label],
-  ['dns1035LabelPrefix', prefix(isDns1035Label)],
-  ['qualifiedName', isQualifiedName],
-  ['labelValue', isLabelValue],
-  ['uri', simple(isUri, 'not a valid URI')],
-  ['uuid', simple((text) => UUID.test(text), 'does not match the UUID format')],
-  ['byte', simple((text) => BASE64.test(text), 'invalid base64')],
-  ['date', simple(isDate, 'invalid date')],
-  ['datetime', simple((text) => readTimestamp(text) !== undefined, 'invalid datetime')],
-]);
+import { count, type Definitions } from '../library.ts';
+import { type CelValue, EntryMap, INT_MAX, INT_MIN, NONE, Opaque, Optional } from '../values.ts';
+import { FORMATS } from './formats.ts';
+import { compareSemver, isSemver, parseSemver, type Semver } from './semver.ts';
 
 type Args = readonly CelValue[];
 

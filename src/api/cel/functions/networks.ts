@@ -1,6 +1,7 @@
 /** IP addresses and CIDRs: ip(), cidr() and their methods. */
-import { CelFailure, Opaque, type CelValue } from '../values.ts';
-import type { Definitions } from '../check.ts';
+import { CelFailure } from '../failure.ts';
+import type { Definitions } from '../library.ts';
+import { type CelValue, Opaque } from '../values.ts';
 
 export interface Address {
   readonly family: 4 | 6;

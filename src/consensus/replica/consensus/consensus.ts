@@ -11,9 +11,14 @@ import { Fault } from '#src/base/fault.ts';
 import { isSetVersion } from '#src/consensus/store/codec.ts';
 import type { Shared } from '../parts.ts';
 import { checkedRaft } from '../received.ts';
-import { ElectionPace, LeaderWait, Ticker } from './ticker.ts';
+import { ElectionPace } from './election-pace.ts';
+import { LeaderWait } from './leader-wait.ts';
+import { type Damage, LogRepair } from './log-repair.ts';
+import { LogTail } from './log-tail.ts';
+import { Outgoing, RAFT_CHANNEL } from './outgoing.ts';
+import { Ticker } from './ticker.ts';
 import { ReadRoute } from './read-route.ts';
-import { LogRepair, LogTail, LogWrites, Outgoing, RAFT_CHANNEL, type Damage } from './log-writes.ts';
+import { LogWrites } from './log-writes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 

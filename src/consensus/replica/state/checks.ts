@@ -4,17 +4,17 @@
  * running hash cannot see what a broken memory changes later. Each value is compared with its checksum on the way, so that a replica
  * finds by itself what its memory has lost.
  */
+import { type Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { NodeId, Entry } from '#src/consensus/raft/types.ts';
-import { isFault, assert, type Fault } from '#src/base/fault.ts';
+import { membersOf } from '#src/consensus/raft/configuration.ts';
+import type { Entry, NodeId } from '#src/consensus/raft/types.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { DeepHash } from '#src/consensus/store/hash.ts';
-import type { Checkpoint, AppliedItem } from '#src/consensus/store/store.ts';
-import { membersOf } from '#src/consensus/raft/configuration.ts';
-import type { Shared } from '../parts.ts';
+import type { AppliedItem, Checkpoint } from '#src/consensus/store/store.ts';
 import type { Consensus } from '../consensus/consensus.ts';
+import type { Shared } from '../parts.ts';
 import { checkedCheck, type CheckMessage } from '../received.ts';
-import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX, APPLY_SLICE_MS } from '../settings.ts';
+import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX } from '../settings.ts';
 
 export const CHECK_CHANNEL = 'replica.check';
 
@@ -22,7 +22,7 @@ export const CHECK_CHANNEL = 'replica.check';
 type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; told: boolean };
 
 /** The state that is compared and applied to. */
-interface Parts extends Shared {
+export interface Parts extends Shared {
   readonly consensus: Consensus;
   readonly state: {
     readonly refill: { begin(index: number, why: string): void };
@@ -210,126 +210,5 @@ export class Checks {
     }
     for (const [hash, count] of counts) if (count * 2 > voters.length) return hash;
     return undefined;
-  }
-}
-
-/** The clock is read after this many entries … */
-const ENTRIES_PER_LOOK = 8;
-/** … or this many bytes: under load one entry holds hundreds of transactions. */
-const BYTES_PER_LOOK = 64 * 1024;
-/** A slice ends here whatever the clock says: in virtual time it stands still during a turn. */
-const SLICE_ENTRIES_MAX = 512;
-
-/** Applies committed entries to the store, in order and in slices, so that a long run of them delays no heartbeat. */
-export class Applier {
-  readonly #parts: Parts;
-  #queue: Entry[] = [];
-  #at = 0;
-  #appliedIndex: number;
-  #running = false;
-  #paused = false;
-  #stopped = false;
-
-  constructor(parts: Parts, appliedIndex: number) {
-    this.#parts = parts;
-    this.#appliedIndex = appliedIndex;
-  }
-
-  /** The last entry that was applied; entries that are no commands count. */
-  get appliedIndex(): number {
-    return this.#appliedIndex;
-  }
-
-  /** The number of entries that wait. */
-  get waiting(): number {
-    return this.#queue.length - this.#at;
-  }
-
-  /** Take committed entries, which follow those given before. The first slice runs at once, or in the next turn when they `mayWait`. */
-  enqueue(entries: readonly Entry[], { mayWait = false } = {}): void {
-    for (const entry of entries) {
-      // Entries that an installed snapshot covers may still come.
-      if (entry.index > this.#appliedIndex) this.#queue.push(entry);
-    }
-    if (this.#running || this.#paused) return;
-    if (mayWait) this.#sliceLater();
-    else this.#slice();
-  }
-
-  /** The store was replaced by a snapshot up to this index. */
-  skipTo(index: number): void {
-    this.#queue = this.#queue.slice(this.#at).filter((entry) => entry.index > index);
-    this.#at = 0;
-    this.#appliedIndex = index;
-  }
-
-  /** Apply nothing until `resume`; entries wait. */
-  pause(): void {
-    this.#paused = true;
-  }
-
-  resume(): void {
-    this.#paused = false;
-    if (!this.#running) this.#slice();
-  }
-
-  stop(): void {
-    this.#stopped = true;
-  }
-
-  #sliceLater(): void {
-    this.#running = true;
-    this.#parts.clock.soon(() => this.#slice());
-  }
-
-  #slice(): void {
-    this.#running = false;
-    if (this.#stopped || this.#paused || this.#at >= this.#queue.length) return;
-    const started = this.#parts.clock.monotonicMs();
-    const items: AppliedItem[] = [];
-    const first = this.#at;
-    let [unlooked, bytes] = [0, 0];
-    try {
-      while (this.#at < this.#queue.length && this.#at - first < SLICE_ENTRIES_MAX) {
-        const entry = this.#queue[this.#at]!;
-        this.#apply(entry, items);
-        this.#at++;
-        unlooked++;
-        bytes += entry.data.length;
-        if (unlooked < ENTRIES_PER_LOOK && bytes < BYTES_PER_LOOK) continue;
-        if (this.#parts.clock.monotonicMs() - started >= APPLY_SLICE_MS) break;
-        [unlooked, bytes] = [0, 0];
-      }
-    } catch (error) {
-      this.#stopped = true;
-      this.#parts.fail(error);
-      return;
-    }
-    const entries = this.#queue.slice(first, this.#at);
-    if (this.#at === this.#queue.length) {
-      this.#queue = [];
-      this.#at = 0;
-    } else {
-      // Under load the queue is not empty for hours, and applied entries must not stay in memory that long.
-      if (this.#at >= SLICE_ENTRIES_MAX && this.#at * 2 >= this.#queue.length) {
-        this.#queue = this.#queue.slice(this.#at);
-        this.#at = 0;
-      }
-      this.#sliceLater();
-    }
-    this.#parts.state.applied({ items, entries });
-  }
-
-  #apply(entry: Entry, items: AppliedItem[]): void {
-    assert(
-      entry.index === this.#appliedIndex + 1,
-      'entry % is committed, % was applied',
-      entry.index,
-      this.#appliedIndex,
-    );
-    if (entry.type === 'command') {
-      for (const item of this.#parts.store.apply(entry)) items.push(item);
-    }
-    this.#appliedIndex = entry.index;
   }
 }

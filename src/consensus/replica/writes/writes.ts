@@ -16,18 +16,10 @@ import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
 import type { State } from '../state/state.ts';
 import * as limits from '../settings.ts';
-import {
-  Calls,
-  unknownOutcome,
-  grouped,
-  ItemsInFlight,
-  messageOf,
-  LeaderBatch,
-  PROPOSE_METHOD,
-  type Call,
-  type Item,
-} from './items.ts';
+import { type Call, Calls, unknownOutcome } from './calls.ts';
+import { grouped, type Item, ItemsInFlight, messageOf } from './items.ts';
 import type { ProposalMessage } from '../received.ts';
+import { LeaderBatch, PROPOSE_METHOD } from './leader-batch.ts';
 
 /** After these refusals the leader's log certainly has nothing of the proposal. After all others it may have. */
 const CERTAIN_REFUSALS = new Set(['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']);

@@ -8,8 +8,8 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Prng } from '../random.ts';
+import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import type { GroupProcess } from './rules.ts';
 
 const deadlineMs = 1500;
 /** How much longer a client waits than the node that it asked. */

@@ -6,8 +6,8 @@
 import { presentName, type FaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { FaultDraw } from './fault-draw.ts';
+import type { GroupProcess } from './group-state.ts';
 import { addressOf, type SimGroup } from './group.ts';
-import type { GroupProcess } from './rules.ts';
 import { MachineFaults, takesNothing } from './machine-faults.ts';
 import { NetworkFaults } from './network-faults.ts';
 import { calmQuality } from './network.ts';

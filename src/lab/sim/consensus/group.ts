@@ -6,6 +6,7 @@
  * Read next: run.ts (a whole run of a seed), checks.ts (judged after every event), faults.ts, workload.ts.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
+import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import {
   createReplica,
   recoverReplica,
@@ -14,7 +15,6 @@ import {
   type ReplicaMutation,
 } from '#src/consensus/replica/replica.ts';
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
-import { checkedRules } from '#src/consensus/raft/options.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { isFault, messageOf, type Fault } from '#src/base/fault.ts';
 import { createWorld, type World } from '../clock.ts';
@@ -22,10 +22,12 @@ import type { CoreMaker } from '../cores/core.ts';
 import { createCoreHost } from '../cores/host.ts';
 import { createSimDisk } from '../disk.ts';
 import { HostedStage, type SimHost } from '../engine.ts';
-import { createSimLog, createPrng, createSimRandom, type LogLine, type Prng } from '../random.ts';
+import { createSimLog, type LogLine } from '../log.ts';
+import { createPrng, createSimRandom, type Prng } from '../random.ts';
 import { createTrace, type Trace } from '../state-checks.ts';
-import { GroupChecks, Promises } from './checks.ts';
-import type { GroupNode, GroupProcess, GroupState, RunningNode } from './rules.ts';
+import { GroupChecks } from './checks.ts';
+import type { GroupNode, GroupProcess, GroupState, RunningNode } from './group-state.ts';
+import { Promises } from './promises.ts';
 import type { Knobs } from './knobs.ts';
 import { PlainNetwork } from './network.ts';
 

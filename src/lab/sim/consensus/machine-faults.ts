@@ -1,9 +1,10 @@
 /** Faults inside one machine: of its process, clock, disk, memory, or program version. */
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
+import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import type { GroupProcess } from './rules.ts';
-import { Lies, type Rot } from './rot.ts';
+import { Lies } from './lies.ts';
+import type { Rot } from './rot.ts';
 
 /** Longer than a read under a lease may be interrupted. */
 const stallMs = 60;

@@ -1,9 +1,8 @@
 /** Disks and memory that do not keep what they were given. */
 import type { NodeId } from '#src/consensus/raft/types.ts';
+import { type Inode, sectorBytes } from '../inode.ts';
 import { textOf } from './clients.ts';
-import { sectorBytes, type Inode } from '../inode.ts';
 import type { SimGroup } from './group.ts';
-import type { GroupNode } from './rules.ts';
 import { both, type NetworkFaults } from './network-faults.ts';
 
 /** Damage on a disk at rest. */
@@ -105,81 +104,4 @@ function misdirect(file: Inode, reach: number, amount: number): void {
 function writtenBytes(file: { size: number; read: (offset: number, length: number) => Uint8Array }): number {
   const bytes = file.read(0, file.size);
   return Math.max(1, bytes.findLastIndex((byte) => byte !== 0) + 1);
-}
-
-const restartMs = 50;
-
-/**
- * A disk of one node that acknowledges syncs without doing them. Raft then protects only data that a majority without this disk has,
- * because no other node knows of the rest. So the power goes at the end of the fault only when such a majority has all that the node
- * has promised: its log up to the last entry, its term and its vote. Then no acknowledged write may be lost, all rules hold, and the
- * node must catch up or say that it has to join again. Otherwise the disk writes all of its data after all.
- */
-export class Lies {
-  readonly #group: SimGroup;
-
-  constructor(group: SimGroup) {
-    this.#group = group;
-  }
-
-  /** Returns a function that ends the fault. */
-  begin(victim: NodeId): () => void {
-    const { lying, nodes } = this.#group;
-    const process = nodes.get(victim)?.process;
-    if (process === undefined || lying.has(victim)) return () => undefined;
-    lying.add(victim);
-    process.disk.faults.lies = true;
-    return () => this.#tell(victim);
-  }
-
-  /** Ends the fault without loss of data. */
-  end(victim: NodeId): void {
-    const { lying, nodes } = this.#group;
-    if (!lying.delete(victim)) return;
-    const { process, medium } = nodes.get(victim) ?? {};
-    if (process !== undefined) {
-      process.disk.faults.lies = false;
-      process.disk.flush();
-    } else medium?.names.flush();
-  }
-
-  /** Cuts the power, and with it the disk's own memory is lost. */
-  #tell(victim: NodeId): void {
-    const group = this.#group;
-    const node = group.nodes.get(victim);
-    if (!group.lying.has(victim) || node === undefined) return;
-    if (!this.#isCovered(node)) {
-      this.end(victim);
-      return;
-    }
-    group.lying.delete(victim);
-    group.crash(victim, 'power');
-    group.checks.forgive(victim);
-    group.lost += 1;
-    group.world.after(restartMs, () => group.start(victim));
-  }
-
-  /** Returns true if a majority of voters without this node has everything that it has promised. */
-  #isCovered({ id, process, raft }: GroupNode): boolean {
-    if (process?.replica === undefined || raft === undefined) return false;
-    const group = this.#group;
-    const { log, currentTerm: term } = raft;
-    const last = log.lastIndex;
-    const lastTerm = log.termAt(last) ?? 0;
-    const leader = group.leader()?.process.replica.raft;
-    if (leader === undefined || leader.id === id || leader.currentTerm < term) return false;
-    const { voters, votersOutgoing } = leader.configuration;
-    // The newest configuration must be in force for all members.
-    if (votersOutgoing.length > 0 || leader.log.configurationIndex > leader.commitIndex) return false;
-    let covering = 0;
-    for (const other of group.running()) {
-      const its = other.process.replica.raft;
-      if (other.id === id || !voters.includes(other.id)) continue;
-      if (its.role === 'candidate' || its.log.configurationIndex !== leader.log.configurationIndex) return false;
-      const hasLog =
-        its.log.persistedIndex >= last && (its.log.termAt(last) === lastTerm || last <= its.log.firstIndex - 1);
-      if (hasLog && group.checks.hasVoted(other.id, term)) covering += 1;
-    }
-    return 2 * covering > voters.length;
-  }
 }

@@ -5,15 +5,10 @@
 import { hasQuorum, isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Message, NodeId } from '#src/consensus/raft/types.ts';
-import type { Replica } from '#src/consensus/replica/replica.ts';
 import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
-import type { NodeClock, World } from '../clock.ts';
-import type { DiskMedium, SimDisk } from '../disk.ts';
-import type { Violation } from '../history.ts';
-import type { Prng, SimLog } from '../random.ts';
-import type { Trace } from '../state-checks.ts';
+import type { NodeClock } from '../clock.ts';
 import type { Knobs } from './knobs.ts';
-import type { Delivery, PlainNetwork } from './network.ts';
+import type { Delivery } from './network.ts';
 
 /** The state of a node after the previous event. */
 export interface Before {
@@ -184,55 +179,4 @@ const heardMax = 2000;
 
 function keyOf(voter: NodeId, candidate: NodeId, { term, preVote }: { term: number; preVote: boolean }): string {
   return `${voter} ${candidate} ${term} ${preVote}`;
-}
-
-// The state of a group for its checks: nodes, processes and the network.
-
-/** A process of a node. */
-export interface GroupProcess {
-  readonly clock: NodeClock;
-  readonly disk: SimDisk;
-  readonly log: SimLog;
-  /** Undefined while its disk is being read. */
-  replica: Replica | undefined;
-  dead: boolean;
-}
-
-export interface GroupNode {
-  readonly id: NodeId;
-  medium: DiskMedium | undefined;
-  incarnations: number;
-  /** Undefined while the node is down. */
-  process: GroupProcess | undefined;
-  /** The newest Raft core of the node, for checks while the node is down. */
-  raft: Raft | undefined;
-  /** True for a node that never runs again, because it was removed or its disk is lost. */
-  retired: boolean;
-  /** True if the node's first start has written the beginning of the group to its disk. */
-  born: boolean;
-  /** True for the first members; false for nodes that join later. */
-  readonly founder: boolean;
-  readonly fatals: string[];
-  /** The command versions of an older program that runs on the node for a while; undefined: those of this program. */
-  commands: { min: number; max: number } | undefined;
-}
-
-export type RunningNode = GroupNode & { process: GroupProcess & { replica: Replica } };
-
-export interface GroupState {
-  readonly world: World;
-  readonly prng: Prng;
-  readonly trace: Trace;
-  readonly network: PlainNetwork;
-  readonly knobs: Knobs;
-  readonly nodes: ReadonlyMap<NodeId, GroupNode>;
-  /** True for a protocol of one's own: only what holds for every protocol is checked. */
-  readonly isForeign: boolean;
-  /** False when an experiment changes the rule for votes. */
-  readonly favoursAsEver: boolean;
-  /** Nodes whose process has a running replica. */
-  running(): Iterable<RunningNode>;
-  /** Tests what a power cut would leave of a node that has just made a new promise. */
-  suspect(id: NodeId): void;
-  report(violation: Violation): void;
 }

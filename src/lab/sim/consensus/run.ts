@@ -4,19 +4,18 @@
  * are checked.
  * Read next: group.ts, faults.ts, workload.ts, checks.ts.
  */
-import type { CoreChoice } from '#src/lab/experiment.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { smallest, type FaultRecord, type SimHost } from '../engine.ts';
+import type { CoreChoice } from '#src/lab/experiment.ts';
+import type { FaultKind } from '#src/lab/faults.ts';
+import type { CoreMaker } from '../cores/core.ts';
+import type { FaultRecord, SimHost } from '../engine.ts';
 import type { Profile } from '../faults.ts';
 import type { Violation } from '../history.ts';
-import { ownCode, ownFunctions } from '../lab/recorder.ts';
-import type { CoreMaker } from '../cores/core.ts';
+import { ownCode, ownFunctions } from '../lab/own-code.ts';
 import { GroupFaults } from './faults.ts';
-import { calmQuality } from './network.ts';
 import { isLost, SimGroup } from './group.ts';
 import { drawKnobs, type Knobs } from './knobs.ts';
 import { createGroupWorkload, type GroupWorkload } from './workload.ts';
@@ -374,92 +373,3 @@ function countsOf(group: SimGroup, workload: GroupWorkload): ConsensusCounts {
     liesTold: group.lost,
   };
 }
-
-// The smallest case that still fails in the same way: fewer faults, clients, nodes, and flaws of the network.
-
-export interface ShrinkOptions {
-  /** The failed run. */
-  failed: ConsensusResult;
-  run: (played: ConsensusCase) => Promise<ConsensusResult>;
-  runsMax: number;
-  note?: (told: { runs: number; faults: number; clients: number; voters: number }) => void;
-}
-
-export interface Shrunk {
-  kind: Violation['kind'];
-  message: string;
-  played: ConsensusCase;
-  runs: number;
-}
-
-/** Undefined when the recorded run does not fail again in the same way. */
-export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Promise<Shrunk | undefined> {
-  const [violation] = failed.violations;
-  if (violation === undefined) return undefined;
-  const { kind } = violation;
-  const shape = shapeOf(violation.message);
-  let runs = 0;
-  let { message } = violation;
-  const played = await smallest<ConsensusCase, FaultRecord>(failed.played, {
-    async fails(smaller) {
-      if (runs >= runsMax) return undefined;
-      runs += 1;
-      const { violations, played: again } = await run(smaller);
-      const [first] = violations;
-      if (first?.kind !== kind || shapeOf(first.message) !== shape) return undefined;
-      message = first.message;
-      const { clients, voters } = again.knobs;
-      if (runs > 1)
-        note?.({
-          runs,
-          faults: again.faults?.length ?? 0,
-          clients: clients.registers + clients.lists + clients.bank + clients.watchers + clients.locks,
-          voters,
-        });
-      // Without faults that this run could not begin.
-      return again;
-    },
-    faultsOf: ({ faults = [] }) => faults,
-    withFaults: (of, faults) => ({ ...of, faults }),
-    simpler: simplerKnobs.map((simpler) => (of) => {
-      const knobs = simpler(of.knobs, of.faults ?? []);
-      return knobs && { ...of, knobs };
-    }),
-  });
-  return played && { kind, message, played, runs };
-}
-
-/** A message without names and numbers, which identifies the kind of violation. */
-export function shapeOf(message: string): string {
-  const [first = ''] = message.split('\n');
-  return first.replaceAll(/[a-z]*\d[\d.]*/g, '#').replaceAll(/(#,)+/g, '');
-}
-
-/** Each function makes one knob simpler; undefined when it is simple already. */
-export const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Knobs | undefined)[] = [
-  (knobs, faults) => {
-    const last = faults.at(-1);
-    const safetyMs = Math.ceil((last?.atMs ?? 0) + 2 * (last?.lastsMs ?? 0) + 100);
-    return safetyMs < knobs.safetyMs ? { ...knobs, safetyMs } : undefined;
-  },
-  ...(['registers', 'lists', 'bank', 'watchers', 'locks'] as const).flatMap((kind) =>
-    [0, 1].map((count) => (knobs: Knobs) => {
-      const { clients } = knobs;
-      return clients[kind] > count ? { ...knobs, clients: { ...clients, [kind]: count } } : undefined;
-    }),
-  ),
-  (knobs) => (knobs.clients.padBytes > 0 ? { ...knobs, clients: { ...knobs.clients, padBytes: 0 } } : undefined),
-  (knobs) => (knobs.voters > 1 ? { ...knobs, voters: knobs.voters - 1 } : undefined),
-  (knobs) =>
-    JSON.stringify(knobs.quality) === JSON.stringify(calmQuality) ? undefined : { ...knobs, quality: calmQuality },
-  ...(['dropChance', 'duplicateChance', 'replayChance', 'tailChance'] as const).map(
-    (key) => (knobs: Knobs) =>
-      knobs.quality[key] > 0 ? { ...knobs, quality: { ...knobs.quality, [key]: 0 } } : undefined,
-  ),
-  (knobs) =>
-    knobs.clocks.driftPpm > 0 || knobs.clocks.wallOffsetMs > 0
-      ? { ...knobs, clocks: { wallOffsetMs: 0, driftPpm: 0 } }
-      : undefined,
-  // Knobs for drawn faults have no effect on a list of faults.
-  (knobs) => (Object.keys(knobs.weights).length > 0 ? { ...knobs, weights: {} } : undefined),
-];

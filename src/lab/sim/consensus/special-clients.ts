@@ -2,8 +2,8 @@
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 import { readText, textOf, type Client } from './clients.ts';
+import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import type { GroupProcess } from './rules.ts';
 
 const lockKey = 'lock/one';
 /** The part of the time to live that is certain although the leader's clock may run too fast (by up to a tenth). */

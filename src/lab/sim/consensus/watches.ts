@@ -7,8 +7,8 @@ import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { readText, type Client } from './clients.ts';
+import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import type { GroupProcess } from './rules.ts';
 
 const queueBytesMax = 64 * 1024;
 const resumeMs = 30;

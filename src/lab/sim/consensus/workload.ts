@@ -1,9 +1,9 @@
 /** The clients of a run, which use registers, lists, a bank and watches, and the checks of what they saw. */
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
+import { checkLinearizable, type Operation, type RegisterInput, registerModel } from '../linearizability.ts';
 import { Client, readText, textOf, type Answer, type ClientWorld } from './clients.ts';
 import type { SimGroup } from './group.ts';
-import { checkLinearizable, registerModel, type Operation, type RegisterInput } from '../history.ts';
 import { checkListAppend, type ListTransaction } from '../list-append.ts';
 import { countedIn, Hurry, Locks, Undo } from './special-clients.ts';
 import { Truth, WatchClient } from './watches.ts';

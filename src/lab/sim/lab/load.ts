@@ -8,8 +8,8 @@ import { requestsOf, type Request } from '#src/lab/chance.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault } from '#src/base/fault.ts';
 import { readText, textOf } from '../consensus/clients.ts';
+import type { GroupProcess } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import type { GroupProcess } from '../consensus/rules.ts';
 
 /** Nobody is answered when that lasts for longer than this, with so many ways and syncs. */
 const LONG_MS = 50;

@@ -3,25 +3,25 @@
  * tier of nodes checks after every event is checked here, too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
-import type { Policies } from '#src/base/ports/policies.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
 import type { Ending, Outcome, Run } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { NodeTimes } from '#src/node/config.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { ApiClient } from '../http.ts';
-import type { SimNode } from '../node.ts';
+import { ApiClient } from '../api-client.ts';
 import { createSimCluster, type SimCluster } from '../cluster.ts';
-import type { Violation } from '../history.ts';
 import { Faults } from '../engine.ts';
-import { beginNodeFault, cutBetween } from '../faults.ts';
+import type { Violation } from '../history.ts';
+import { beginNodeFault, cutBetween } from '../node-faults.ts';
+import type { SimNode } from '../node.ts';
 import { areLevel, finalsOf } from '../run.ts';
 import { createTrace } from '../state-checks.ts';
-import { ApiLoad, type ApiHost } from './api-load.ts';
+import { type ApiHost, ApiLoad } from './api-load.ts';
 import { OF_PROCESSES } from './faults.ts';
-import { ownCode } from './recorder.ts';
-import type { World } from '../clock.ts';
+import { ownCode } from './own-code.ts';
+import { createSimPolicies } from './policies.ts';
+import { hostsIn, RunningPods } from './running-pods.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';
 const retryMs = 200;
@@ -240,152 +240,4 @@ function slowDisk({ process }: SimNode, amount: number): () => void {
   return () => {
     if (process) process.disk.faults.syncDelayMs = 0;
   };
-}
-
-/** Runs scheduling policies of loaded modules without files and threads, so that answers repeat with the seed. */
-
-interface SimPolicies extends Policies {
-  /** Adds or replaces a policy. With `hangs` it never answers. */
-  put(file: string, policy: unknown, options?: { hangs?: boolean }): void;
-}
-
-/** `run` calls the code of the policies. */
-export function createSimPolicies(run: <T>(act: () => T) => T = (act) => act()): SimPolicies {
-  const files = new Map<string, { policy: unknown; hangs: boolean; version: number }>();
-  const read = (file: string) => {
-    const found = files.get(file);
-    if (found === undefined) throw new Error(`there is no file ${file}`);
-    return found;
-  };
-  return {
-    put(file, policy, { hangs = false } = {}) {
-      files.set(file, { policy, hangs, version: (files.get(file)?.version ?? 0) + 1 });
-    },
-    fingerprint: async (file) => await Promise.resolve().then(() => String(read(file).version)),
-    open(file, module) {
-      const { policy, hangs } = read(file);
-      let engine: ReturnType<typeof module.createEngine> | undefined;
-      let isStopped = false;
-      return {
-        async ask(question) {
-          const own = (engine ??= module.createEngine(policy));
-          if (hangs && question !== undefined) return await new Promise<never>(() => undefined);
-          // Values are copied, as between threads.
-          const answer = structuredClone(run(() => own.answer(structuredClone(question))));
-          if (isStopped) throw new Error('it was stopped');
-          return await Promise.resolve(answer);
-        },
-        stop() {
-          isStopped = true;
-        },
-      };
-    },
-  };
-}
-
-// Measures how many Pods of an experiment run, and for how long some are missing.
-
-/** The nodes of a cluster, or of several. */
-export interface PodHosts {
-  readonly world: World;
-  readonly nodes: readonly SimNode[];
-  /** Checks that run after every event. */
-  readonly checks: { push(check: () => void): unknown };
-  /** Nobody reaches this node now. */
-  isCutOff(node: SimNode): boolean;
-}
-
-export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
-  ...{ world, nodes, checks },
-  isCutOff: ({ name }) =>
-    nodes.length > 1 && nodes.every((other) => other.name === name || network.fabric.isCut(other.name, name)),
-});
-
-/** Counts running Pods. A Pod on an isolated node does not count, because nobody can reach it. */
-export class RunningPods {
-  readonly #hosts: PodHosts;
-  readonly #wanted: number;
-  /** How long Pods were missing, each time until all ran again. */
-  readonly replacedMs: number[] = [];
-  readonly gaps: [number, number][] = [];
-  /** The number of missing Pods, summed over all such times. */
-  lost = 0;
-  /** The largest number of Pods that were missing at one time. */
-  most = 0;
-  /** The largest number of surplus Pods: an isolated node goes on running Pods that were replaced elsewhere. */
-  doubled = 0;
-  missingMs = 0;
-  /** The time in which nodes ran without a Pod, summed over all nodes. */
-  #freeMs = 0;
-  #free = 0;
-  #beganMs = 0;
-  #fewest = 0;
-  #sinceMs: number | undefined;
-  #lastMs = 0;
-  #missing = 0;
-  #isOn = false;
-
-  constructor(hosts: PodHosts, wanted: number) {
-    this.#hosts = hosts;
-    this.#wanted = wanted;
-  }
-
-  running(reachable = true): number {
-    let count = 0;
-    for (const node of this.#hosts.nodes) {
-      if (reachable && this.#hosts.isCutOff(node)) continue;
-      for (const { state } of node.engine.containers.values()) if (state.state === 'running') count += 1;
-    }
-    return count;
-  }
-
-  get freeNodes(): number {
-    return this.#freeMs / Math.max(1, this.#lastMs - this.#beganMs);
-  }
-
-  begin(): void {
-    this.#isOn = true;
-    this.#beganMs = this.#hosts.world.nowMs();
-    this.#lastMs = this.#beganMs;
-    this.#free = this.#countFree();
-    this.#hosts.checks.push(() => this.#look());
-  }
-
-  end(): void {
-    this.#look();
-    this.#isOn = false;
-    if (this.#sinceMs !== undefined) this.#close();
-  }
-
-  #look(): void {
-    if (!this.#isOn) return;
-    const nowMs = this.#hosts.world.nowMs();
-    this.missingMs += this.#missing * (nowMs - this.#lastMs);
-    this.#freeMs += this.#free * (nowMs - this.#lastMs);
-    this.#free = this.#countFree();
-    this.#lastMs = nowMs;
-    this.#missing = Math.max(0, this.#wanted - this.running());
-    this.doubled = Math.max(this.doubled, this.running(false) - this.#wanted);
-    if (this.#missing > 0) {
-      this.#sinceMs ??= nowMs;
-      this.#fewest = Math.max(this.#fewest, this.#missing);
-    } else if (this.#sinceMs !== undefined) this.#close();
-  }
-
-  #close(): void {
-    const nowMs = this.#hosts.world.nowMs();
-    const sinceMs = this.#sinceMs ?? nowMs;
-    this.replacedMs.push(nowMs - sinceMs);
-    this.gaps.push([sinceMs, nowMs]);
-    this.lost += this.#fewest;
-    this.most = Math.max(this.most, this.#fewest);
-    this.#fewest = 0;
-    this.#sinceMs = undefined;
-  }
-
-  #countFree(): number {
-    const isFree = ({ process, engine }: SimNode): boolean =>
-      process?.stage === 'running' && ![...engine.containers.values()].some(({ state }) => state.state === 'running');
-    return this.#hosts.nodes.filter(isFree).length;
-  }
 }

@@ -8,8 +8,8 @@ import type { Ending, Outcome, Run, World } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { Message, NodeId } from '#src/consensus/raft/types.ts';
 import type { ReplicaMutation, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
+import type { GroupProcess, RunningNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
-import type { GroupProcess, RunningNode } from '../consensus/rules.ts';
 import type { Knobs } from '../consensus/knobs.ts';
 import { calmQuality } from '../consensus/network.ts';
 import type { Passage } from '../consensus/network.ts';
@@ -19,7 +19,7 @@ import type { SimHost } from '../engine.ts';
 import { createTrace } from '../state-checks.ts';
 import { LabFaults } from './faults.ts';
 import { LabLoad, endingFor, whyOf } from './load.ts';
-import { ownCode, ownFunctions } from './recorder.ts';
+import { ownCode, ownFunctions } from './own-code.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 
 /** The time after the end for requests that still wait for an answer. */

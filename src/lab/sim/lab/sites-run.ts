@@ -10,9 +10,11 @@ import { Faults } from '../engine.ts';
 import type { SimNode } from '../node.ts';
 import { SiteRules } from '../sites/rules.ts';
 import { Shop } from '../sites/shop.ts';
-import { beginSiteFault, Sites, type SiteFaultKind, type Site } from '../sites/sites.ts';
+import { beginSiteFault, type SiteFaultKind } from '../sites/site-faults.ts';
+import { type Site, Sites } from '../sites/sites.ts';
 import { createTrace } from '../state-checks.ts';
-import { endingOf, RunningPods, type PodHosts } from './nodes-run.ts';
+import { endingOf } from './nodes-run.ts';
+import { type PodHosts, RunningPods } from './running-pods.ts';
 
 const SETTLED_MS = 60_000;
 const DYNAMIC = { weightPreference: { dynamicWeight: 'AvailableReplicas' } };

@@ -1,7 +1,7 @@
 /** Sketches the state of the world `replicas`: a few traits of each node, one bit each. */
 import { isJoint } from '#src/consensus/raft/configuration.ts';
+import type { GroupNode } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import type { GroupNode } from '../consensus/rules.ts';
 import type { Situation } from './world.ts';
 
 const TRAITS = {

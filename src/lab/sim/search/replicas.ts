@@ -3,7 +3,7 @@
  * checks. A step is a fault, or time that passes until the situation changes. So faults hit the short moments that a random time seldom
  * does: a snapshot half installed, a batch not yet synced, a member in doubt.
  */
-import { COMPLETES_MARKS } from '#src/consensus/raft/options.ts';
+import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { FAULTS } from '#src/lab/faults.ts';
@@ -11,7 +11,8 @@ import { FaultDraw } from '../consensus/fault-draw.ts';
 import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
-import { form, groupOf, recover, shapeOf, simplerKnobs } from '../consensus/run.ts';
+import { form, groupOf, recover } from '../consensus/run.ts';
+import { shapeOf, simplerKnobs } from '../consensus/shrink.ts';
 import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';

@@ -6,11 +6,11 @@
  *   - a placement that was decided stays until its object goes, and the ordinals that it has given stay with their clusters
  */
 import { OBJECTS, PLACEMENTS, recordsIn } from '#src/federation/shared-records.ts';
-import type { PlacementRecord, ObjectRecord } from '#src/federation/workloads/records.ts';
-import type { Violation } from '../history.ts';
-import { sharedKeyOf, WORKLOADS, type Shop, type Workload } from './shop.ts';
-import { tellCounts, ifStill, sharedRecord, writeOf, type Site, type Sites } from './sites.ts';
-import type { SimRuntimeHost } from '../runtime.ts';
+import type { PlacementRecord } from '#src/federation/workloads/records.ts';
+import type { SimRuntimeHost } from '../runtime-host.ts';
+import { sharedKeyOf, type Shop, type Workload, WORKLOADS } from './shop.ts';
+import type { Site, Sites } from './sites.ts';
+import { tellCounts } from './story.ts';
 
 /** Numbers that change again within this time are told once. */
 const CALM_MS = 400;
@@ -234,83 +234,4 @@ class Running {
     }
     return name;
   }
-}
-
-// Mistakes that the checks of a federation must find. Each writes what a wrong planner, or a wrong policy, would have written: the clusters
-// carry it out with the real code.
-
-const DEADLINE_MS = 5000;
-
-export const SITE_MISTAKES = {
-  'lost-placement': 'a placement is removed, while its object is there',
-  'one-too-few': 'the placement of a Deployment has one replica less than people want',
-  'dropped-edits': 'changes that were made to copies are dropped before the object at home has them',
-  'same-ordinals': 'a StatefulSet begins with the same ordinal in all clusters',
-} as const;
-export type SiteMistake = keyof typeof SITE_MISTAKES;
-export const isSiteMistake = (name: string): name is SiteMistake => Object.hasOwn(SITE_MISTAKES, name);
-
-/** The violation that each must lead to. */
-export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
-  'lost-placement': 'lost',
-  'one-too-few': 'lost',
-  'dropped-edits': 'lost',
-  'same-ordinals': 'doubled',
-};
-
-/** Returns the function that ends the mistake. What it has done stays. */
-export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Sites; shop: Shop }): () => void {
-  switch (mistake) {
-    case 'lost-placement':
-      return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), () => 'removed');
-    case 'one-too-few':
-      return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), (placement) =>
-        sumOf(placement) < shop.wanted.web ? placement : withOneLess(placement),
-      );
-    case 'dropped-edits':
-      return rewrite<ObjectRecord>(sites, OBJECTS + sharedKeyOf('web'), ({ edits, ...record }) =>
-        edits === undefined ? undefined : record,
-      );
-    case 'same-ordinals':
-      void shop.override('db', [{ path: '/spec/ordinals/start', operator: 'replace', value: 0 }]);
-      return () => void shop.override('db', []);
-  }
-}
-
-type Rewritten<T> = T | 'removed' | undefined;
-
-/** Writes a record anew each time that it changes. `change`: undefined leaves it as it is. */
-function rewrite<T extends object>(sites: Sites, key: string, change: (record: T) => Rewritten<T>): () => void {
-  let isOn = true;
-  let seen: number | undefined;
-  sites.watch(() => {
-    const { shared } = sites;
-    const revision = shared.get(key)?.modRevision;
-    if (!isOn || revision === undefined || revision === seen) return;
-    // It refuses what others write in its place.
-    const { leading } = sites;
-    if (leading === undefined) return;
-    seen = revision;
-    const record = sharedRecord<T>(shared, key)!;
-    const next = change(record);
-    if (next === undefined || next === record) return;
-    const operations = [writeOf(key, next === 'removed' ? undefined : next)];
-    // Somebody else may be faster; then the record changes once more.
-    leading.proposer
-      .propose([{ conditions: [ifStill(key, revision)], operations }], { deadlineMs: DEADLINE_MS })
-      .catch(() => undefined);
-  });
-  return () => {
-    isOn = false;
-  };
-}
-
-const sumOf = ({ shares }: PlacementRecord): number =>
-  Object.values(shares).reduce((sum, { replicas }) => sum + replicas, 0);
-
-function withOneLess(placement: PlacementRecord): PlacementRecord {
-  const [largest] = Object.entries(placement.shares).toSorted(([, a], [, b]) => b.replicas - a.replicas);
-  if (largest === undefined) return placement;
-  const [name, { replicas }] = largest;
-  return { ...placement, shares: { ...placement.shares, [name]: { replicas: replicas - 1 } } };
 }

@@ -11,9 +11,11 @@ import type { Quality } from '../connection.ts';
 import type { Violation } from '../history.ts';
 import { describeNodes } from '../node.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { FOUND_AS, makeMistake, SITE_MISTAKES, SiteRules, type SiteMistake } from './rules.ts';
+import { FOUND_AS, makeMistake, SITE_MISTAKES, type SiteMistake } from './mistakes.ts';
+import { SiteRules } from './rules.ts';
 import { Shop, WORKLOADS } from './shop.ts';
-import { beginLeaderFault, beginSiteFault, leaderOf, Sites, type SiteFaultKind, type Site } from './sites.ts';
+import { beginLeaderFault, beginSiteFault, leaderOf, type SiteFaultKind } from './site-faults.ts';
+import { type Site, Sites } from './sites.ts';
 
 const NAMES = ['amsterdam', 'berlin', 'cairo'];
 /** Between continents and within one. */

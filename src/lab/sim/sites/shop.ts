@@ -7,11 +7,12 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
 import type { ObjectRecord } from '#src/federation/workloads/records.ts';
-import { ApiClient } from '../http.ts';
+import { ApiClient } from '../api-client.ts';
 import { newestView } from '../node.ts';
 import { Rounds } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { sharedRecord, type Site, type Sites } from './sites.ts';
+import { sharedRecord } from './shared-records.ts';
+import type { Site, Sites } from './sites.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const RETRY_MS = 200;

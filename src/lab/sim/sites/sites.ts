@@ -5,27 +5,26 @@
  * Read next: shop.ts (what runs in all of them), run.ts (a run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
+import { Fault } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
+import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
 import type { NodeTimes } from '#src/node/config.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { Fault } from '#src/base/fault.ts';
-import type { Condition, Operation } from '#src/base/store/command.ts';
-import { ApiClient } from '../http.ts';
+import { versionOf } from '#src/node/version.ts';
+import { ApiClient } from '../api-client.ts';
 import type { World } from '../clock.ts';
 import { createGround, createSimCluster, type SimCluster, type SimGround } from '../cluster.ts';
+import type { Quality } from '../connection.ts';
 import { createSimCrypto } from '../crypto.ts';
 import { createSimDisk } from '../disk.ts';
-import type { Quality } from '../connection.ts';
 import { Stage } from '../engine.ts';
 import type { Violation } from '../history.ts';
-import { createSimLog, createPrng, createSimRandom, type Prng } from '../random.ts';
-import { apiPort, type SimNode } from '../node.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
-import { versionOf } from '#src/node/version.ts';
-import { beginNodeFault } from '../faults.ts';
+import { createSimLog } from '../log.ts';
+import { apiPort } from '../node.ts';
+import { createPrng, createSimRandom, type Prng } from '../random.ts';
+import { Story } from './story.ts';
 
 const FEDERATION_PATH = '/cluster/v1/federation';
 const WITNESS = 'witness';
@@ -227,104 +226,4 @@ export class Sites extends Stage<Promise<boolean>> {
       onFatal: ({ message }) => this.report({ kind: 'mistake', message: `the witness ended: ${message}` }),
     });
   }
-}
-
-// Single records of the state that the clusters of a federation share.
-
-export function sharedRecord<T extends object>(view: StoreView, key: string): T | undefined {
-  const value = view.get(key);
-  if (value === undefined) return undefined;
-  // The store adds the revision to each record.
-  const { revision: _own, ...record } = JSON.parse(new TextDecoder().decode(value.bytes)) as { revision?: number };
-  return record as T;
-}
-
-/** Writes a record, or removes it. The store puts the revision between head and tail. */
-export function writeOf(key: string, record: object | undefined): Operation {
-  if (record === undefined) return { type: 'delete', key };
-  const head = `${JSON.stringify(record).slice(0, -1)},"revision":`;
-  return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };
-}
-
-/** Nobody else has written it meanwhile. */
-export const ifStill = (key: string, revision: number): Condition => ({ type: 'modRevision', key, revision });
-
-const LINES_MAX = 2000;
-
-/** What happened in a run, in sentences with their times, for people who look for the cause of a failure. */
-export class Story {
-  readonly lines: string[] = [];
-  readonly #world: World;
-
-  constructor(world: World) {
-    this.#world = world;
-  }
-
-  tell(text: string): void {
-    if (this.lines.length === LINES_MAX) this.lines.push(`… more than ${LINES_MAX} lines`);
-    if (this.lines.length < LINES_MAX)
-      this.lines.push(`${(this.#world.nowMs() / 1000).toFixed(1).padStart(7)} s  ${text}`);
-  }
-}
-
-/** `amsterdam 2, berlin 0` */
-export const tellCounts = (counts: Iterable<readonly [string, number]>): string =>
-  [...counts].map(([name, count]) => `${name} ${count}`).join(', ');
-
-// Faults of whole sites, which the simulator draws (run.ts) and experiments plan (lab/sites-run.ts). They have the names of the faults of
-// nodes (src/lab/faults.ts), with a site as the victim.
-
-export const SITE_FAULTS = ['isolate', 'power', 'kill', 'cut', 'slow-link'] as const satisfies FaultKind[];
-export type SiteFaultKind = (typeof SITE_FAULTS)[number];
-
-export interface SiteFault {
-  kind: SiteFaultKind;
-  /** `cut` has two sites, which do not reach each other. */
-  sites: readonly Site[];
-  /** Of `slow-link`: the delay that is added to each way, in ms. */
-  amount?: number;
-}
-
-/** Returns the function that ends the fault. */
-export function beginSiteFault(sites: Sites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
-  const ends =
-    kind === 'cut' ? [cutBetween(sites, victims)] : victims.map((site) => begin(sites, kind, { site, amount }));
-  return () => {
-    for (const end of ends) end();
-  };
-}
-
-function begin(sites: Sites, kind: SiteFaultKind, { site, amount }: { site: Site; amount: number }): () => void {
-  const { cluster } = site;
-  if (kind === 'isolate') return cutWays(sites, sites.placesOf(site), sites.placesBeyond(site));
-  if (kind === 'slow-link') {
-    sites.setQuality(site, { ...sites.quality, minMs: sites.quality.minMs + amount });
-    return () => sites.setQuality(site);
-  }
-  for (const { name } of cluster.nodes) cluster.crash(name, kind === 'power' ? 'power' : 'process');
-  return () => {
-    for (const { name } of cluster.nodes) cluster.start(name);
-  };
-}
-
-const cutBetween = (sites: Sites, [one, other]: readonly Site[]): (() => void) =>
-  one === undefined || other === undefined
-    ? () => undefined
-    : cutWays(sites, sites.placesOf(one), sites.placesOf(other));
-
-function cutWays({ network }: Sites, near: readonly string[], far: readonly string[]): () => void {
-  const ways = near.flatMap((a) => far.map((b) => [a, b] as const));
-  for (const [a, b] of ways) network.partition(a, b);
-  return () => {
-    for (const [a, b] of ways) network.heal(a, b);
-  };
-}
-
-export const leaderOf = ({ cluster }: Site): SimNode | undefined =>
-  cluster.nodes.find(({ process }) => process?.stage === 'running' && process.node.inspect()?.raft.role === 'leader');
-
-/** Another node leads the cluster after this, if it has one. Undefined: there is no leader now. */
-export function beginLeaderFault(site: Site, kind: 'kill' | 'power' | 'pause' | 'isolate'): (() => void) | undefined {
-  const leader = leaderOf(site);
-  return leader && beginNodeFault(site.cluster, kind, leader);
 }

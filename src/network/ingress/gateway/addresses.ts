@@ -3,7 +3,7 @@
  * the proxies; the Service also records these ports. Without a pool all Gateways share the ports of the nodes. Pure.
  * Read next: keeper.ts, which writes what is planned here.
  */
-import { isInPool, parseAddressRange } from '#src/api/cidr.ts';
+import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';

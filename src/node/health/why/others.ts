@@ -1,5 +1,5 @@
 /** Claims, volumes, nodes and namespaces; and what can be said of any kind from its conditions and finalizers. */
-import { deviceClaimsOf } from '#src/api/csi.ts';
+import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { shortagesOf } from '#src/api/evictions.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';

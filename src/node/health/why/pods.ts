@@ -1,5 +1,5 @@
 /** Explains what a Pod waits for: a node, its volumes, or one of its containers. */
-import { deviceClaimsOf } from '#src/api/csi.ts';
+import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { evictionOf, isEvicted } from '#src/api/evictions.ts';
 import { isConditionTrue, findCondition } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';

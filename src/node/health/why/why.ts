@@ -5,7 +5,7 @@
  * Read next: pods.ts, workloads.ts and others.ts (the reasons of each kind to wait), finding.ts (the text for people).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { asHere } from '#src/api/claims.ts';
+import { asHere } from '#src/api/local-share.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import {

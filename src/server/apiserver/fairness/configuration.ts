@@ -2,8 +2,6 @@
  * The fields of FlowSchemas and PriorityLevelConfigurations (flowcontrol.apiserver.k8s.io/v1) that have an effect, and the
  * mandatory and suggested objects of Kubernetes (k8s.io/apiserver/pkg/apis/flowcontrol/bootstrap, 1.36).
  */
-import type { RequestInfo } from '../request-info.ts';
-import type { Identity } from '#src/client/client.ts';
 
 export interface Limited {
   nominalConcurrencyShares: number;
@@ -207,103 +205,4 @@ export function hash32(text: string, seed: number): number {
 function builtInUid(kind: string, name: string): string {
   const hex = [1, 2, 3, 4].map((seed) => hash32(`${kind}/${name}`, seed).toString(16).padStart(8, '0')).join('');
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
-}
-
-// The number of seats that a request needs (KEP-1040, "width of the request"). A LIST, and a watch that begins with the present
-// objects, need one for each hundred objects that they read; other requests need one.
-
-/** The largest width, as in Kubernetes. */
-export const WIDTH_MAX = 10;
-/** Objects for each seat, as in the work estimator of Kubernetes. */
-export const OBJECTS_PER_SEAT = 100;
-/** The part of its level's nominal seats that one request may use, so that it finds room while others run. */
-export const WIDTH_PART_MAX = 0.15;
-
-/**
- * The width, 1 to WIDTH_MAX. `count` returns the number of objects in the collection; undefined: unknown, or another server has
- * it. Objects are read from memory, so that a page costs its length, and a selector the whole collection.
- */
-export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => number | undefined): number {
-  if (!info.isResource || info.subresource !== '') return 1;
-  const isWatch = info.verb === 'watch';
-  if (isWatch ? !sendsInitialEvents(query) : info.verb !== 'list') return 1;
-  const fields = query.get('fieldSelector') ?? '';
-  if (/(?:^|,)metadata\.name==?[^,=]/.test(fields)) return 1;
-  const stored = count() ?? 0;
-  const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
-  const isSelected = fields !== '' || (query.get('labelSelector') ?? '') !== '';
-  const looked = limit > 0 && !isSelected ? Math.min(limit, stored) : stored;
-  return Math.min(WIDTH_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
-}
-
-/** Returns true if a watch begins with the present objects: on request, or because it has no revision. */
-function sendsInitialEvents(query: URLSearchParams): boolean {
-  const asked = query.get('sendInitialEvents');
-  if (asked !== null && asked !== '') return asked !== 'false' && asked !== '0';
-  const revision = query.get('resourceVersion') ?? '';
-  return revision === '' || revision === '0';
-}
-
-// Finds the FlowSchema of a request: the first that matches, by precedence and then by name. Pure.
-
-export interface Flow {
-  schema: FlowSchema;
-  /** Requests with the same schema and distinguisher belong to one flow. */
-  distinguisher: string;
-}
-
-export function inOrder(schemas: readonly FlowSchema[]): FlowSchema[] {
-  return schemas.toSorted((a, b) => a.matchingPrecedence - b.matchingPrecedence || (a.name < b.name ? -1 : 1));
-}
-
-/** `ordered` comes from inOrder. Undefined: no schema matches, which the mandatory schemas prevent. */
-export function classify(
-  ordered: FlowConfiguration['flowSchemas'],
-  identity: Identity,
-  info: RequestInfo,
-): Flow | undefined {
-  const schema = ordered.find(({ rules }) => rules.some((rule) => matches(rule, identity, info)));
-  if (schema === undefined) return undefined;
-  const distinguisher =
-    schema.distinguisher === 'ByUser' ? identity.user : schema.distinguisher === 'ByNamespace' ? info.namespace : '';
-  return { schema, distinguisher };
-}
-
-function matches(rule: FlowRule, identity: Identity, info: RequestInfo): boolean {
-  if (!rule.subjects.some((subject) => isSubject(subject, identity))) return false;
-  if (info.isResource) return rule.resourceRules.some((one) => coversResource(one, info));
-  return rule.nonResourceRules.some(
-    ({ verbs, nonResourceURLs }) => has(verbs, info.verb) && nonResourceURLs.some((url) => coversPath(url, info.path)),
-  );
-}
-
-function isSubject(subject: Subject, identity: Identity): boolean {
-  switch (subject.kind) {
-    case 'User':
-      return subject.name === '*' || subject.name === identity.user;
-    case 'Group':
-      return subject.name === '*' || identity.groups.includes(subject.name);
-    case 'ServiceAccount': {
-      const prefix = `system:serviceaccount:${subject.namespace ?? ''}:`;
-      return subject.name === '*' ? identity.user.startsWith(prefix) : identity.user === prefix + subject.name;
-    }
-    default:
-      return false;
-  }
-}
-
-function coversResource(rule: ResourceRule, info: RequestInfo): boolean {
-  const resource = info.subresource === '' ? info.resource : `${info.resource}/${info.subresource}`;
-  if (!has(rule.verbs, info.verb) || !has(rule.apiGroups, info.group) || !has(rule.resources, resource)) return false;
-  return info.namespace === '' ? rule.clusterScope === true : has(rule.namespaces ?? [], info.namespace);
-}
-
-function has(list: readonly string[], wanted: string): boolean {
-  return list.includes('*') || list.includes(wanted);
-}
-
-/** `/a/*` matches all paths below `/a/`. */
-function coversPath(pattern: string, path: string): boolean {
-  if (pattern === '*' || pattern === path) return true;
-  return pattern.endsWith('/*') && path.startsWith(pattern.slice(0, -1));
 }

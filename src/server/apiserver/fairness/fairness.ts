@@ -9,19 +9,17 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { RequestInfo } from '../request-info.ts';
+import { classify, type Flow, inOrder } from './classify.ts';
 import {
-  classify,
-  inOrder,
   CATCH_ALL,
   EXEMPT,
-  SUGGESTED,
-  WIDTH_PART_MAX,
-  type Flow,
   type FlowConfiguration,
   type FlowSchema,
   type PriorityLevel,
+  SUGGESTED,
 } from './configuration.ts';
 import { QueueSet, type Waiting } from './queue-set.ts';
+import { WIDTH_PART_MAX } from './width.ts';
 
 /** Seats of all levels together: --max-requests-inflight 400 and --max-mutating-requests-inflight 200 of Kubernetes. */
 export const SEATS_TOTAL = 600;

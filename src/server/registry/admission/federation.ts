@@ -3,15 +3,9 @@
  * its share, or lets it run here alone when no majority of the clusters answers. While its policy suspends it, what runs here stays as it is,
  * whatever is written. What people change in a copy is noted on it.
  */
-import {
-  decidingPolicy,
-  isSuspendedIn,
-  EDITABLE,
-  notedChanges,
-  asHere,
-  nothingOfSpec,
-  type Claimant,
-} from '#src/api/claims.ts';
+import { type Claimant, decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
+import { EDITABLE, notedChanges } from '#src/api/copy-changes.ts';
+import { asHere, nothingOfSpec } from '#src/api/local-share.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { differenceOf } from '#src/api/patch/merge-patch.ts';
 import { Causes } from '#src/api/validation/causes.ts';

@@ -2,7 +2,6 @@
  * NodeRestriction: which objects of a kind a node may write, and a list of the fields that it may change in them. A field that no list
  * names, such as one of a later release, is not for nodes. Source: Kubernetes 1.36 plugin/pkg/admission/noderestriction.
  */
-import type { TokenRequest } from '#src/api/endpoints.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual } from '#src/api/object.ts';
 import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
@@ -10,6 +9,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
+import type { TokenRequest } from '#src/api/token-request.ts';
 import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { API_ADDRESS_ANNOTATION, isNodesOwnLabel, MIRROR_ANNOTATION, SERVER_LABEL } from '#src/api/well-known.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
@@ -20,7 +20,8 @@ import type { RegistryCore } from '../core.ts';
 import { namedIn, USED_BY_PODS } from '../node-relations.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden, notFound } from '../refusals.ts';
-import { API_AUDIENCES, lookUp, otherUid } from '../tokens/tokens.ts';
+import { lookUp, otherUid } from '../tokens/bound-objects.ts';
+import { API_AUDIENCES } from '../tokens/tokens.ts';
 import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 
 /** Returns what the node may not do, as the end of a sentence that begins with its name; undefined: it may. */

@@ -2,27 +2,20 @@
  * PodSecurity: applies the Pod Security Standards that the labels of a namespace name. `enforce` refuses; `warn` and `audit`
  * report.
  */
+import { isolatedLevelOf, ISOLATION_ANNOTATION, runsProcesses, whyNotIsolated } from '#src/api/isolation.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
-import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
-import {
-  violationsOf,
-  type Violation,
-  type SecurityLevel,
-  MODES,
-  type Mode,
-  type Policy,
-  type PodSecuritySettings,
-} from '#src/api/pod-security.ts';
-import { ISOLATION_ANNOTATION, isolatedLevelOf, runsProcesses, whyNotIsolated } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
+import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
+import type { Mode, Policy, SecurityLevel } from '#src/api/pod-security.ts';
 import { nodeNameOf } from '../authorize.ts';
 import { objectKey, objectRange } from '../keys.ts';
+import type { NamedObject } from '../raw.ts';
+import { forbidden } from '../refusals.ts';
+import { type AdmissionPlugin, type Attributes, fixedKind, isPodKind } from './attributes.ts';
+import { judgeNamespace } from './pod-security-namespaces.ts';
+import { policiesOf, textOf } from './pod-security-policy.ts';
+import { violationText } from './pod-security-verdict.ts';
 
 const NAMESPACES = fixedKind('', 'v1', 'namespaces');
 const NODES = fixedKind('', 'v1', 'nodes');
@@ -150,117 +143,4 @@ function templateOf(kind: Kind, object: NamedObject): (Pod & { spec?: PodSpec })
   let at: unknown = object;
   for (const part of path) at = (at as Record<string, unknown> | undefined)?.[part];
   return at as Pod | undefined;
-}
-
-/** PodSecurity for namespaces: their labels must be readable, and a stricter policy tells which Pods violate it already. */
-
-const PODS = fixedKind('', 'v1', 'pods');
-/** Pods of one namespace that are judged for the warnings. */
-const PODS_MAX = 3000;
-
-/** @throws ApiError 422 for a new label that cannot be read. */
-function judgeNamespace(attributes: Attributes, namespace: NamedObject): void {
-  const { core, kind, old, name, warnings } = attributes;
-  const causesOf = (labels: Record<string, string> = {}): Causes => {
-    const causes = new Causes();
-    checkLabels(causes, labels);
-    return causes;
-  };
-  const { list } = causesOf(namespace.metadata.labels);
-  const before = old === undefined ? [] : causesOf(old.metadata.labels).list;
-  if (list.length > 0 && JSON.stringify(list) !== JSON.stringify(before)) throw invalid(kind, name, list);
-  if (old === undefined) return;
-  const settings = core.config.podSecurity;
-  const { enforce } = policiesOf(namespace.metadata.labels ?? {}, settings);
-  const { enforce: previous } = policiesOf(old.metadata.labels ?? {}, settings);
-  const isRelaxed = enforce.version === previous.version && !isStricter(enforce, previous);
-  if (enforce.level === 'privileged' || isRelaxed || settings.exemptions.namespaces.includes(name)) return;
-  warnings.push(...warningsFor(attributes, enforce));
-}
-
-function warningsFor({ core, view, name }: Attributes, enforce: Policy): string[] {
-  const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
-  const pods = found.slice(0, PODS_MAX);
-  const { runtimeClasses } = core.config.podSecurity.exemptions;
-  /** The names of Pods by what is wrong with them. */
-  const wrong = new Map<string, string[]>();
-  for (const pod of pods) {
-    if (runtimeClasses.includes(pod.spec?.runtimeClassName ?? '')) continue;
-    const reasons = violationsIn(enforce, pod).map(({ reason }) => reason);
-    if (reasons.length === 0) continue;
-    const text = reasons.join(', ');
-    wrong.set(text, [...(wrong.get(text) ?? []), pod.metadata.name ?? '']);
-  }
-  const lines = [...wrong].map(([reasons, [first = '', ...others]]) => {
-    const more = others.length === 0 ? '' : ` (and ${others.length} other pod${others.length === 1 ? '' : 's'})`;
-    return `${first}${more}: ${reasons}`;
-  });
-  const cut = `new PodSecurity enforce level only checked against the first ${PODS_MAX} existing pods`;
-  const head = `existing pods in namespace "${name}" violate the new PodSecurity enforce level "${textOf(enforce)}"`;
-  return [...(found.length > PODS_MAX ? [cut] : []), ...(lines.length === 0 ? [] : [head]), ...lines.toSorted()];
-}
-
-/** The violations of one policy in a Pod, and their text. */
-function violationsIn({ level, version }: Policy, pod: Pod): Violation[] {
-  if (level === 'privileged') return [];
-  const minor = version === 'latest' ? Number.POSITIVE_INFINITY : Number(version.slice('v1.'.length));
-  return violationsOf(level, minor, pod);
-}
-
-/** Undefined: the Pod fits. */
-function violationText(policy: Policy, pod: Pod): string | undefined {
-  const found = violationsIn(policy, pod);
-  if (found.length === 0) return undefined;
-  const reasons = found.map(({ reason, detail }) => (detail === '' ? reason : `${reason} (${detail})`)).join(', ');
-  return `PodSecurity "${textOf(policy)}": ${reasons}`;
-}
-
-// The policy that the labels of a namespace name, with the defaults and exemptions of the settings. Source: Kubernetes 1.36
-// pod-security-admission/api.
-
-const LABEL_PREFIX = 'pod-security.kubernetes.io/';
-export const LEVELS: readonly SecurityLevel[] = ['privileged', 'baseline', 'restricted'];
-const VERSION = /^(latest|v1\.(0|[1-9]\d{0,3}))$/;
-
-const PRIVILEGED: Policy = { level: 'privileged', version: 'latest' };
-export const POD_SECURITY_DEFAULTS: PodSecuritySettings = {
-  defaults: { enforce: PRIVILEGED, audit: PRIVILEGED, warn: PRIVILEGED },
-  exemptions: { usernames: [], runtimeClasses: [], namespaces: [] },
-};
-
-export const isLevel = (text: unknown): text is SecurityLevel => LEVELS.includes(text as SecurityLevel);
-export const isVersion = (text: unknown): text is string => typeof text === 'string' && VERSION.test(text);
-const textOf = ({ level, version }: Policy): string => `${level}:${version}`;
-const isStricter = (one: Policy, other: Policy): boolean => LEVELS.indexOf(one.level) > LEVELS.indexOf(other.level);
-
-type Labels = Readonly<Record<string, string>>;
-
-/** A label that cannot be read counts as the strictest level for `enforce`, and as none for the modes that only report. */
-function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): Record<Mode, Policy> {
-  const read = (mode: Mode): Policy => {
-    const level = labels[LABEL_PREFIX + mode];
-    const version = labels[`${LABEL_PREFIX}${mode}-version`];
-    const unreadable = mode === 'enforce' ? 'restricted' : 'privileged';
-    return {
-      level: level === undefined ? defaults[mode].level : isLevel(level) ? level : unreadable,
-      version: version === undefined ? defaults[mode].version : isVersion(version) ? version : 'latest',
-    };
-  };
-  const [enforce, audit, warn] = [read('enforce'), read('audit'), read('warn')];
-  // Whoever labels a namespace with `enforce` alone is also warned about templates whose Pods would be refused.
-  const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isLevel(labels[`${LABEL_PREFIX}enforce`]);
-  if (!isAlone || !isStricter(enforce, warn)) return { enforce, audit, warn };
-  const version = labels[`${LABEL_PREFIX}warn-version`] === undefined ? enforce.version : warn.version;
-  return { enforce, audit, warn: { level: enforce.level, version } };
-}
-
-function checkLabels(causes: Causes, labels: Labels): void {
-  for (const mode of MODES) {
-    const names = [LABEL_PREFIX + mode, `${LABEL_PREFIX}${mode}-version`] as const;
-    const [level, version] = names.map((name) => labels[name]);
-    if (level !== undefined && !isLevel(level))
-      causes.invalid(`metadata.labels[${names[0]}]`, level, `must be one of ${LEVELS.join(', ')}`);
-    if (version !== undefined && !isVersion(version))
-      causes.invalid(`metadata.labels[${names[1]}]`, version, 'must be "latest" or "v1.x"');
-  }
 }

@@ -14,16 +14,17 @@ import type {
 import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
+import { applyPatch, bodyType, type PatchedType } from '../apply-patch.ts';
 import { withConversions } from '../webhook-client.ts';
 import { FinalRefusal, RefusalOfObject } from '../core.ts';
 import { objectKey } from '../keys.ts';
-import { applyPatch, bodyType, type PatchedType } from '../plan.ts';
 import type { NamedObject } from '../raw.ts';
 import { badRequest } from '../refusals.ts';
 import { judgeKind, type Attributes } from './attributes.ts';
 import { converted, isExempt, matchedKind, shownAs } from './match.ts';
 import { bindingsOf, Budget, matchesConditions } from './expressions.ts';
-import { replaceBody, replaceContent, askWebhook, type ReviewResponse } from './webhook-call.ts';
+import { replaceBody, replaceContent } from './replace-object.ts';
+import { askWebhook, type ReviewResponse } from './webhook-call.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const IGNORED: ExpiringProblemKind = {

@@ -22,22 +22,18 @@ import { messageOf } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import {
   FIRST_RESOURCES,
+  type Keyring,
   keysIn,
   OLD_KEYS,
   prefixOf,
   putRecord,
   sameClusterKey,
   SEALING_KEY,
-  SETTINGS,
-  halvesOf,
-  isSealed,
-  keyIdOf,
-  sealHalves,
-  type Keyring,
   type SealingSettings,
-  type SealKey,
+  SETTINGS,
 } from './keyring.ts';
 import type { Opener } from './opened-view.ts';
+import { halvesOf, isSealed, keyIdOf, sealHalves, type SealKey } from './sealed-value.ts';
 
 /** The command version at which all members can read encrypted values. */
 export const VERSION = 3;

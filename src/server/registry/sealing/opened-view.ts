@@ -7,7 +7,8 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
-import { prefixesIn, isSealed, keyIdOf, openValue, type Keyring } from './keyring.ts';
+import { type Keyring, prefixesIn } from './keyring.ts';
+import { isSealed, keyIdOf, openValue } from './sealed-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 

@@ -9,14 +9,13 @@ import {
   OLD_KEYS,
   prefixOf,
   putRecord,
-  SEALING_KEY,
-  SETTINGS,
-  isSealed,
-  keyIdOf,
   type ResourceName,
+  SEALING_KEY,
   type SealingSettings,
+  SETTINGS,
 } from './keyring.ts';
 import { nameOfKey } from './opened-view.ts';
+import { isSealed, keyIdOf } from './sealed-value.ts';
 
 const DEADLINE_MS = 10_000;
 const LOOK_OBJECTS = 256;

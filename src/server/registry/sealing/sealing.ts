@@ -12,18 +12,10 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Condition, Key, Operation, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { createKeeper, type KeeperOptions, type SealingKeeper } from './keeper.ts';
-import {
-  Keyring,
-  FIRST_RESOURCES,
-  prefixOf,
-  prefixesIn,
-  SEALING_KEY,
-  SETTINGS,
-  sealHalves,
-  type ClusterKeys,
-} from './keyring.ts';
+import { type ClusterKeys, FIRST_RESOURCES, Keyring, prefixesIn, prefixOf, SEALING_KEY, SETTINGS } from './keyring.ts';
 import { OpenedView, Opener } from './opened-view.ts';
 import { createOrders, type SealingOrders } from './orders.ts';
+import { sealHalves } from './sealed-value.ts';
 
 /** How long Secrets of a new cluster wait for the first key. */
 const FIRST_KEY_MS = 10_000;

@@ -6,8 +6,9 @@ import type { WebAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts'
 import type { Identity } from '#src/client/client.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
+import { decodeJwt } from './jwt.ts';
 import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
-import { decodeJwt, API_AUDIENCES, type TokenJudge } from './tokens.ts';
+import { API_AUDIENCES, type TokenJudge } from './tokens.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { OidcSettings } from '../config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

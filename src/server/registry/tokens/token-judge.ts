@@ -3,23 +3,13 @@
  * bound objects in the local state each time, so that the deletion of one ends the token at once.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { viewOf, type RegistryCore } from '../core.ts';
-import {
-  lookUp,
-  claimsIn,
-  identityOf,
-  acceptedKeys,
-  API_AUDIENCES,
-  ISSUER,
-  decodeJwt,
-  TOKEN_CHARACTERS_MAX,
-  type Claims,
-  type Judgement,
-  type TokenJudge,
-  type TokenKeys,
-  type Jwt,
-} from './tokens.ts';
-import { isPersonToken, verifiedPerson, isSpent, type Person } from './person.ts';
+import { type RegistryCore, viewOf } from '../core.ts';
+import { lookUp } from './bound-objects.ts';
+import { type Claims, claimsIn, identityOf } from './claims.ts';
+import { decodeJwt, type Jwt, TOKEN_CHARACTERS_MAX } from './jwt.ts';
+import { isPersonToken, type Person, verifiedPerson } from './person.ts';
+import { isSpent } from './spent-tokens.ts';
+import { acceptedKeys, API_AUDIENCES, ISSUER, type Judgement, type TokenJudge, type TokenKeys } from './tokens.ts';
 
 /** Verified tokens that are remembered. */
 export const VERIFIED_TOKENS_MAX = 4096;
@@ -136,13 +126,14 @@ function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, n
   return undefined;
 }
 
-// Several judges of tokens as one: that of the cluster's own tokens, and those that know users of elsewhere.
-
 /** The refusal of a text that is no token of the one who judges it. */
 export const INVALID_TOKEN = INVALID;
 export const refusedToken = (why: string): Judgement => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
 
-/** Asks one judge after the other. A token that one of them knows and refuses is shown to no other. */
+/**
+ * Several judges of tokens as one: that of the cluster's own tokens, and those that know users of elsewhere.
+ * Asks one judge after the other. A token that one of them knows and refuses is shown to no other.
+ */
 export function firstJudgement(judges: readonly TokenJudge[]): TokenJudge {
   return async (token, audiences) => {
     for (const judge of judges) {

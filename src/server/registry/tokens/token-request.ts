@@ -1,6 +1,7 @@
 /** POST serviceaccounts/NAME/token: a token for a ServiceAccount, bound to a Pod, Node or Secret when asked so. */
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import type { TokenRequest } from '#src/api/token-request.ts';
 import { invalid } from '#src/api/validation.ts';
 import { requireOwnToken } from '../admission/node-restriction.ts';
 import { judged, type RegistryCore } from '../core.ts';
@@ -8,21 +9,13 @@ import { admitBody, type AdmittedBody } from '../binding.ts';
 import type { Asked } from '../plan.ts';
 import type { NamedObject } from '../raw.ts';
 import { badRequest, conflict, methodNotAllowed, notFound } from '../refusals.ts';
-import {
-  lookUp,
-  otherUid,
-  userNameOf,
-  API_AUDIENCES,
-  ISSUER,
-  POD_TOKEN_SECONDS,
-  encodeJwt,
-  type Binding,
-  type Claims,
-} from './tokens.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
+import { lookUp, otherUid } from './bound-objects.ts';
+import { type Binding, type Claims, userNameOf } from './claims.ts';
+import { encodeJwt } from './jwt.ts';
+import { API_AUDIENCES, ISSUER, POD_TOKEN_SECONDS } from './tokens.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
-export type { TokenRequest } from '#src/api/endpoints.ts';
+export type { TokenRequest } from '#src/api/token-request.ts';
 
 const TYPE = { group: 'authentication.k8s.io', version: 'v1', kind: 'TokenRequest' };
 const EXPIRATION_SECONDS_DEFAULT = 3600;

@@ -1,12 +1,13 @@
 /** A registry over an encrypted store, in virtual time, with everything that a leader's keeper needs. */
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
+import { createSimLog } from '#src/lab/sim/log.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { createSealing, type Sealing, type SealingOptions } from '#src/server/registry/sealing/sealing.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
-import { createSimLog, createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 import { runFor, settle } from '#test/support/virtual.ts';

@@ -4,7 +4,7 @@
  * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts and healing.ts (the checks), walk.ts and
  * sketch.ts (the guidance), branching.ts (all states).
  */
-import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/options.ts';
+import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { World } from '../world.ts';
 import { blueprintsOf, type CoreCode } from './blueprints.ts';
 import { firstState } from './branching.ts';

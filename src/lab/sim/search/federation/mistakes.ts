@@ -9,7 +9,7 @@ import type { Transaction } from '#src/base/store/command.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
 import { patchOf } from '#src/federation/workloads/edit-log.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
-import { writeOf } from '../../sites/sites.ts';
+import { writeOf } from '../../sites/shared-records.ts';
 
 export interface Mistake {
   /** A write of the shared state. */

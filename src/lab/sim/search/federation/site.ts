@@ -18,7 +18,8 @@ import { createBareApi } from '#src/node/bare-api.ts';
 import { createWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
-import { createPrng, createSimLog, createSimRandom } from '../../random.ts';
+import { createSimLog } from '../../log.ts';
+import { createPrng, createSimRandom } from '../../random.ts';
 import { CommittedLog, Follower, type Entry } from './log.ts';
 import type { Mistake } from './mistakes.ts';
 

@@ -4,7 +4,7 @@
  * a later or simultaneous one has replaced it. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
  * Read next: site.ts (the real code and where it is stopped), field-history.ts (the verdict), mistakes.ts.
  */
-import { changesOf } from '#src/api/claims.ts';
+import { changesOf } from '#src/api/copy-changes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -15,7 +15,7 @@ import { keyOfObject, type StoredRecord } from '#src/federation/workloads/record
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { sharedRecord } from '../../sites/sites.ts';
+import { sharedRecord } from '../../sites/shared-records.ts';
 import type { Broken, Run, Situation, World } from '../world.ts';
 import { FieldHistory } from './field-history.ts';
 import { CommittedLog, type Entry } from './log.ts';

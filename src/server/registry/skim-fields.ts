@@ -1,11 +1,8 @@
-import { absentFieldValue, fieldPaths, type FieldMatcher, type FieldTerm } from '#src/api/selectors.ts';
+/** Matches stored bytes with a field selector without decoding the object. */
 import type { KubeObject } from '#src/api/object.ts';
+import { absentFieldValue, type FieldMatcher, fieldPaths, type FieldTerm } from '#src/api/selectors.ts';
 import type { Value } from '#src/base/store/command.ts';
-import { stringEnd, valueEnd } from './bytes.ts';
-
-// Matches stored bytes with a field selector without decoding the object. First it searches for the member in the form in which
-// it would be written, `"nodeName":"n1"`. Without that text the field cannot have the value, which settles most objects of a
-// LIST. In the others it walks to the members that the selector names and skips the rest.
+import { stringEnd, valueEnd } from './skim-metadata.ts';
 
 const decoder = new TextDecoder();
 const QUOTE = 0x22;
@@ -20,7 +17,12 @@ export type FieldSkimmer = (value: Value) => boolean | undefined;
 /** Members to read; `true` stands for the whole value. */
 type Wanted = Map<string, Wanted | true>;
 
-/** Only for bytes in the version that the selector means. */
+/**
+ * First it searches for the member in the form in which
+ * it would be written, `"nodeName":"n1"`. Without that text the field cannot have the value, which settles most objects of a
+ * LIST. In the others it walks to the members that the selector names and skips the rest.
+ * Only for bytes in the version that the selector means.
+ */
 export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   const searches = fields.terms.map((term) => ({ equal: term.equal, texts: textsOf(term) }));
   const wanted: Wanted = new Map();

@@ -1,3 +1,4 @@
+/** Records in the audit log that a request switched to a streaming protocol. */
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { AuditTrail } from './audit/audit.ts';
 

@@ -1,6 +1,5 @@
+/** Names and rules for the ResourceClaims of a Pod that scheduler, controllers and kubelet share. */
 import type { Pod } from './objects/pod.ts';
-
-// Names and rules for the ResourceClaims of a Pod that scheduler, controllers and kubelet share.
 
 /** On a claim that was made from a template: the entry in the Pod's `resourceClaims` that it serves. */
 export const POD_CLAIM_NAME = 'resource.kubernetes.io/pod-claim-name';

@@ -1,0 +1,143 @@
+/**
+ * APIServices: one of our own for each group and version that is served here, and the condition of those of other servers. They
+ * count as reachable when their Service exists with its port, has a ready endpoint for it, and the server behind it answers
+ * discovery.
+ */
+import type { Kind } from '#src/api/kinds.ts';
+import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
+import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
+import { byService } from '#src/client/indices.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { SERVICE } from './informers.ts';
+
+const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
+/** The priorities that Kubernetes gives to the core group, its own groups and custom resources. */
+const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
+const VERSION_PRIORITY = { own: 15, custom: 100 };
+
+/** The time until a server that answered is checked again, and below that the time for one that did not. */
+export const RECHECK_MS = 30_000;
+export const RETRY_MS = 5_000;
+
+export interface ApiService extends KubeObject {
+  spec?: {
+    group?: string;
+    version?: string;
+    versionPriority?: number;
+    service?: { namespace?: string; name?: string; port?: number };
+  };
+  status?: { conditions?: Condition[] };
+}
+
+interface Condition extends ConditionLike {
+  reason?: string;
+  message?: string;
+}
+
+export function keepApiServices(context: ControllerContext): ControlLoop {
+  const { client, clock, informers } = context;
+  const services = informers.whole<ApiService>(API_SERVICES);
+
+  let kinds: readonly Kind[] = [];
+  let served = new Map<string, { group: string; version: string; isCustom: boolean }>();
+  /** Name → the group and version that are served here. Each object asks for it, so it is made once for the same kinds. */
+  const wanted = (): typeof served => {
+    const now = client.kinds();
+    if (now !== kinds) {
+      kinds = now;
+      served = new Map(
+        kinds.map(({ group, version, custom }) => {
+          return [`${version}.${group}`, { group, version, isCustom: custom !== undefined }];
+        }),
+      );
+    }
+    return served;
+  };
+
+  const handle = async (name: string, term: number): Promise<void> => {
+    const found = services.get(undefined, name);
+    const local = wanted().get(name);
+    if (found === undefined) {
+      if (local !== undefined) await client.create(API_SERVICES, localService(name, local), { term });
+    } else if (found.spec?.service !== undefined) await judge(found, term);
+    else if (local === undefined && found.metadata?.labels?.[AUTOMANAGED] !== undefined) {
+      await client.delete(API_SERVICES, name, { term });
+    }
+  };
+
+  const judge = async (service: ApiService, term: number): Promise<void> => {
+    const condition = placeOf(service) ?? (await answerOf(service));
+    // The server may come up, or go down, without any object that changes.
+    loop.lookAfter(service.metadata?.name ?? '', condition.status === 'True' ? RECHECK_MS : RETRY_MS);
+    const before = findCondition(service.status?.conditions ?? [], 'Available') as Condition | undefined;
+    const isSame = before?.status === condition.status && before.reason === condition.reason;
+    if (isSame && before?.message === condition.message) return;
+    const conditions = withCondition(service.status?.conditions, condition, formatTime(clock.wallMs()));
+    const told: ApiService = { ...service, status: { ...service.status, conditions } };
+    await client.update(API_SERVICES, told, { term, subresource: 'status' });
+  };
+
+  /** Says what is wrong before the API server is asked. */
+  const placeOf = ({ spec }: ApiService): Condition | undefined => {
+    const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
+    const where = `service/${name} in "${namespace}"`;
+    const service = informers.services.get(namespace, name);
+    if (service === undefined) return unavailable('ServiceNotFound', `${where} is not present`);
+    if (service.spec?.type === 'ExternalName') return undefined;
+    const wanted = service.spec?.ports?.find((one) => one.port === port);
+    if (wanted === undefined) return unavailable('ServicePortError', `${where} is not listening on port ${port}`);
+    const slices = informers.endpointSlices.byIndex(SERVICE, `${namespace}/${name}`);
+    if (slices.length === 0) return unavailable('EndpointsNotFound', `cannot find endpoints for ${where}`);
+    const portName = wanted.name ?? '';
+    const isReady = slices.some(
+      ({ endpoints, ports }) =>
+        (ports ?? []).some((one) => (one.name ?? '') === portName) &&
+        (endpoints ?? []).some(({ conditions }) => conditions?.ready !== false),
+    );
+    if (isReady) return undefined;
+    return unavailable('MissingEndpoints', `endpoints for ${where} have no addresses with port name "${portName}"`);
+  };
+
+  const answerOf = async (service: ApiService): Promise<Condition> => {
+    const problem = await context.checkApiService?.(service);
+    if (problem !== undefined) return unavailable('FailedDiscoveryCheck', problem);
+    return { type: 'Available', status: 'True', reason: 'Passed', message: 'all checks passed' };
+  };
+
+  const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
+  const loop = keyedLoop(context, {
+    name: 'api-services',
+    keys: () => new Set([...wanted().keys(), ...services.list().map(nameOf)]),
+    handle,
+    outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
+  });
+  /** Each look asks the other server: only a change of what leads to it is a reason. */
+  const behind = (place: string | undefined): void => {
+    for (const service of services.list()) {
+      const { namespace = '', name = '' } = service.spec?.service ?? {};
+      if (name !== '' && `${namespace}/${name}` === place) loop.look(nameOf(service));
+    }
+  };
+  services.onChange((_type, service) => loop.look(nameOf(service)));
+  informers.whole(CUSTOM_RESOURCE_DEFINITIONS).onChange(() => loop.refresh());
+  informers.services.onChange((_type, service) => behind(objectKey(service)));
+  informers.endpointSlices.onChange((_type, slice) => behind(byService(slice)[0]));
+  return loop;
+}
+
+function unavailable(reason: string, message: string): Condition {
+  return { type: 'Available', status: 'False', reason, message };
+}
+
+function localService(
+  name: string,
+  { group, version, isCustom }: { group: string; version: string; isCustom: boolean },
+): KubeObject {
+  const groupPriorityMinimum = isCustom ? PRIORITIES.custom : group === '' ? PRIORITIES.core : PRIORITIES.own;
+  const versionPriority = isCustom ? VERSION_PRIORITY.custom : VERSION_PRIORITY.own;
+  const metadata = { name, labels: { [AUTOMANAGED]: isCustom ? 'true' : 'onstart' } };
+  const spec = { ...(group === '' ? {} : { group }), version, groupPriorityMinimum, versionPriority };
+  return { apiVersion: 'apiregistration.k8s.io/v1', kind: 'APIService', metadata, spec } as KubeObject;
+}

@@ -1,0 +1,53 @@
+/**
+ * Aggregated ClusterRoles: the rules of all roles that their selectors find are written into them.
+ * After pkg/controller/clusterroleaggregation, 1.36.
+ */
+import { deepEqual } from '#src/api/object.ts';
+import type { ClusterRole, PolicyRule } from '#src/api/objects/access.ts';
+import { CLUSTER_ROLES } from '#src/api/resources.ts';
+import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+
+const MANAGER = 'clusterrole-aggregation-controller';
+
+/**
+ * Aggregated ClusterRoles: the rules of all roles that their selectors find are written into them.
+ * After pkg/controller/clusterroleaggregation, 1.36.
+ */
+export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
+  const { client, informers } = context;
+  const roles = informers.whole<ClusterRole>(CLUSTER_ROLES);
+  const loop = keyedLoop(context, {
+    name: 'clusterrole_aggregation',
+    // A change of any role may concern the few aggregated ones, so all of these are checked.
+    keys: () =>
+      roles.list().flatMap(({ aggregationRule, metadata }) => (aggregationRule ? [metadata?.name ?? ''] : [])),
+    async handle(name, term) {
+      const role = roles.get(undefined, name);
+      if (role?.aggregationRule === undefined || role.metadata?.deletionTimestamp !== undefined) return;
+      const rules = gathered(role, roles.list());
+      if (deepEqual(rules, role.rules ?? [])) return;
+      await client.update(CLUSTER_ROLES, { ...role, rules }, { term, fieldManager: MANAGER });
+    },
+  });
+  roles.onChange(() => loop.refresh());
+  return loop;
+}
+
+/** The aggregated rules, in the order of the roles' names, so that every leader writes the same. Equal rules appear once. */
+export function gathered(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
+  const matchers = (role.aggregationRule?.clusterRoleSelectors ?? []).map(labelSelectorMatcher);
+  const found: PolicyRule[] = [];
+  const known = new Set<string>();
+  const parts = roles
+    .filter(({ metadata }) => metadata?.name !== role.metadata?.name)
+    .filter(({ metadata }) => matchers.some((matcher) => matcher.matches(metadata?.labels ?? {})))
+    .sort((a, b) => ((a.metadata?.name ?? '') < (b.metadata?.name ?? '') ? -1 : 1));
+  for (const rule of parts.flatMap(({ rules }) => rules ?? [])) {
+    const text = JSON.stringify(rule);
+    if (!known.has(text)) found.push(rule);
+    known.add(text);
+  }
+  return found;
+}

@@ -1,0 +1,127 @@
+/** VolumeAttachments of drivers that have no csi-attacher. Decided in actors/volume-attachment/plan.ts. */
+import {
+  ATTACHMENT_FINALIZER,
+  type AttachmentFacts,
+  type AttachmentIntent,
+  attachmentMachine,
+  type AttachmentPlan,
+  planAttachment,
+} from '#actors/volume-attachment/plan.ts';
+import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
+import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
+import { abilitiesOf, attachedFor } from '#src/api/volume-binding.ts';
+import { type Act, defineController, type Wake } from '../define-controller.ts';
+import type { Informers } from '../informers.ts';
+import { callDriver, followDrivers, hasSidecar, makerOf, secretOf, toldThere } from './calls.ts';
+
+/**
+ * The annotation of a VolumeAttachment with the driver's id of the node, as csi-attacher writes it. It is needed when the node
+ * is gone.
+ */
+const NODE_ID = 'csi.alpha.kubernetes.io/node-id';
+
+/** VolumeAttachments of drivers that have no csi-attacher. Decided in actors/volume-attachment/plan.ts. */
+export const volumeAttachments = defineController<VolumeAttachment, AttachmentFacts, AttachmentPlan, AttachmentIntent>({
+  kind: 'VolumeAttachment',
+  apiVersion: 'storage.k8s.io/v1',
+  resource: VOLUME_ATTACHMENTS,
+  component: 'attachdetach-controller',
+  reads: [CSI_NODES, CSI_DRIVERS, PERSISTENT_VOLUMES],
+  wakes: [byCsiNodes()],
+  observe(attachment, informers) {
+    const { attacher, nodeName } = attachment.spec;
+    const { drivers = [] } = informers.whole<CSINode>(CSI_NODES).get(undefined, nodeName)?.spec ?? {};
+    return {
+      attachment,
+      by: attacherOf(informers, attachment),
+      isRegistered: drivers.some(({ name }) => name === attacher),
+    };
+  },
+  plan: planAttachment,
+  life: attachmentMachine,
+  perform: {
+    async protect(_, { object, write, context }) {
+      const metadata = {
+        ...object.metadata,
+        annotations: { ...object.metadata.annotations, [NODE_ID]: nodeIdOf(object, context.informers) },
+        finalizers: [...(object.metadata.finalizers ?? []), ATTACHMENT_FINALIZER],
+      };
+      await write([{ verb: 'update', resource: VOLUME_ATTACHMENTS, object: { ...object, metadata } }]);
+    },
+    async attach({ node }, act) {
+      const { volume, request, driver } = await requestOf(act);
+      const more = {
+        volumeCapability: toldThere(act.context.informers, { node, driver }, attachedFor(volume)),
+        volumeContext: volume.spec?.csi?.volumeAttributes ?? {},
+        readonly: false,
+      };
+      const method = 'ControllerPublishVolume';
+      const answer = await callDriver(act.context, { node, driver, method, request: { ...request, ...more } });
+      const { publishContext } = answer as { publishContext: Record<string, string> };
+      const status = { attached: true, attachmentMetadata: publishContext };
+      const object = { ...act.object, status };
+      await act.write([{ verb: 'update', resource: VOLUME_ATTACHMENTS, subresource: 'status', object }]);
+    },
+    async detach({ node }, act) {
+      if (volumeOf(act) === undefined) {
+        const why = `persistentvolume "${act.object.spec.source.persistentVolumeName}" is gone, so its driver cannot be asked`;
+        act.note({ type: 'Warning', reason: 'FailedDetachVolume', message: `${why} to detach it` });
+      } else {
+        const { request, driver } = await requestOf(act);
+        await callDriver(act.context, { node, driver, method: 'ControllerUnpublishVolume', request });
+      }
+      const finalizers = (act.object.metadata.finalizers ?? []).filter((one) => one !== ATTACHMENT_FINALIZER);
+      const object = { ...act.object, metadata: { ...act.object.metadata, finalizers } };
+      await act.write([{ verb: 'update', resource: VOLUME_ATTACHMENTS, object }]);
+    },
+  },
+});
+
+function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment): AttachmentFacts['by'] {
+  const { attacher: driver } = spec;
+  const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;
+  const node = makerOf(informers, { driver, ability: 'attach', sidecar: isOurs ? undefined : 'csi-attacher' });
+  if (node !== undefined) return { is: 'driver', node };
+  const abilities = informers
+    .whole<CSINode>(CSI_NODES)
+    .list()
+    .flatMap((one) => abilitiesOf(one, driver));
+  // Only the controller part of a driver can say that its volumes need no attaching. Where no node reaches that part, it runs beside an
+  // attacher, now or later. A driver that attaches volumes and is away for now is waited for, too.
+  const needsNone = abilities.length > 0 && !abilities.includes('attach');
+  return { is: needsNone && !hasSidecar(informers, 'csi-attacher') ? 'nobody' : 'cluster' };
+}
+
+function volumeOf({ object, context }: Act<VolumeAttachment>): PersistentVolume | undefined {
+  const { persistentVolumeName = '' } = object.spec.source;
+  return context.informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, persistentVolumeName);
+}
+
+async function requestOf(act: Act<VolumeAttachment>) {
+  const { object, context } = act;
+  const { attacher: driver, source } = object.spec;
+  const volume = volumeOf(act);
+  if (volume?.spec?.csi === undefined) throw new Error(`persistentvolume "${source.persistentVolumeName}" not found`);
+  const { volumeHandle, controllerPublishSecretRef } = volume.spec.csi;
+  const nodeId = object.metadata.annotations?.[NODE_ID] ?? nodeIdOf(object, context.informers);
+  const secrets = await secretOf(context, controllerPublishSecretRef);
+  return { volume, driver, request: { volumeId: volumeHandle, nodeId, secrets } };
+}
+
+/** Never '': a driver that is asked to detach from no node detaches from all. */
+function nodeIdOf({ spec: { attacher, nodeName } }: VolumeAttachment, informers: Informers): string {
+  const { drivers = [] } = informers.whole<CSINode>(CSI_NODES).get(undefined, nodeName)?.spec ?? {};
+  const id = drivers.find(({ name }) => name === attacher)?.nodeID;
+  if (!id) throw new Error(`what the driver ${attacher} calls the node ${nodeName} is not known`);
+  return id;
+}
+
+/** A driver that comes may do what was waited for. */
+function byCsiNodes(): Wake {
+  return (informers, wake) => {
+    followDrivers(informers, () => {
+      for (const { metadata } of informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).list())
+        wake(metadata.name ?? '');
+    });
+  };
+}

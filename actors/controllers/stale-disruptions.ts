@@ -1,0 +1,55 @@
+/**
+ * A Pod that was said to go, and has not been deleted, is not going: the condition is taken back, or a later failure of its own
+ * would count as one that others caused. After pkg/controller/disruption (stalePodDisruption), 1.36.
+ */
+import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
+import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
+import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { PODS, split } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+
+/** The component that announces a disruption deletes the Pod right after; later than this the announcement is stale. */
+export const STALE_AFTER_MS = 120_000;
+/** A Pod that a kubelet evicts may take any time to end. */
+const BY_KUBELET = 'TerminationByKubelet';
+
+/**
+ * A Pod that was said to go, and has not been deleted, is not going: the condition is taken back, or a later failure of its own
+ * would count as one that others caused. After pkg/controller/disruption (stalePodDisruption), 1.36.
+ */
+export function endStaleDisruptions(context: ControllerContext): ControlLoop {
+  const { informers, clock, write } = context;
+  /** The time until a DisruptionTarget condition is stale; undefined: there is none, or it is true. */
+  const staleInMs = (pod: Pod): number | undefined => {
+    const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
+    if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isEnding(pod) || hasEnded(pod))
+      return undefined;
+    return (Date.parse(condition.lastTransitionTime ?? '') || 0) + STALE_AFTER_MS - clock.wallMs();
+  };
+  const loop = keyedLoop(context, {
+    name: 'stale-disruptions',
+    *keys() {
+      for (const pod of informers.pods.list()) if (staleInMs(pod) !== undefined) yield objectKey(pod);
+    },
+    async handle(key, term) {
+      const pod = informers.pods.get(...split(key));
+      const leftMs = pod && staleInMs(pod);
+      if (pod === undefined || leftMs === undefined) return;
+      if (leftMs > 0) {
+        loop.lookAfter(key, leftMs);
+        return;
+      }
+      const condition: PodCondition = { type: 'DisruptionTarget', status: 'False' };
+      const conditions = withCondition(pod.status?.conditions, condition, formatTime(clock.wallMs()));
+      // Conditional on what was seen: it may be deleted just now.
+      const object: Pod = { ...pod, status: { ...pod.status, conditions } };
+      await write(term, { verb: 'update', resource: PODS, subresource: 'status', object });
+    },
+  });
+  informers.pods.onChange((type, pod) => {
+    if (type !== 'DELETED' && staleInMs(pod) !== undefined) loop.look(objectKey(pod));
+  });
+  return loop;
+}

@@ -1,0 +1,47 @@
+/** The Pod that a Job makes. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
+import { failuresOfIndex } from '#actors/job/accounting.ts';
+import type { Place } from '#actors/job/plan.ts';
+import { COMPLETION_INDEX, countIn, INDEX_FAILURES, INDEX_IGNORED, TRACKING } from '#actors/job/pods.ts';
+import type { EnvVar } from '#src/api/objects/container.ts';
+import type { Job } from '#src/api/objects/jobs.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { podFromTemplate } from '#src/api/pod-state.ts';
+
+const INDEX_VARIABLE = 'JOB_COMPLETION_INDEX';
+/** The registry adds five letters, and a Pod's name is its host name. */
+const PREFIX_LENGTH_MAX = 58;
+
+/** `place`: of an indexed Job. */
+export function podOf(job: Job, place: Place | undefined): Pod {
+  const owner = { ...job, apiVersion: 'batch/v1', kind: 'Job' };
+  const name = job.metadata.name ?? '';
+  const template = job.spec?.template;
+  const end = place === undefined ? '-' : `-${place.index}-`;
+  const pod = podFromTemplate(owner, template, `${name.slice(0, PREFIX_LENGTH_MAX - end.length)}${end}`);
+  pod.metadata.finalizers = [...new Set([...(pod.metadata.finalizers ?? []), TRACKING])];
+  if (place === undefined) return pod;
+  const index = String(place.index);
+  pod.metadata.annotations = { ...pod.metadata.annotations, [COMPLETION_INDEX]: index, ...historyOf(job, place) };
+  pod.metadata.labels = { ...pod.metadata.labels, [COMPLETION_INDEX]: index };
+  if (pod.spec === undefined) return pod;
+  pod.spec.hostname = `${name}-${index}`;
+  const variable: EnvVar = {
+    name: INDEX_VARIABLE,
+    valueFrom: { fieldRef: { fieldPath: `metadata.labels['${COMPLETION_INDEX}']` } },
+  };
+  for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {
+    if (container.env?.some((one) => one.name === INDEX_VARIABLE) !== true)
+      container.env = [...(container.env ?? []), variable];
+  }
+  return pod;
+}
+
+/** Annotations with the number of earlier failures of the Pod's index. */
+function historyOf(job: Job, { after }: Place): Record<string, string> {
+  if (job.spec?.backoffLimitPerIndex === undefined) return {};
+  if (after === undefined) return { [INDEX_FAILURES]: '0' };
+  const failures = failuresOfIndex(job, after);
+  const isIgnored = failures === countIn(after, INDEX_FAILURES);
+  const ignored = countIn(after, INDEX_IGNORED) + (isIgnored ? 1 : 0);
+  return { [INDEX_FAILURES]: String(failures), ...(ignored > 0 ? { [INDEX_IGNORED]: String(ignored) } : {}) };
+}

@@ -1,0 +1,56 @@
+/** Reads the facts that the Job controller needs from Pods. After kubernetes/pkg/controller/job, 1.36. */
+import { findCondition } from '#src/api/object.ts';
+import type { Job } from '#src/api/objects/jobs.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+
+/** Holds a Pod until its end is counted. */
+export const TRACKING = 'batch.kubernetes.io/job-tracking';
+export const COMPLETION_INDEX = 'batch.kubernetes.io/job-completion-index';
+/** Annotations of a Pod with a back-off limit per index: how often its index failed before, and how often that was ignored. */
+export const INDEX_FAILURES = 'batch.kubernetes.io/job-index-failure-count';
+export const INDEX_IGNORED = 'batch.kubernetes.io/job-index-ignored-failure-count';
+
+export const isIndexed = (job: Job): boolean => job.spec?.completionMode === 'Indexed';
+export const isTracked = (pod: Pod): boolean => pod.metadata.finalizers?.includes(TRACKING) === true;
+export const uidOf = (pod: Pod): string => pod.metadata.uid ?? '';
+
+/** Returns true if the Pod is being deleted and its containers still run. */
+export function isTerminating(pod: Pod): boolean {
+  return isEnding(pod) && !hasEnded(pod);
+}
+
+/** Returns true if a Pod that is ending gets its successor only after it has ended. */
+export function waitsForEnd({ spec }: Job): boolean {
+  return spec?.podReplacementPolicy === 'Failed' || spec?.podFailurePolicy !== undefined;
+}
+
+/** A deleted Pod may never get to report that it failed. */
+export function isFailed(job: Job, pod: Pod): boolean {
+  if (pod.status?.phase === 'Failed') return true;
+  return !waitsForEnd(job) && isTerminating(pod);
+}
+
+/** The completion index of a Pod; undefined if it has none, or one outside of the Job's range. */
+export function completionIndexOf(job: Job, pod: Pod): number | undefined {
+  const text = pod.metadata.annotations?.[COMPLETION_INDEX] ?? '';
+  const index = /^\d{1,9}$/.test(text) ? Number(text) : undefined;
+  return index !== undefined && index < (job.spec?.completions ?? 0) ? index : undefined;
+}
+
+export function countIn(pod: Pod, annotation: string): number {
+  const count = Number(pod.metadata.annotations?.[annotation] ?? 0);
+  return Number.isSafeInteger(count) && count > 0 ? count : 0;
+}
+
+/** The time of the Pod's end: by its containers, or else when it was no longer ready or was deleted. */
+export function finishedAtMs(pod: Pod): number {
+  const { status, metadata } = pod;
+  const ends = (status?.containerStatuses ?? []).map(({ state }) => Date.parse(state?.terminated?.finishedAt ?? ''));
+  if (ends.length > 0 && ends.every((end) => end > 0)) return Math.max(...ends);
+  const ready = findCondition(status?.conditions, 'Ready');
+  const notReadyMs = ready?.status === 'False' ? Date.parse(ready.lastTransitionTime ?? '') : Number.NaN;
+  if (notReadyMs > 0) return notReadyMs;
+  const deletedMs = Date.parse(metadata.deletionTimestamp ?? '') - (metadata.deletionGracePeriodSeconds ?? 0) * 1000;
+  return deletedMs > 0 ? deletedMs : Date.parse(metadata.creationTimestamp ?? '') || 0;
+}

@@ -1,0 +1,165 @@
+/**
+ * The EndpointSlices of an Endpoints object that a user made for a Service without a selector: clients of the Service read
+ * slices only. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
+ */
+import { isIpv4, isIpv6 } from '#src/api/names.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type {
+  Endpoint,
+  EndpointAddress,
+  EndpointPort,
+  Endpoints,
+  EndpointSlice,
+  Service,
+} from '#src/api/objects/service.ts';
+import { LAST_APPLIED_ANNOTATION, SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
+import type { StateTable } from '../life.ts';
+import type { Plan } from '../plan.ts';
+import { MANAGED_BY, newSlice } from '../service/plan.ts';
+
+const MIRRORER = 'endpointslicemirroring-controller.k8s.io';
+/** An older sort of leader election, which writes every few seconds. */
+const LEADER = 'control-plane.alpha.kubernetes.io/leader';
+/** Addresses mirrored of one subset. */
+export const MIRRORED_ADDRESSES_MAX = 1_000;
+/** These annotations concern the Endpoints object alone. */
+const OWN_ANNOTATIONS = new Set(['endpoints.kubernetes.io/last-change-trigger-time', LAST_APPLIED_ANNOTATION]);
+
+export interface MirrorFacts {
+  endpoints: Endpoints;
+  service: Service | undefined;
+  /** The slices with the Service's name as label. Slices that others manage are left alone. */
+  slices: readonly EndpointSlice[];
+}
+
+export interface WriteMirrorIntent {
+  readonly kind: 'writeMirror';
+  readonly create: readonly EndpointSlice[];
+  readonly update: readonly EndpointSlice[];
+  readonly remove: readonly EndpointSlice[];
+  /** Addresses that are none. */
+  readonly invalid: number;
+  /** The number of addresses that are not mirrored. */
+  readonly skipped: number;
+}
+
+export const MIRROR_STATES = {
+  writing: { waitsFor: 'its EndpointSlices to be written' },
+  settled: { isSettled: true },
+} as const satisfies StateTable;
+
+export interface MirrorPlan extends Plan<WriteMirrorIntent, keyof typeof MIRROR_STATES> {
+  readonly isMirrored: boolean;
+}
+
+interface Group {
+  addressType: string;
+  ports: EndpointPort[];
+  endpoints: Map<string, Endpoint>;
+}
+
+export function planMirror({ endpoints, service, slices }: MirrorFacts): MirrorPlan {
+  const existing = slices.filter(
+    ({ metadata }) => metadata.labels?.[MANAGED_BY] === MIRRORER && metadata.deletionTimestamp === undefined,
+  );
+  const isMirrored = isForMirror(endpoints) && service !== undefined && !hasSelector(service);
+  const { groups, invalid, skipped } = isMirrored ? groupsOf(endpoints) : { groups: [], invalid: 0, skipped: 0 };
+  const create: EndpointSlice[] = [];
+  const update: EndpointSlice[] = [];
+  const kept = new Set<EndpointSlice>();
+  for (const group of groups) {
+    const [slice] = existing.filter(
+      (one) => keyOf(one.addressType, one.ports ?? []) === keyOf(group.addressType, group.ports),
+    );
+    const wanted = sliceOf(endpoints, group);
+    if (slice === undefined) {
+      if (endpoints.metadata.deletionTimestamp === undefined) create.push(wanted);
+      continue;
+    }
+    kept.add(slice);
+    if (!isSame(slice, wanted)) {
+      const { generateName: _, ...metadata } = wanted.metadata;
+      update.push({ ...wanted, metadata: { ...slice.metadata, ...metadata } });
+    }
+  }
+  const remove = existing.filter((slice) => !kept.has(slice));
+  if (create.length + update.length + remove.length === 0) return { isMirrored, state: 'settled', intents: [] };
+  const intent: WriteMirrorIntent = { kind: 'writeMirror', create, update, remove, invalid, skipped };
+  return { isMirrored, state: 'writing', intents: [intent] };
+}
+
+function isForMirror({ metadata }: Endpoints): boolean {
+  return metadata.labels?.[SKIP_MIRROR_LABEL] !== 'true' && metadata.annotations?.[LEADER] === undefined;
+}
+
+function hasSelector({ spec }: Service): boolean {
+  return Object.keys(spec?.selector ?? {}).length > 0;
+}
+
+/** Subsets of the same ports and addresses of one family are one slice. */
+function groupsOf({ subsets = [] }: Endpoints): { groups: Group[]; invalid: number; skipped: number } {
+  const groups = new Map<string, Group>();
+  let invalid = 0;
+  let skipped = 0;
+  for (const { addresses = [], notReadyAddresses = [], ports = [] } of subsets) {
+    const slicePorts = ports.map(({ name = '', port, protocol = 'TCP', appProtocol }): EndpointPort => {
+      return { name, port, protocol, ...(appProtocol === undefined ? {} : { appProtocol }) };
+    });
+    let added = 0;
+    const add = (address: EndpointAddress, ready: boolean): void => {
+      const addressType = isIpv4(address.ip) ? 'IPv4' : isIpv6(address.ip) ? 'IPv6' : undefined;
+      if (addressType === undefined) invalid += 1;
+      if (addressType === undefined || added === MIRRORED_ADDRESSES_MAX) {
+        skipped += 1;
+        return;
+      }
+      added += 1;
+      const key = keyOf(addressType, slicePorts);
+      const group = groups.get(key) ?? { addressType, ports: slicePorts, endpoints: new Map<string, Endpoint>() };
+      groups.set(key, group);
+      if (group.endpoints.size < MIRRORED_ADDRESSES_MAX) group.endpoints.set(address.ip, endpointOf(address, ready));
+    };
+    for (const address of addresses) add(address, true);
+    for (const address of notReadyAddresses) add(address, false);
+  }
+  return { groups: [...groups.values()], invalid, skipped };
+}
+
+function endpointOf({ ip, hostname = '', nodeName, targetRef }: EndpointAddress, ready: boolean): Endpoint {
+  return {
+    addresses: [ip],
+    conditions: { ready },
+    ...(hostname === '' ? {} : { hostname }),
+    ...(targetRef === undefined ? {} : { targetRef }),
+    ...(nodeName === undefined ? {} : { nodeName }),
+  };
+}
+
+function keyOf(addressType: string, ports: readonly EndpointPort[]): string {
+  const parts = ports.map(({ name = '', protocol, port, appProtocol = '' }) =>
+    [name, protocol, port, appProtocol].join(),
+  );
+  return [addressType, ...parts.toSorted()].join(' ');
+}
+
+function sliceOf(endpoints: Endpoints, { addressType, ports, endpoints: byAddress }: Group): EndpointSlice {
+  const { name = '', labels, annotations = {} } = endpoints.metadata;
+  const shown = Object.entries(annotations).filter(([key]) => !OWN_ANNOTATIONS.has(key));
+  return newSlice(
+    { ...endpoints, apiVersion: 'v1', kind: 'Endpoints' },
+    {
+      labels: { ...labels, [SERVICE_NAME_LABEL]: name, [MANAGED_BY]: MIRRORER },
+      annotations: Object.fromEntries(shown),
+    },
+    { addressType, endpoints: [...byAddress.values()], ports },
+  );
+}
+
+function isSame(stored: EndpointSlice, wanted: EndpointSlice): boolean {
+  const shown = ({ metadata, endpoints = [] }: EndpointSlice): unknown => [
+    metadata.labels ?? {},
+    metadata.annotations ?? {},
+    Object.fromEntries(endpoints.map((endpoint) => [endpoint.addresses[0], endpoint])),
+  ];
+  return deepEqual(shown(stored), shown(wanted));
+}

@@ -1,0 +1,129 @@
+/**
+ * Empties a namespace on API servers of others, which APIServices name: each says what it has, and deletes it itself.
+ * After kubernetes/pkg/controller/namespace/deletion, 1.36.
+ */
+import type { ApiService } from '#actors/controllers/api-services.ts';
+import type { AskApi, ControllerContext } from '#actors/controllers/context.ts';
+import { findCondition } from '#src/api/object.ts';
+import { resourceName } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Sweep } from './namespace-content.ts';
+
+/** Objects asked for at a time; of what is deleted one by one, the rest is the next sweep's. */
+const PAGE_OBJECTS = 500;
+const DELETION = { apiVersion: 'v1', kind: 'DeleteOptions', propagationPolicy: 'Background' };
+/** Answers to a deletion that cannot be done for all objects of a resource at once, or at all. */
+const UNSUPPORTED: ReadonlySet<number> = new Set([404, 405]);
+
+interface Remote {
+  group: string;
+  version: string;
+  resource: string;
+}
+
+interface RemoteList {
+  metadata?: { remainingItemCount?: number };
+  items?: { metadata?: { name?: string; finalizers?: string[] } }[];
+}
+
+interface RemoteSweeping {
+  servers: readonly ApiService[];
+  namespace: string;
+  askApi: AskApi;
+  readApi: NonNullable<ControllerContext['readApi']>;
+  /** Throws when the namespace is no longer the one that is to be emptied: no other server heeds the term of a leader. */
+  confirm: () => Promise<void>;
+}
+
+/** Deletes what can be deleted, and tells what is left and why. */
+export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<Sweep, 'ageMs'>> {
+  const swept = { remaining: {} as Record<string, number>, finalizers: {} as Record<string, number> };
+  const failures: string[] = [];
+  const { found, undiscovered } = await discover(sweeping);
+  for (const remote of found) {
+    await sweeping.confirm();
+    try {
+      await deleteRemote(remote, sweeping);
+      const { items = [], metadata } = (await list(remote, sweeping)) ?? {};
+      if (items.length === 0) continue;
+      swept.remaining[resourceName(remote)] = items.length + (metadata?.remainingItemCount ?? 0);
+      for (const finalizer of items.flatMap((item) => item.metadata?.finalizers ?? []))
+        swept.finalizers[finalizer] = (swept.finalizers[finalizer] ?? 0) + 1;
+    } catch (error) {
+      failures.push(`${resourceName(remote)}: ${messageOf(error)}`);
+    }
+  }
+  return { ...swept, failures, undiscovered };
+}
+
+/** The resources that can be deleted in a namespace, each in the version that its group prefers. */
+async function discover({ servers, namespace, readApi }: RemoteSweeping) {
+  const byPreference = servers.toSorted((a, b) => (b.spec?.versionPriority ?? 0) - (a.spec?.versionPriority ?? 0));
+  const answers = await Promise.all(byPreference.map(async (server) => await resourcesOf(server, readApi)));
+  const found = new Map<string, Remote>();
+  const undiscovered: string[] = [];
+  for (const [at, { spec }] of byPreference.entries()) {
+    const { group = '', version = '', service } = spec ?? {};
+    const resources = answers[at];
+    // A server that runs in the namespace is deleted with it, and would never answer again.
+    if (resources === undefined && service?.namespace !== namespace) undiscovered.push(`${group}/${version}`);
+    for (const resource of resources ?? []) {
+      const remote = { group, version, resource };
+      if (!found.has(resourceName(remote))) found.set(resourceName(remote), remote);
+    }
+  }
+  return { found: [...found.values()], undiscovered: undiscovered.toSorted() };
+}
+
+/** The resources that a server lists; undefined: it does not answer. */
+async function resourcesOf(
+  { spec, status }: ApiService,
+  readApi: RemoteSweeping['readApi'],
+): Promise<string[] | undefined> {
+  // A server that is known to be unavailable is not asked, so that no time is lost.
+  if (findCondition(status?.conditions, 'Available')?.status === 'False') return undefined;
+  try {
+    const said = (await readApi(spec?.group ?? '', spec?.version ?? '', '')) as { resources?: unknown } | undefined;
+    if (!Array.isArray(said?.resources)) return undefined;
+    return (said.resources as { name?: string; namespaced?: boolean; verbs?: string[] }[])
+      .filter(({ name = '', namespaced, verbs }) => namespaced === true && !name.includes('/') && canDelete(verbs))
+      .map(({ name = '' }) => name);
+  } catch {
+    return undefined; // The server's APIService tells why.
+  }
+}
+
+const canDelete = (verbs: unknown): boolean => Array.isArray(verbs) && verbs.includes('delete');
+
+async function deleteRemote(remote: Remote, sweeping: RemoteSweeping): Promise<void> {
+  if (await tryDelete(remote, '', sweeping)) return;
+  const { items = [] } = (await list(remote, sweeping)) ?? {};
+  for (const { metadata } of items) await tryDelete(remote, `/${encodeURIComponent(metadata?.name ?? '')}`, sweeping);
+}
+
+/** False: this server does not do that, or there is nothing of that name. */
+async function tryDelete(remote: Remote, name: string, sweeping: RemoteSweeping): Promise<boolean> {
+  const path = `${pathOf(remote, sweeping)}${name}`;
+  return (await ask(remote, { method: 'DELETE', path, body: DELETION }, sweeping)) !== undefined;
+}
+
+/** Lists the objects of a resource; undefined: the server lists none. */
+async function list(remote: Remote, sweeping: RemoteSweeping): Promise<RemoteList | undefined> {
+  const path = `${pathOf(remote, sweeping)}?limit=${PAGE_OBJECTS}`;
+  return (await ask(remote, { method: 'GET', path }, sweeping)) as RemoteList | undefined;
+}
+
+const pathOf = ({ resource }: Remote, { namespace }: RemoteSweeping): string =>
+  `/namespaces/${namespace}/${encodeURIComponent(resource)}`;
+
+async function ask(
+  { group, version }: Remote,
+  call: Pick<Parameters<AskApi>[0], 'method' | 'path' | 'body'>,
+  { askApi }: RemoteSweeping,
+): Promise<object | undefined> {
+  const answer = await askApi({ group, version, ...call });
+  if (answer === undefined || UNSUPPORTED.has(answer.status)) return undefined;
+  const said = (answer.body ?? {}) as { message?: string };
+  if (answer.status < 300) return said;
+  throw new Error(said.message ?? `the server answered with status ${answer.status}`);
+}

@@ -1,0 +1,121 @@
+/**
+ * Plans a ReplicaSet: the number of Pods to make, the Pods to delete, adopt or release, and its status. Pure: the time
+ * is an argument. After kubernetes/pkg/controller/replicaset and controller_utils.go, 1.36.
+ */
+import { controllerOf, deepEqual, findCondition, formatTime } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '#src/api/objects/workloads.ts';
+import { availability, hasEnded, isActive, isEnding, isReady } from '#src/api/pod-state.ts';
+import { labelSelectorMatcher } from '#src/api/selectors.ts';
+import { rankForDeletion } from './ranking.ts';
+
+/** Pods made or deleted in one go; the rest follows when they are seen (Kubernetes' BurstReplicas). */
+export const BURST_PODS = 500;
+
+export interface PodRef {
+  readonly namespace: string;
+  readonly name: string;
+  readonly uid: string;
+}
+
+export interface ReplicaSetPlan {
+  readonly missing: number;
+  readonly surplus: readonly PodRef[];
+  readonly adopt: readonly PodRef[];
+  readonly release: readonly PodRef[];
+  /** The status to write; undefined when the stored one says the same. */
+  readonly status: ReplicaSetStatus | undefined;
+  /** The time until a Pod becomes available by time alone (minReadySeconds). */
+  readonly wakeAfterMs: number | undefined;
+}
+
+export interface ReplicaSetInput {
+  replicaSet: ReplicaSet;
+  /** Owned by it, or selected by it without an owner. Others are ignored. */
+  pods: readonly Pod[];
+  nowMs: number;
+  /** The last intent failed with this; becomes the condition ReplicaFailure. */
+  failure?: { reason: 'FailedCreate' | 'FailedDelete'; message: string } | undefined;
+  /** Active Pods of it and of the other ReplicaSets of its owner: who is crowded on a node is seen over all. */
+  related?: () => readonly Pod[];
+  /** The object is a ReplicationController, whose status has no terminatingReplicas. */
+  isController?: boolean;
+}
+
+export function planReplicaSet(input: ReplicaSetInput): ReplicaSetPlan {
+  const { replicaSet, nowMs } = input;
+  const matcher = labelSelectorMatcher(replicaSet.spec?.selector);
+  const uid = replicaSet.metadata.uid;
+  const deleting = replicaSet.metadata.deletionTimestamp !== undefined;
+  const owned: Pod[] = [];
+  const adopt: Pod[] = [];
+  const release: Pod[] = [];
+  for (const pod of input.pods) {
+    const controller = controllerOf(pod);
+    const selected = matcher.matches(pod.metadata.labels);
+    if (controller?.uid === uid) (selected ? owned : release).push(pod);
+    else if (controller === undefined && selected && isActive(pod) && !deleting) adopt.push(pod);
+  }
+
+  const active = [...owned.filter(isActive), ...adopt];
+  const wanted = replicaSet.spec?.replicas ?? 1;
+  const missing = deleting ? 0 : Math.max(0, wanted - active.length);
+  const surplusCount = deleting ? 0 : Math.min(BURST_PODS, Math.max(0, active.length - wanted));
+  const { available, wakeAfterMs } = availability(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
+  return {
+    missing: Math.min(missing, BURST_PODS),
+    surplus:
+      surplusCount === 0 ? [] : rankForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),
+    adopt: adopt.map(refOf),
+    release: deleting ? [] : release.map(refOf),
+    // A failure is reported only while Pods are missing or too many: otherwise there is nothing to retry.
+    status: changedStatus(missing + surplusCount > 0 ? input : { ...input, failure: undefined }, {
+      active,
+      available,
+      owned,
+    }),
+    wakeAfterMs,
+  };
+}
+
+function changedStatus(
+  input: ReplicaSetInput,
+  counted: { active: Pod[]; available: number; owned: Pod[] },
+): ReplicaSetStatus | undefined {
+  const { replicaSet } = input;
+  const before = replicaSet.status;
+  const labels = Object.entries(replicaSet.spec?.template?.metadata?.labels ?? {});
+  const fullyLabeled = counted.active.filter((pod) =>
+    labels.every(([key, value]) => pod.metadata.labels?.[key] === value),
+  ).length;
+  const terminating = counted.owned.filter((pod) => isEnding(pod) && !hasEnded(pod)).length;
+  const conditions = failureConditions(input);
+  const status: ReplicaSetStatus = {
+    replicas: counted.active.length,
+    ...positive('fullyLabeledReplicas', fullyLabeled),
+    ...positive('readyReplicas', counted.active.filter(isReady).length),
+    ...positive('availableReplicas', counted.available),
+    ...(input.isController === true ? {} : { terminatingReplicas: terminating }),
+    ...positive('observedGeneration', replicaSet.metadata.generation ?? 0),
+    ...(conditions.length > 0 ? { conditions } : {}),
+  };
+  return deepEqual(before, status) ? undefined : status;
+}
+
+/** Kubernetes leaves zero counts out of a status. */
+export function positive<K extends string>(key: K, value: number): Partial<Record<K, number>> {
+  return value > 0 ? ({ [key]: value } as Record<K, number>) : {};
+}
+
+function failureConditions({ replicaSet, failure, nowMs }: ReplicaSetInput): ReplicaSetCondition[] {
+  const others = (replicaSet.status?.conditions ?? []).filter((condition) => condition.type !== 'ReplicaFailure');
+  if (failure === undefined) return others;
+  const before = findCondition(replicaSet.status?.conditions, 'ReplicaFailure');
+  // The first message stays for as long as the reason does: the name in it is another with each attempt.
+  if (before?.reason === failure.reason) return [...others, before];
+  return [...others, { type: 'ReplicaFailure', status: 'True', lastTransitionTime: formatTime(nowMs), ...failure }];
+}
+
+function refOf(pod: Pod): PodRef {
+  return { namespace: pod.metadata.namespace ?? '', name: pod.metadata.name ?? '', uid: pod.metadata.uid ?? '' };
+}

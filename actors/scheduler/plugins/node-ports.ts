@@ -1,0 +1,21 @@
+/** Ports of the host can be taken once; 0.0.0.0 collides with every address. */
+import { isTaken } from '#src/api/host-ports.ts';
+import type { Plugin } from '../framework.ts';
+
+const TAKEN = { reasons: ["node(s) didn't have free ports for the requested pod ports"], unresolvable: false };
+
+/** Ports of the host can be taken once; 0.0.0.0 collides with every address. */
+export const nodePorts: Plugin = {
+  name: 'NodePorts',
+  remembered: ['filter'],
+  filter({ hostPorts }) {
+    if (hostPorts.length === 0) return undefined;
+    return {
+      refuse: (node) =>
+        node.hostPorts.size > 0 && hostPorts.some((port) => isTaken(port, node.hostPorts)) ? TAKEN : undefined,
+    };
+  },
+  mayHelp: (_pod, change) => change.type === 'node' || (change.type === 'podGone' && change.pod.hostPorts.length > 0),
+  remedy: ({ hostPorts }) =>
+    `other host ports than ${hostPorts.map((port) => port.split('/')[2]).join(', ')}, or a Service`,
+};

@@ -1,0 +1,30 @@
+/** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
+import type { Plugin } from '../framework.ts';
+
+/** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
+export const nodeResourcesBalancedAllocation: Plugin = {
+  name: 'NodeResourcesBalancedAllocation',
+  remembered: ['score'],
+  score: ({ requests, wants }) => {
+    // Best-effort Pods would all be sent to the same node.
+    if (wants.length === 0) return undefined;
+    const [moreCpu = 0, moreMemory = 0] = [requests['cpu'], requests['memory']];
+    return {
+      score({ allocatable, used }) {
+        const { cpu: cpuOffered = 0, memory: memoryOffered = 0 } = allocatable as { cpu?: number; memory?: number };
+        if (cpuOffered === 0 || memoryOffered === 0) return 75;
+        const cpu = used['cpu'] ?? 0;
+        const memory = used['memory'] ?? 0;
+        const before = evenness(cpu / cpuOffered, memory / memoryOffered);
+        const after = evenness((cpu + moreCpu) / cpuOffered, (memory + moreMemory) / memoryOffered);
+        // The score is the improvement by the Pod: a node that was uneven before is not to blame (since 1.35).
+        return 50 + Math.floor((50 + after - before) / 2);
+      },
+    };
+  },
+};
+
+/** 100 when both are equally full. */
+function evenness(cpu: number, memory: number): number {
+  return Math.floor(100 * (1 - Math.abs(Math.min(cpu, 1) - Math.min(memory, 1)) / 2));
+}

@@ -1,0 +1,19 @@
+/** Cordoned nodes take only Pods that tolerate it. */
+import { tolerates } from '#src/api/node-fit.ts';
+import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
+import type { Plugin } from '../framework.ts';
+
+const TAINT = { key: UNSCHEDULABLE_TAINT, effect: 'NoSchedule' };
+const CORDONED = { reasons: ['node(s) were unschedulable'], unresolvable: true };
+
+/** Cordoned nodes take only Pods that tolerate it. */
+export const nodeUnschedulable: Plugin = {
+  name: 'NodeUnschedulable',
+  remembered: ['filter'],
+  filter(pod) {
+    if ((pod.pod.spec?.tolerations ?? []).some((toleration) => tolerates(toleration, TAINT))) return undefined;
+    return { refuse: ({ node }) => (node.spec?.unschedulable === true ? CORDONED : undefined) };
+  },
+  mayHelp: (_pod, change) => change.type === 'node',
+  remedy: () => 'kubectl uncordon the node',
+};

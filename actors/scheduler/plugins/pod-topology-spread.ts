@@ -1,0 +1,148 @@
+/** Even numbers of Pods in each domain: topologySpreadConstraints, and without them Pods of one owner by score. */
+import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
+import type { TopologySpreadConstraint } from '#src/api/objects/placement.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
+import type { Counted } from '../domain-counts.ts';
+import { type NodeScore, type Plugin, SCORE_MAX } from '../framework.ts';
+import type { NodeInfo } from '../node-info.ts';
+import { type PodInfo, spreadSelection } from '../pod-info.ts';
+import type { Snapshot } from '../snapshot.ts';
+
+const REASON = "node(s) didn't match pod topology spread constraints";
+const NO_LABEL = { reasons: [`${REASON} (missing required label)`], unresolvable: true };
+const UNEVEN = { reasons: [REASON], unresolvable: false };
+
+/** Even numbers of Pods in each domain: topologySpreadConstraints, and without them Pods of one owner by score. */
+export const podTopologySpread: Plugin = {
+  name: 'PodTopologySpread',
+  filter(pod, snapshot) {
+    const hard = constraintsOf(pod, 'DoNotSchedule');
+    if (hard.length === 0) return undefined;
+    const rules = hard.map((constraint) => {
+      const selection = spreadSelection(constraint.labelSelector, pod.namespace);
+      const counts = snapshot.counts({ selection, ...domainsOf(pod, constraint, hard) });
+      const self = selection.selects({ ...pod, isEnding: false }, snapshot.namespaceLabels) ? 1 : 0;
+      return { constraint, counts, self };
+    });
+    return {
+      refuse(node) {
+        for (const { constraint, counts, self } of rules) {
+          const domain = node.domain(constraint.topologyKey);
+          if (domain === undefined) return NO_LABEL;
+          const least = counts.domains < (constraint.minDomains ?? 1) ? 0 : counts.least;
+          if (counts.in(domain) + self - least > constraint.maxSkew) return UNEVEN;
+        }
+        return undefined;
+      },
+    };
+  },
+  score(pod, snapshot, fits) {
+    if ((pod.pod.spec?.topologySpreadConstraints ?? []).length === 0) return siblingScore(pod, snapshot, fits);
+    const soft = constraintsOf(pod, 'ScheduleAnyway');
+    if (soft.length === 0) return undefined;
+    const rules = soft.map((constraint) => {
+      const { topologyKey, maxSkew, labelSelector } = constraint;
+      const selection = spreadSelection(labelSelector, pod.namespace);
+      const counts = snapshot.counts({ selection, ...domainsOf(pod, constraint, soft) });
+      const domains = topologyKey === HOSTNAME_LABEL ? fits.length : counts.domains;
+      return { topologyKey, maxSkew, counts, weight: weightOf(domains) };
+    });
+    const isIgnored = (node: NodeInfo) => rules.some(({ topologyKey }) => node.domain(topologyKey) === undefined);
+    return {
+      score(node) {
+        let sum = 0;
+        for (const { topologyKey, maxSkew, counts, weight } of rules) {
+          const domain = node.domain(topologyKey);
+          if (domain !== undefined) sum += counts.in(domain) * weight + (maxSkew - 1);
+        }
+        return Math.round(sum);
+      },
+      normalize(scores, nodes) {
+        normalize(scores, (index) => nodes[index] !== undefined && !isIgnored(nodes[index]));
+      },
+    };
+  },
+  mayHelp: (_pod, change) =>
+    change.type === 'node' ||
+    // The node's domain may be gone with it, and may have been the emptiest.
+    change.type === 'nodeGone' ||
+    change.type === 'podGone' ||
+    change.type === 'podPlaced' ||
+    change.type === 'podRelabelled',
+  remedy: (_pod, reason) =>
+    reason === REASON
+      ? 'room in the domains with the fewest of these Pods, or a larger maxSkew'
+      : 'the label of the topologyKey on the node',
+};
+
+/** The weight of a Pod in a domain grows with the number of domains. */
+const weightOf = (domains: number): number => Math.log(domains + 2);
+
+const HOST_SKEW_MAX = 3;
+const ZONE_SKEW_MAX = 5;
+
+/** Kubernetes' default constraints. It finds the siblings by Services and controllers; here the owner says it. */
+function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined {
+  if (ownerUid === undefined) return undefined;
+  const there = snapshot.siblings(ownerUid);
+  const [hostWeight, zoneWeight] = [weightOf(fits.length), weightOf(snapshot.zones)];
+  const [inHost, inZone] = [HOST_SKEW_MAX - 1, ZONE_SKEW_MAX - 1];
+  return {
+    score({ host, zoneKey }) {
+      if (there === undefined) return zoneKey === undefined ? inHost : inHost + inZone;
+      const sum = (there.get(host) ?? 0) * hostWeight + inHost;
+      if (zoneKey === undefined) return Math.round(sum);
+      return Math.round(sum + ((there.get(zoneKey) ?? 0) * zoneWeight + inZone));
+    },
+    normalize(scores) {
+      normalize(scores);
+    },
+  };
+}
+
+/** The fewest points become the most; nodes that do not count get none. */
+function normalize(scores: number[], counts?: (index: number) => boolean): void {
+  let [least, most] = [Infinity, 0];
+  for (let i = 0; i < scores.length; i += 1) {
+    if (counts?.(i) === false) continue;
+    const score = scores[i] ?? 0;
+    if (score < least) least = score;
+    if (score > most) most = score;
+  }
+  for (let i = 0; i < scores.length; i += 1) {
+    if (counts?.(i) === false) scores[i] = 0;
+    else scores[i] = most === 0 ? SCORE_MAX : Math.floor((SCORE_MAX * (most + least - (scores[i] ?? 0))) / most);
+  }
+}
+
+function constraintsOf({ pod }: PodInfo, action: 'DoNotSchedule' | 'ScheduleAnyway'): TopologySpreadConstraint[] {
+  return (pod.spec?.topologySpreadConstraints ?? []).filter(
+    ({ whenUnsatisfiable }) => (whenUnsatisfiable === 'DoNotSchedule') === (action === 'DoNotSchedule'),
+  );
+}
+
+/** Nodes that the Pod cannot use do not count, as the constraint says; nor do those without all of the keys. */
+function domainsOf(
+  { pod }: PodInfo,
+  constraint: TopologySpreadConstraint,
+  all: readonly TopologySpreadConstraint[],
+): Omit<Counted, 'selection'> {
+  const { topologyKey, nodeAffinityPolicy = 'Honor', nodeTaintsPolicy = 'Ignore' } = constraint;
+  const { nodeSelector, affinity, tolerations } = pod.spec ?? {};
+  const isSelecting = nodeAffinityPolicy === 'Honor' && (nodeSelector ?? affinity?.nodeAffinity) !== undefined;
+  const isTainted = nodeTaintsPolicy === 'Honor';
+  const keys = all.map((one) => one.topologyKey).filter((key) => key !== topologyKey && key !== HOSTNAME_LABEL);
+  if (!isSelecting && !isTainted && keys.length === 0) return { topologyKey };
+  const required = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
+  const key = JSON.stringify([keys, isSelecting && [nodeSelector, required], isTainted && [tolerations]]);
+  const includes = (node: NodeInfo): boolean =>
+    keys.every((one) => node.domain(one) !== undefined) &&
+    (!isSelecting || matchesNodeSelection(pod, node.node)) &&
+    (!isTainted || toleratesTaints(pod, node));
+  return { topologyKey, among: { key, includes } };
+}
+
+function toleratesTaints(pod: Pod, { barriers }: NodeInfo): boolean {
+  return barriers.length === 0 || toleratesAll(pod.spec?.tolerations, barriers);
+}

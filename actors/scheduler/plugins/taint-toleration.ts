@@ -1,0 +1,30 @@
+/** Taints keep Pods away that do not tolerate them; PreferNoSchedule only makes a node a worse choice. */
+import { toleratesAll } from '#src/api/node-fit.ts';
+import { normalizeByMax, type Plugin } from '../framework.ts';
+
+// The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
+const TAINTED = { reasons: ['node(s) had untolerated taint(s)'], unresolvable: true };
+
+/** Taints keep Pods away that do not tolerate them; PreferNoSchedule only makes a node a worse choice. */
+export const taintToleration: Plugin = {
+  name: 'TaintToleration',
+  remembered: ['filter'],
+  filter({ pod }) {
+    const tolerations = pod.spec?.tolerations;
+    return {
+      refuse: ({ barriers }) => (barriers.length === 0 || toleratesAll(tolerations, barriers) ? undefined : TAINTED),
+    };
+  },
+  score({ pod }, snapshot) {
+    if (!snapshot.hasBlemishes) return undefined;
+    const tolerations = (pod.spec?.tolerations ?? []).filter(
+      ({ effect = '' }) => effect === '' || effect === 'PreferNoSchedule',
+    );
+    return {
+      score: ({ blemishes }) => blemishes.filter((taint) => !toleratesAll(tolerations, [taint])).length,
+      normalize: (scores) => normalizeByMax(scores, true),
+    };
+  },
+  mayHelp: (_pod, change) => change.type === 'node',
+  remedy: () => "a toleration of the node's taint, or kubectl taint nodes NAME KEY-",
+};

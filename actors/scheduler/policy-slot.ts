@@ -1,0 +1,283 @@
+/**
+ * Runs one policy that the settings name: loads its file, reloads it when it changes, asks it within a deadline, and reports
+ * its errors. Callers always get an answer: undefined means that the default decides.
+ */
+import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Policies, PolicyRun } from '#src/base/ports/policies.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import {
+  type AskedGroup,
+  type ClusterChanges,
+  createEngine,
+  type PolicyAnswer,
+  type PolicyHello,
+} from './policy-engine.ts';
+import type { Snapshot, SnapshotFollower } from './snapshot.ts';
+import type { StorageCopies } from './storage.ts';
+
+const POLICY_FAILS: ProblemKind = {
+  part: 'scheduling-policy',
+  effect: 'Pods are placed by the default rules.',
+  remedy: 'Correct the file of the policy.',
+  afterMs: 0,
+};
+
+/** A question is answered within this, or the policy counts as hanging. */
+export const POLICY_ANSWER_MS = 2_000;
+/** Loading the file. */
+export const POLICY_LOAD_MS = 20_000;
+/** Nodes, and Pods, of the first copy of the cluster that go at once: all of a large one would hold up the event loop. */
+export const COPY_OBJECTS_A_SLICE = 500;
+/** The interval at which the policy's file is checked for changes. */
+export const POLICY_LOOK_MS = 2_000;
+/**
+ * The delay before a retry after a hang, a crash or a file that cannot be loaded. It doubles each time until the file changes.
+ */
+const RETRY_MIN_MS = 10_000;
+const RETRY_MAX_MS = 600_000;
+
+export interface PolicyStatus {
+  file: string;
+  mode: 'live' | 'shadow';
+  state: 'loading' | 'ready' | 'failed' | 'stopped';
+  /** spec.schedulerName of the Pods it is for. */
+  schedulerName?: string;
+  /** The last thing it did wrong. */
+  error?: string;
+  errors: number;
+}
+
+export interface PolicySlotSetup {
+  file: string;
+  mode: 'live' | 'shadow';
+  policies: Policies;
+  clock: Clock;
+  log: Log;
+  snapshot: Snapshot;
+  storage: StorageCopies;
+  /** Registers a handler for devices that were allocated or have changed. */
+  onDevices?: (handler: () => void) => void;
+  budgets: () => readonly PodDisruptionBudget[];
+  percentageOfNodesToScore?: number;
+  /** The file, or another version of it, is in force. */
+  onReady?: (schedulerName: string) => void;
+}
+
+const NO_DEVICES = { claims: [], classes: [], slices: [] };
+
+interface Running {
+  run: PolicyRun;
+  schedulerName: string;
+  follower: SnapshotFollower;
+  hasStorage: boolean;
+}
+
+export class PolicySlot {
+  readonly #setup: PolicySlotSetup;
+  readonly #log: Log;
+  #running: Running | undefined;
+  #loaded = '';
+  #retryMs = RETRY_MIN_MS;
+  #notBeforeMs = 0;
+  #look: Timer | undefined;
+  #isStarted = false;
+  /** Counts starts and stops: what an earlier one began ends when it notices. */
+  #round = 0;
+  /** The first look at the file since the start. */
+  #first: Promise<unknown> = Promise.resolve();
+  #status: PolicyStatus;
+
+  constructor(setup: PolicySlotSetup) {
+    this.#setup = setup;
+    this.#log = setup.log.scope('policy');
+    this.#status = { file: setup.file, mode: setup.mode, state: 'stopped', errors: 0 };
+    const forget = (): void => {
+      if (this.#running !== undefined) this.#running.hasStorage = false;
+    };
+    setup.storage.onChange(forget);
+    setup.onDevices?.(forget);
+  }
+
+  get status(): PolicyStatus {
+    return this.#status;
+  }
+
+  start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
+    this.#round += 1;
+    this.#status = { ...this.#status, state: 'loading' };
+    this.#first = this.#within(POLICY_ANSWER_MS, this.#check(this.#round)).catch(() => undefined);
+  }
+
+  /** Resolves when the policy is loaded, or cannot be, or takes longer than an answer may. */
+  async settled(): Promise<void> {
+    await this.#first;
+  }
+
+  stop(): void {
+    this.#isStarted = false;
+    this.#round += 1;
+    this.#look?.cancel();
+    this.#end();
+    this.#loaded = '';
+    const { schedulerName: _none, ...status } = this.#status;
+    this.#status = { ...status, state: 'stopped' };
+    this.#log.problems.ended(POLICY_FAILS, this.#setup.file);
+  }
+
+  /** Returns true if the policy now decides about Pods of this scheduler. */
+  isFor(schedulerName: string): boolean {
+    return this.#running?.schedulerName === schedulerName;
+  }
+
+  async ask(groups: readonly AskedGroup[]): Promise<PolicyAnswer['groups'] | undefined> {
+    const running = this.#running;
+    if (running === undefined) return undefined;
+    try {
+      const { snapshot, budgets, percentageOfNodesToScore = 0 } = this.#setup;
+      const nominated = snapshot.nominations.map(({ pod: { pod }, node }) => ({ pod, node }));
+      const changes = this.#changes(running);
+      const question = { changes, budgets: budgets(), nominated, groups, percentageOfNodesToScore };
+      const answer = (await this.#within(POLICY_ANSWER_MS, running.run.ask(question))) as PolicyAnswer;
+      for (const one of answer.groups) if ('error' in one) this.report(one.error);
+      return answer.groups;
+    } catch (error) {
+      this.#fail(running, error);
+      return undefined;
+    }
+  }
+
+  #fail(running: Running, error: unknown): void {
+    if (running !== this.#running) return;
+    this.#end();
+    this.#backOff();
+    this.#status = { ...this.#status, state: 'failed' };
+    this.report(messageOf(error));
+  }
+
+  /** Sends the changes in pieces, until the rest is small enough for the next question. */
+  async #catchUp(running: Running, round: number): Promise<void> {
+    const { nodes, pods } = running.follower;
+    while (round === this.#round && Math.max(nodes.size, pods.size) > COPY_OBJECTS_A_SLICE) {
+      const question = { changes: this.#changes(running, COPY_OBJECTS_A_SLICE), budgets: [], groups: [] };
+      await this.#within(POLICY_ANSWER_MS, running.run.ask(question));
+    }
+  }
+
+  /** Reports an error of the policy that does not stop it. */
+  report(error: string): void {
+    const { file, mode } = this.#setup;
+    // Thousands of Pods may tell the same.
+    if (this.#status.error !== error)
+      this.#log.warn('a scheduling policy failed; the default goes on', { file, mode, error });
+    if (this.#status.state === 'failed') this.#log.problems.failed(POLICY_FAILS, error, file);
+    this.#status = { ...this.#status, error, errors: this.#status.errors + 1 };
+  }
+
+  #backOff(): void {
+    this.#notBeforeMs = this.#setup.clock.monotonicMs() + this.#retryMs;
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS);
+  }
+
+  async #check(round: number): Promise<void> {
+    const { policies, clock, file } = this.#setup;
+    try {
+      const fingerprint = await policies.fingerprint(file);
+      const isDue = this.#running === undefined && clock.monotonicMs() >= this.#notBeforeMs;
+      if (round === this.#round && (fingerprint !== this.#loaded || (isDue && this.#status.state === 'failed'))) {
+        if (fingerprint !== this.#loaded) this.#retryMs = RETRY_MIN_MS;
+        this.#loaded = fingerprint;
+        await this.#load(round);
+      }
+    } catch (error) {
+      if (round !== this.#round) return;
+      // The policy that runs goes on.
+      if (this.#running === undefined) this.#status = { ...this.#status, state: 'failed' };
+      if (this.#status.error !== messageOf(error)) this.report(messageOf(error));
+    }
+    // A policy that is seldom asked gets the changes here, so that they do not pile up.
+    const running = this.#running;
+    if (running !== undefined)
+      await this.#catchUp(running, round).catch((error: unknown) => this.#fail(running, error));
+    if (round === this.#round) this.#look = clock.after(POLICY_LOOK_MS, () => void this.#check(round));
+  }
+
+  async #load(round: number): Promise<void> {
+    const { policies, file, snapshot } = this.#setup;
+    const run = policies.open(file, { url: new URL('./policy-engine.ts', import.meta.url).href, createEngine });
+    let follower: SnapshotFollower | undefined;
+    try {
+      const { schedulerName } = (await this.#within(POLICY_LOAD_MS, run.ask(undefined))) as PolicyHello;
+      follower = snapshot.follow();
+      const next = { run, schedulerName, follower, hasStorage: true };
+      await this.#catchUp(next, round);
+      if (round !== this.#round) {
+        run.stop();
+        snapshot.followers.delete(follower);
+        return;
+      }
+      this.#end();
+      this.#running = { ...next, hasStorage: false };
+      const { error: _error, ...status } = this.#status;
+      this.#status = { ...status, state: 'ready', schedulerName };
+      this.#log.problems.ended(POLICY_FAILS, file);
+      this.#log.info('a scheduling policy is in force', { file, mode: this.#setup.mode, schedulerName });
+      this.#setup.onReady?.(schedulerName);
+    } catch (error) {
+      run.stop();
+      if (follower !== undefined) snapshot.followers.delete(follower);
+      if (round === this.#round) this.#backOff();
+      throw error;
+    }
+  }
+
+  #end(): void {
+    if (this.#running === undefined) return;
+    this.#running.run.stop();
+    this.#setup.snapshot.followers.delete(this.#running.follower);
+    this.#running = undefined;
+  }
+
+  async #within(limitMs: number, answer: Promise<unknown>): Promise<unknown> {
+    let timer: Timer | undefined;
+    const late = new Promise((_resolve, reject) => {
+      timer = this.#setup.clock.after(limitMs, () => reject(new Error(`no answer within ${limitMs / 1000} s`)));
+    });
+    try {
+      return await Promise.race([answer, late]);
+    } finally {
+      timer?.cancel();
+    }
+  }
+
+  #changes(running: Running, most = Infinity): ClusterChanges {
+    const { snapshot, storage } = this.#setup;
+    const { nodes, pods, namespaces } = running.follower;
+    const changes: ClusterChanges = {
+      nodes: taken(nodes, most).map((name) => [name, snapshot.node(name)?.node] as const),
+      pods: taken(pods, most).map((key) => {
+        const placed = snapshot.podAt(key);
+        return [key, placed && { pod: placed.info.pod, node: placed.node }] as const;
+      }),
+      namespaces: taken(namespaces, most).map((name) => [name, snapshot.namespaceLabels(name)] as const),
+      ...(running.hasStorage
+        ? {}
+        : { storage: { ...storage.lists(), devices: snapshot.devices?.lists() ?? NO_DEVICES } }),
+    };
+    running.hasStorage = true;
+    return changes;
+  }
+}
+
+function taken(told: Set<string>, most: number): string[] {
+  const some: string[] = [];
+  for (const one of told) {
+    if (some.length >= most) break;
+    some.push(one);
+    told.delete(one);
+  }
+  return some;
+}

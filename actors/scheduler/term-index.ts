@@ -1,0 +1,45 @@
+/** Terms about other Pods that Pods already placed hold, counted by domain: a new Pod asks each distinct term once. */
+import type { NodeInfo } from './node-info.ts';
+import type { AffinityTerm, NamespaceLabels, PodInfo } from './pod-info.ts';
+
+export interface HeldTerm {
+  readonly term: AffinityTerm;
+  readonly weight: number;
+  /** The number of Pods with this term in each domain. */
+  readonly holders: ReadonlyMap<string, number>;
+}
+
+interface Entry extends HeldTerm {
+  holders: Map<string, number>;
+}
+
+/** Terms about other Pods that Pods already placed hold, counted by domain: a new Pod asks each distinct term once. */
+export class TermIndex {
+  readonly #entries = new Map<string, Entry>();
+
+  changed(node: NodeInfo, term: AffinityTerm, weight: number, by: 1 | -1): void {
+    const domain = node.domain(term.topologyKey);
+    if (domain === undefined) return;
+    const key = `${weight} ${term.key}`;
+    let entry = this.#entries.get(key);
+    if (entry === undefined) {
+      entry = { term, weight, holders: new Map() };
+      this.#entries.set(key, entry);
+    }
+    const count = (entry.holders.get(domain) ?? 0) + by;
+    if (count > 0) entry.holders.set(domain, count);
+    else entry.holders.delete(domain);
+  }
+
+  /**
+   * The terms that select the Pod. Terms that no Pod has any more are dropped only here: the end of a trial may restore them.
+   */
+  about(pod: PodInfo, namespaces: NamespaceLabels): HeldTerm[] {
+    const found: HeldTerm[] = [];
+    for (const [key, entry] of this.#entries) {
+      if (entry.holders.size === 0) this.#entries.delete(key);
+      else if (entry.term.selects(pod, namespaces)) found.push(entry);
+    }
+    return found;
+  }
+}

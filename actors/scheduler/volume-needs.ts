@@ -1,0 +1,112 @@
+/** The demands of a Pod's claims on its node: where their volumes are, or could be made. Pure. */
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type {
+  CSINode,
+  PersistentVolume,
+  PersistentVolumeClaim,
+  StorageClass,
+  VolumeAttachment,
+} from '#src/api/objects/storage.ts';
+import {
+  claimsOf,
+  classOf,
+  findVolume,
+  isAllowed,
+  isBound,
+  isKeptFor,
+  NO_PROVISIONER,
+  reaches,
+  SELECTED_NODE,
+  strangerTo,
+  waitsForPod,
+} from '#src/api/volume-binding.ts';
+
+export interface Storage {
+  claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
+  volume(name: string): PersistentVolume | undefined;
+  volumes(): readonly PersistentVolume[];
+  storageClass(name: string): StorageClass | undefined;
+  /** The CSINode of a node, which lists its drivers. Absent where no CSINodes are known. */
+  csiNode?(name: string): CSINode | undefined;
+  /** Returns true if any node has this driver. */
+  hasDriver?(name: string): boolean;
+  /** The volumes that are attached to a node, or are to be. */
+  attachments?(node: string): readonly VolumeAttachment[];
+  /** The nodes with a whole copy of a replicated volume; undefined: it is none. */
+  wholeCopies?(volume: PersistentVolume): readonly string[] | undefined;
+  /** The claim was to have its volume on this node, and its provisioner has given that up. */
+  hadNoRoom?(claim: PersistentVolumeClaim, node: string): boolean;
+}
+
+export interface VolumeNeeds {
+  /** The reason why no node will do for now. */
+  readonly obstacle?: string;
+  /** The reason why this node will not do; undefined: it will. */
+  refuse(node: Node): string | undefined;
+  /** Claims that get their volume once the Pod has a node; the Pod is bound after them. */
+  readonly undecided: readonly PersistentVolumeClaim[];
+  /** Claims that one Pod at a time may use. */
+  readonly exclusive: readonly string[];
+}
+
+const NONE: VolumeNeeds = { refuse: () => undefined, undecided: [], exclusive: [] };
+
+export function volumeNeeds(pod: Pod, storage: Storage): VolumeNeeds {
+  const names = claimsOf(pod);
+  if (names.length === 0) return NONE;
+  const obstacle = (text: string): VolumeNeeds => ({ ...NONE, obstacle: text });
+  const bound: PersistentVolume[] = [];
+  const undecided: PersistentVolumeClaim[] = [];
+  const exclusive: string[] = [];
+  for (const name of names) {
+    const claim = storage.claim(pod.metadata.namespace ?? '', name);
+    if (claim === undefined) return obstacle(`persistentvolumeclaim "${name}" not found`);
+    const stranger = strangerTo(pod, claim);
+    if (stranger !== undefined) return obstacle(stranger);
+    if (claim.metadata.deletionTimestamp !== undefined)
+      return obstacle(`persistentvolumeclaim "${name}" is being deleted`);
+    if (claim.status?.phase === 'Lost')
+      return obstacle(
+        `persistentvolumeclaim "${name}" bound to non-existent persistentvolume "${claim.spec?.volumeName}"`,
+      );
+    if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true) exclusive.push(name);
+    if (isBound(claim)) {
+      const volume = storage.volume(claim.spec?.volumeName ?? '');
+      if (volume === undefined) return obstacle(`persistentvolume "${claim.spec?.volumeName}" not found`);
+      bound.push(volume);
+    } else if ((claim.spec?.volumeName ?? '') === '' && waitsForPod(storage.storageClass(classOf(claim)))) {
+      undecided.push(claim);
+    } else return obstacle('pod has unbound immediate PersistentVolumeClaims');
+  }
+  return {
+    undecided,
+    exclusive,
+    refuse(node) {
+      if (!bound.every((volume) => reaches(volume, node)))
+        return "node(s) didn't match PersistentVolume's node affinity";
+      const taken = new Set<PersistentVolume>();
+      for (const claim of undecided) {
+        const chosen = claim.metadata.annotations?.[SELECTED_NODE];
+        if (chosen === undefined && storage.hadNoRoom?.(claim, node.metadata.name ?? '') === true)
+          return 'node(s) did not have enough free storage';
+        const canBe = chosen === undefined ? couldBeOn(node, claim, taken, storage) : chosen === node.metadata.name;
+        if (!canBe) return "node(s) didn't find available persistent volumes to bind";
+      }
+      return undefined;
+    },
+  };
+}
+
+function couldBeOn(node: Node, claim: PersistentVolumeClaim, taken: Set<PersistentVolume>, storage: Storage): boolean {
+  const volumes = storage.volumes();
+  const kept = volumes.find((one) => isKeptFor(one, claim));
+  if (kept !== undefined) return reaches(kept, node);
+  const found = findVolume(claim, volumes, { node, except: taken });
+  if (found !== undefined) {
+    taken.add(found);
+    return true;
+  }
+  const storageClass = storage.storageClass(classOf(claim));
+  return storageClass?.provisioner !== NO_PROVISIONER && isAllowed(storageClass?.allowedTopologies, node);
+}

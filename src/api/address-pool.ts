@@ -1,0 +1,49 @@
+/** Addresses that Services of type LoadBalancer get: `192.0.2.10`, `192.0.2.10-192.0.2.20` or `192.0.2.64/28`. IPv4. */
+import { parseCidr, specialRangeOf } from './cidr.ts';
+
+export interface AddressRange {
+  first: number;
+  last: number;
+}
+
+const numberOf = (ip: string): number | undefined => {
+  const cidr = parseCidr(`${ip}/32`);
+  return cidr?.family === 4 ? Number(cidr.address) : undefined;
+};
+
+export const addressText = (value: number): string =>
+  [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
+
+/** Undefined for a text that is no pool, and for addresses that nobody could reach. */
+export function parseAddressRange(text: string): AddressRange | undefined {
+  const cidr = parseCidr(text);
+  if (cidr?.family === 4) {
+    const size = 2 ** (32 - cidr.prefix);
+    const first = Math.floor(Number(cidr.address) / size) * size;
+    // The first and the last address of a subnet cannot be assigned.
+    const edge = cidr.prefix < 31 ? 1 : 0;
+    return usable({ first: first + edge, last: first + size - 1 - edge });
+  }
+  const [from = '', to = from, ...more] = text.split('-').map((part) => part.trim());
+  const [first, last] = [numberOf(from), numberOf(to)];
+  return first === undefined || last === undefined || first > last || more.length > 0
+    ? undefined
+    : usable({ first, last });
+}
+
+function usable(range: AddressRange): AddressRange | undefined {
+  const isSpecial = [range.first, range.last].some((end) => specialRangeOf(addressText(end)) !== undefined);
+  return isSpecial ? undefined : range;
+}
+
+export function isInPool(pool: readonly AddressRange[], ip: string): boolean {
+  const value = numberOf(ip);
+  return value !== undefined && pool.some(({ first, last }) => value >= first && value <= last);
+}
+
+/** The first free address of the pool. */
+export function freeAddress(pool: readonly AddressRange[], taken: ReadonlySet<string>): string | undefined {
+  for (const { first, last } of pool)
+    for (let value = first; value <= last; value += 1) if (!taken.has(addressText(value))) return addressText(value);
+  return undefined;
+}

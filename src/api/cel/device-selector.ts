@@ -1,0 +1,119 @@
+/**
+ * Device selectors of resource.k8s.io: whether a device fits a class or a request (KEP-4381). An expression can read
+ * `device.driver`, `device.attributes["domain"].name` and `device.capacity["domain"].name`.
+ */
+import type { Device, DeviceAttribute } from '#src/api/objects/devices.ts';
+import { parseQuantity } from '#src/api/quantity.ts';
+import { compile, type Compiled, type Program } from './cel.ts';
+import { quantityValue, semverValue } from './functions/kubernetes.ts';
+import type { CelType } from './types.ts';
+import { CelMap, type CelValue, EntryMap } from './values.ts';
+
+/** The limit of Kubernetes, checked when the selector is written. */
+export const SELECTOR_LENGTH_MAX = 10 * 1024;
+/** Cost units for one device. */
+const COST_MAX = 1_000_000;
+/** Compiled expressions that are kept; the least recently used one is removed first. */
+const PROGRAMS_MAX = 1_000;
+/** Results that are kept for one device. */
+const ANSWERS_MAX = 64;
+
+const byDomain = (type: CelType): CelType => ({ map: ['string', { map: ['string', type] }] });
+const DEVICE: CelType = {
+  typeName: 'kubernetes.DRADevice',
+  fields: new Map<string, { type: CelType; property: string }>([
+    ['driver', { type: 'string', property: 'driver' }],
+    ['attributes', { type: byDomain('dyn'), property: 'attributes' }],
+    ['capacity', { type: byDomain({ named: 'kubernetes.Quantity' }), property: 'capacity' }],
+    ['allowMultipleAllocations', { type: 'bool', property: 'allowMultipleAllocations' }],
+  ]),
+};
+
+const programs = new Map<string, Compiled>();
+
+export function compileSelector(expression: string): Compiled {
+  const known = programs.get(expression);
+  const compiled = known ?? compile(expression, { variables: { device: DEVICE }, result: 'bool' });
+  programs.delete(expression);
+  const [oldest] = programs.size >= PROGRAMS_MAX ? programs.keys() : [];
+  if (oldest !== undefined) programs.delete(oldest);
+  programs.set(expression, compiled);
+  return compiled;
+}
+
+/** `error`: the device lacks something that the expression reads. */
+export type Selected = { readonly matches: boolean; readonly error?: undefined } | { readonly error: string };
+
+/** Results for published devices, which never change: every Pod asks the same about the devices of thousands of nodes. */
+const answers = new WeakMap<Device, Map<Program, Selected>>();
+
+/** A device belongs to one driver. */
+export function selects(program: Program, device: Device, driver: string): Selected {
+  const own = answers.get(device) ?? new Map<Program, Selected>();
+  const known = own.get(program);
+  if (known !== undefined) return known;
+  const outcome = program.evaluate({ device: valueOf(device, driver) }, { costLimit: COST_MAX });
+  const selected: Selected = outcome.ok ? { matches: outcome.value === true } : { error: outcome.error.message };
+  if (own.size >= ANSWERS_MAX) own.clear();
+  answers.set(device, own.set(program, selected));
+  return selected;
+}
+
+function valueOf({ attributes = {}, capacity = {}, allowMultipleAllocations }: Device, driver: string): CelValue {
+  return new EntryMap([
+    ['driver', driver],
+    ['attributes', domains(attributes, driver, valueOfAttribute)],
+    ['capacity', domains(capacity, driver, ({ value }) => quantityValue(parseQuantity(value)))],
+    ['allowMultipleAllocations', allowMultipleAllocations === true],
+  ]);
+}
+
+function domains<T>(named: Record<string, T>, driver: string, valueFor: (value: T) => CelValue): CelValue {
+  const found = new Map<string, [CelValue, CelValue][]>();
+  for (const [name, value] of Object.entries(named)) {
+    const { domain, id } = splitName(name, driver);
+    const entries = found.get(domain) ?? [];
+    entries.push([id, valueFor(value)]);
+    found.set(domain, entries);
+  }
+  return new Domains(new Map([...found].map(([domain, entries]) => [domain, new EntryMap(entries)])));
+}
+
+/** A name without a domain belongs to the domain of the driver. */
+export function splitName(name: string, driver: string): { domain: string; id: string } {
+  const slash = name.indexOf('/');
+  return slash < 0 ? { domain: driver, id: name } : { domain: name.slice(0, slash), id: name.slice(slash + 1) };
+}
+
+const EMPTY = new EntryMap([]);
+
+/** An unknown domain is empty, so that `has(device.attributes["domain"].name)` works with every device. */
+class Domains extends CelMap {
+  readonly #domains: ReadonlyMap<string, CelValue>;
+
+  constructor(domains: ReadonlyMap<string, CelValue>) {
+    super();
+    this.#domains = domains;
+  }
+
+  get size(): number {
+    return this.#domains.size;
+  }
+
+  get(key: CelValue): CelValue | undefined {
+    return typeof key === 'string' ? (this.#domains.get(key) ?? EMPTY) : undefined;
+  }
+
+  keys(): CelValue[] {
+    return [...this.#domains.keys()];
+  }
+}
+
+function valueOfAttribute(attribute: DeviceAttribute): CelValue {
+  const { int, bool, string, version, ints, bools, strings, versions } = attribute;
+  if (int !== undefined) return BigInt(int);
+  if (version !== undefined) return semverValue(version);
+  if (ints !== undefined) return ints.map(BigInt);
+  if (versions !== undefined) return versions.map(semverValue);
+  return bool ?? string ?? bools ?? strings ?? null;
+}

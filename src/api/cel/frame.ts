@@ -1,0 +1,49 @@
+/** The state of one evaluation (variables, budget), and the scope of names at compile time. */
+import { CelFailure, CostExceeded } from './failure.ts';
+import type { CallContext, Library } from './library.ts';
+import type { CelValue } from './values.ts';
+
+/** One evaluation: its variables, those of comprehensions, and the cost so far. */
+export class Frame implements CallContext {
+  cost = 0;
+  readonly slots: CelValue[] = [];
+  readonly #bindings: Readonly<Record<string, CelValue>>;
+  readonly #limit: number;
+
+  constructor(bindings: Readonly<Record<string, CelValue>>, limit: number) {
+    this.#bindings = bindings;
+    this.#limit = limit;
+  }
+
+  charge(units: number): void {
+    this.cost += units;
+    if (this.cost > this.#limit) throw new CostExceeded(this.#limit);
+  }
+
+  binding(name: string): CelValue {
+    const value = Object.hasOwn(this.#bindings, name) ? this.#bindings[name] : undefined;
+    if (value === undefined) throw new CelFailure(`no such attribute(s): ${name}`);
+    return value;
+  }
+}
+
+export type Eval = (frame: Frame) => CelValue;
+
+/** The names that are visible at a place in the expression. */
+export interface Scope {
+  readonly library: Library;
+  readonly isVariable: (name: string) => boolean;
+  readonly isStruct: (typeName: string) => boolean;
+  /** Variables of macros, with their places in Frame.slots. */
+  readonly locals: ReadonlyMap<string, number>;
+}
+
+export function withLocal(scope: Scope, ...names: readonly string[]): { scope: Scope; slots: number[] } {
+  const locals = new Map(scope.locals);
+  const first = scope.locals.size === 0 ? 0 : Math.max(...scope.locals.values()) + 1;
+  const slots = names.map((name, i) => {
+    locals.set(name, first + i);
+    return first + i;
+  });
+  return { scope: { ...scope, locals }, slots };
+}

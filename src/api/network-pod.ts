@@ -1,0 +1,50 @@
+/**
+ * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
+ * whole and the others so; who reads Pods by this type asks for no more.
+ */
+import type { ObjectMeta } from './object.ts';
+import type { Container } from './objects/container.ts';
+import type { Pod, PodSpec, PodStatus } from './objects/pod.ts';
+import { MIRROR_ANNOTATION } from './well-known.ts';
+
+type Ports = Pick<Container, 'name' | 'ports'>;
+
+/**
+ * What every node may know of a Pod, wherever it runs: enough for packet rules and for the names of DNS. An agent gets its own Pods
+ * whole and the others so; who reads Pods by this type asks for no more.
+ */
+export interface NetworkPod {
+  apiVersion?: string;
+  kind?: string;
+  metadata: ObjectMeta;
+  spec?: Pick<PodSpec, 'nodeName' | 'hostNetwork' | 'dnsPolicy' | 'dnsConfig'> & {
+    containers: Ports[];
+    initContainers?: Ports[];
+  };
+  status?: Pick<PodStatus, 'phase' | 'podIP' | 'podIPs'>;
+}
+
+const portsOf = ({ name, ports }: Ports): Ports => ({ name, ...(ports === undefined ? {} : { ports }) });
+
+/** The part of a Pod that every node may know. */
+export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
+  const { name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels, annotations } = metadata;
+  const mirror = annotations?.[MIRROR_ANNOTATION];
+  const { nodeName, hostNetwork, dnsPolicy, dnsConfig, containers = [], initContainers } = spec ?? {};
+  const { phase, podIP, podIPs } = status ?? {};
+  const kept: NetworkPod = {
+    apiVersion: apiVersion ?? 'v1',
+    kind: kind ?? 'Pod',
+    metadata: {
+      ...{ name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels },
+      ...(mirror === undefined ? {} : { annotations: { [MIRROR_ANNOTATION]: mirror } }),
+    } as ObjectMeta,
+    spec: {
+      ...{ nodeName, hostNetwork, dnsPolicy, dnsConfig },
+      containers: containers.map(portsOf),
+      ...(initContainers === undefined ? {} : { initContainers: initContainers.map(portsOf) }),
+    } as NetworkPod['spec'] & object,
+    status: { phase, podIP, podIPs } as NetworkPod['status'] & object,
+  };
+  return kept;
+}

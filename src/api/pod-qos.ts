@@ -1,0 +1,37 @@
+/** The quality of service of a Pod, from its requests and limits for cpu and memory. Pure. */
+import type { ResourceRequirements } from './objects/container.ts';
+import type { Pod } from './objects/pod.ts';
+import { compareQuantity, parseQuantity } from './quantity.ts';
+
+const COUNTED = ['cpu', 'memory'];
+
+/** The quality of service of a Pod, from its requests and limits for cpu and memory. Pure. */
+export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
+
+/** Resources of the whole Pod (KEP-2837) replace those of its containers. */
+export function qosClassOf({ spec }: Pod): QosClass {
+  const parts: (ResourceRequirements | undefined)[] = spec?.resources
+    ? [spec.resources]
+    : [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].map(({ resources }) => resources);
+  const isSet = (part: ResourceRequirements | undefined): boolean =>
+    COUNTED.some((name) => amount(part, 'limits', name) ?? amount(part, 'requests', name));
+  if (!parts.some(isSet)) return 'BestEffort';
+  const isGuaranteed = parts.every((part) =>
+    COUNTED.every((name) => {
+      const limit = amount(part, 'limits', name);
+      const request = amount(part, 'requests', name) ?? limit;
+      return limit !== undefined && request !== undefined && isSame(limit, request);
+    }),
+  );
+  return isGuaranteed ? 'Guaranteed' : 'Burstable';
+}
+
+/** An amount of 0 counts as absent. */
+function amount(part: ResourceRequirements | undefined, sort: 'limits' | 'requests', name: string): string | undefined {
+  const text = part?.[sort]?.[name];
+  return text === undefined || isSame(text, '0') ? undefined : text;
+}
+
+function isSame(a: string, b: string): boolean {
+  return compareQuantity(parseQuantity(a), parseQuantity(b)) === 0;
+}

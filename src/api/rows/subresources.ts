@@ -1,0 +1,14 @@
+/** Subresources that several kinds have. */
+import type { Subresource } from '../kind.ts';
+
+/** Subresources that several kinds have. */
+export const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
+
+export const SCALE: Subresource = {
+  name: 'scale',
+  verbs: ['get', 'patch', 'update'],
+  group: 'autoscaling',
+  version: 'v1',
+  kind: 'Scale',
+  typeName: 'io.k8s.api.autoscaling.v1.Scale',
+};

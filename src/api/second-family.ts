@@ -1,0 +1,53 @@
+/**
+ * IPv6 beside IPv4. Every owner of an IPv4 address in the range of the Pods also has an IPv6 address: the same 32 bits at the
+ * end of the cluster's IPv6 range. So no second allocation is needed, and a cluster can be switched over at any time.
+ *
+ *   10.64.0.7 in fd00:10:64::/64  →  fd00:10:64::a40:7
+ */
+import { formatIpv6 } from '#src/base/ip-numbers.ts';
+import { type Cidr, isWithin, parseCidr, specialRangeOf } from './cidr.ts';
+
+/** The prefix is the same on every node. */
+export interface Ipv6Ranges {
+  pods: string;
+  services: string;
+}
+
+const IPV4_BITS = 32n;
+const ALL_BITS = 128;
+/** Bits that hold the IPv4 address. */
+const PODS_PREFIX_MAX = 96;
+/** Bits that a small cluster needs for its Services. */
+const SERVICES_PREFIX_MAX = 120;
+
+/** The first address of a range. */
+export function baseOf({ address, prefix, family }: Cidr): bigint {
+  const hostBits = BigInt((family === 6 ? ALL_BITS : 32) - prefix);
+  return (address >> hostBits) << hostBits;
+}
+
+/** `range` must be one that `ipv6RangesFault` accepts. */
+export function secondAddress(range: string, ipv4: string): string {
+  const [outer, inner] = [parseCidr(range), parseCidr(`${ipv4}/32`)];
+  return outer && inner ? formatIpv6(baseOf(outer) | inner.address) : '';
+}
+
+/** The IPv6 range of a node's Pods: `10.64.3.0/24` → `fd00:10:64::a40:300/120`. */
+export function secondRange(range: string, ipv4Range: string): string {
+  const [ip = '', bits = ''] = ipv4Range.split('/');
+  return `${secondAddress(range, ip)}/${ALL_BITS - Number(IPV4_BITS) + Number(bits)}`;
+}
+
+/** The problem with a range, in the words of a setting's message; undefined when there is none. */
+export function ipv6RangeFault(name: keyof Ipv6Ranges, text: unknown): string | undefined {
+  const max = name === 'pods' ? PODS_PREFIX_MAX : SERVICES_PREFIX_MAX;
+  const want = `an IPv6 range such as ${name === 'pods' ? 'fd00:10:64::/64' : 'fd00:10:65::/112'}, from /32 to /${max}`;
+  const range = typeof text === 'string' ? parseCidr(text) : undefined;
+  if (range?.family !== 6 || range.prefix < 32 || range.prefix > max) return want;
+  return specialRangeOf(formatIpv6(range.address)) === undefined ? undefined : want;
+}
+
+export function overlap(a: string, b: string): boolean {
+  const [one, other] = [parseCidr(a), parseCidr(b)];
+  return one !== undefined && other !== undefined && (isWithin(one, other) || isWithin(other, one));
+}

@@ -1,0 +1,13 @@
+/** The body of POST serviceaccounts/NAME/token. */
+import type { KubeObject, ObjectMeta } from './object.ts';
+
+/** authentication.k8s.io/v1 */
+export interface TokenRequest extends KubeObject {
+  metadata?: ObjectMeta;
+  spec?: {
+    audiences?: string[];
+    expirationSeconds?: number;
+    boundObjectRef?: { kind?: string; apiVersion?: string; name?: string; uid?: string };
+  };
+  status?: { token: string; expirationTimestamp: string };
+}

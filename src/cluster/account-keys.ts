@@ -1,0 +1,72 @@
+/**
+ * The keys of ServiceAccount tokens: every node verifies tokens with the public halves, and unseals the private half when it signs
+ * its first token. After a rotation the tokens of earlier keys are accepted until they expire.
+ */
+import { pemsIn } from '#src/base/pem.ts';
+import type { Crypto, PublicKeyFacts } from '#src/base/ports/crypto.ts';
+import type { Keys } from './identity.ts';
+import { openOwnTrust } from './own-key.ts';
+import type { Records } from './records.ts';
+
+export interface AccountKeys {
+  /** The key that signs. */
+  readonly publicKey: PublicKeyFacts;
+  /** All keys whose tokens are accepted, first the one that signs. */
+  readonly publicKeys: readonly PublicKeyFacts[];
+  /** Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
+  sign(bytes: Uint8Array): Promise<Uint8Array>;
+  verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
+  /** Whether the certificate with this fingerprint was withdrawn: a session that began with it is over, too. */
+  isWithdrawn(fingerprint: string): boolean;
+}
+
+/**
+ * The keys of ServiceAccount tokens: every node verifies tokens with the public halves, and unseals the private half when it signs
+ * its first token. After a rotation the tokens of earlier keys are accepted until they expire.
+ */
+export function createAccountKeys(options: {
+  crypto: Crypto;
+  keys: Keys;
+  records: Pick<Records, 'sealedTrust' | 'access'>;
+}): AccountKeys {
+  const { crypto, keys, records } = options;
+  let known: { text: string; pems: string[]; facts: PublicKeyFacts[] } | undefined;
+  let secret: { publicPem: string; privatePem: Promise<string> } | undefined;
+  const current = (): NonNullable<typeof known> => {
+    const text = keys.trust.serviceAccount;
+    if (known?.text === text) return known;
+    const pems = pemsIn(text);
+    return (known = { text, pems, facts: pems.map((pem) => crypto.describePublicKey(pem)) });
+  };
+  const unseal = async (): Promise<string> => {
+    // The node's own copy fits the public key that it names in tokens; the store may be ahead.
+    const sealed = keys.sealedTrust ?? (await records.sealedTrust());
+    const trust = await openOwnTrust(crypto, keys, sealed);
+    return trust.serviceAccount.privateKeyPem;
+  };
+  return {
+    get publicKey() {
+      return current().facts[0]!;
+    },
+    get publicKeys() {
+      return current().facts;
+    },
+    async sign(bytes) {
+      const publicPem = current().pems[0]!;
+      if (secret?.publicPem !== publicPem) secret = { publicPem, privatePem: unseal() };
+      const { privatePem } = secret;
+      try {
+        return await crypto.sign(await privatePem, bytes);
+      } catch (error) {
+        // The store may be unavailable, so the next signature tries again.
+        secret = undefined;
+        throw error;
+      }
+    },
+    async verify(bytes, signature) {
+      for (const pem of current().pems) if (await crypto.verifySignature(pem, bytes, signature)) return true;
+      return false;
+    },
+    isWithdrawn: (fingerprint) => records.access.isWithdrawn(fingerprint),
+  };
+}

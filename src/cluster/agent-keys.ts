@@ -1,0 +1,68 @@
+/**
+ * New certificates for agents, which have no key of the cluster and cannot sign any: a server issues another one when a third of its
+ * life is left, or when the cluster trusts other roots than the agent knows.
+ */
+import { pemsIn } from '#src/base/pem.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Keys } from './identity.ts';
+import { hashOf } from './join.ts';
+import { openOwnTrust } from './own-key.ts';
+import { AGENT_DAYS, issueAgent, type Leaf, type PublicTrust } from './pki.ts';
+import type { Records } from './records.ts';
+import { authorityName, type CertificateReport } from './rotation.ts';
+
+const DAY_MS = 86_400_000;
+const LIFE_MS = AGENT_DAYS * DAY_MS;
+const LEFT = 1 / 3;
+
+/** What an agent tells of its keys. */
+export interface AgentKeysView {
+  /** The end of its certificate, wall clock. */
+  endsMs: number;
+  /** The name of the authority that has signed it. */
+  authority: string;
+  /** Of the roots that it trusts. */
+  trustHash: string;
+}
+
+export interface AgentKeys {
+  peer: Leaf;
+  trust: PublicTrust;
+}
+
+export function viewOfKeys(crypto: Crypto, { peer, trust }: Pick<Keys, 'peer' | 'trust'>): AgentKeysView {
+  const { notAfterMs, issuerCommonName } = crypto.describeCertificate(peer.certificatePem);
+  return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: hashOf(crypto, JSON.stringify(trust)) };
+}
+
+/** Undefined: what the agent has is good. */
+export async function renewedKeys(
+  options: { crypto: Crypto; keys: Keys; records: Pick<Records, 'sealedTrust'>; nowMs: number },
+  member: string,
+  { endsMs, trustHash }: AgentKeysView,
+): Promise<AgentKeys | undefined> {
+  const { crypto, keys, records, nowMs } = options;
+  // One that ends with its root would end at the same time again.
+  const gainMs = (): number => {
+    const root = crypto.describeCertificate(keys.trust.peer);
+    return Math.min(nowMs + LIFE_MS, root.notAfterMs) - endsMs;
+  };
+  const isOld = endsMs - nowMs < LIFE_MS * LEFT && gainMs() > DAY_MS;
+  if (!isOld && trustHash === hashOf(crypto, JSON.stringify(keys.trust))) return undefined;
+  const trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
+  return { peer: await issueAgent(crypto, trust, member), trust: keys.trust };
+}
+
+/** What the cluster notes of an agent that needs no new keys: it trusts the same roots as this server. */
+export function reportOfAgent(
+  crypto: Crypto,
+  { trust }: Pick<Keys, 'trust'>,
+  member: string,
+  { endsMs, authority }: AgentKeysView,
+): CertificateReport {
+  const renewMs = Math.round(endsMs - LIFE_MS * LEFT);
+  return {
+    trusts: pemsIn(trust.peer).map((pem) => authorityName(crypto, pem)),
+    certificates: [{ use: 'peer', subject: member, authority, notAfterMs: endsMs, renewMs }],
+  };
+}

@@ -1,0 +1,58 @@
+/**
+ * Compares the clocks of machines. Consensus does not depend on them, but a token or certificate that one machine makes is
+ * checked by the clock of another. Pure.
+ */
+import { Fault } from '#src/base/fault.ts';
+
+/**
+ * A node whose clock differs by more may not join, because others would refuse its tokens. Tokens have a leeway of 60 s, and two
+ * clocks may be wrong in opposite directions.
+ */
+export const JOIN_APART_MS = 30_000;
+/** A larger difference raises an alarm. Machines with time synchronization differ by some hundredths of a second. */
+const TOLD_APART_MS = 5000;
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const DAY_MS = 24 * HOUR_MS;
+
+const REMEDY = "set both by the network time (NTP): 'timedatectl' shows whether a machine does";
+
+/** `10 min ahead of`, `45 s behind` */
+export function apartText(aheadMs: number): string {
+  const ms = Math.abs(aheadMs);
+  const [unit, name] =
+    ms >= 2 * DAY_MS
+      ? [DAY_MS, 'days']
+      : ms >= 2 * HOUR_MS
+        ? [HOUR_MS, 'h']
+        : ms >= 2 * MINUTE_MS
+          ? [MINUTE_MS, 'min']
+          : [1000, 's'];
+  return `${Math.round(ms / unit)} ${name} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
+}
+
+/**
+ * How far a clock is ahead of most others, from how far each of them is ahead of it: the median. Of two middle values the larger
+ * difference counts, because nothing shows which of two clocks is wrong. Undefined when no other clock was measured.
+ */
+export function aheadOfMost(others: readonly number[]): number | undefined {
+  if (others.length === 0) return undefined;
+  const all = [0, ...others].toSorted((a, b) => a - b);
+  const [low = 0, high = 0] = [all[Math.floor((all.length - 1) / 2)], all[Math.floor(all.length / 2)]];
+  const middle = Math.abs(low) > Math.abs(high) ? low : high;
+  return middle === 0 ? 0 : -middle;
+}
+
+/** The alarm for a node's clock; undefined when its time is right. The text begins with a stable name, as all alarms do. */
+export function clockAlarm(aheadMs: number | undefined): string | undefined {
+  if (aheadMs === undefined || Math.abs(aheadMs) < TOLD_APART_MS) return undefined;
+  const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';
+  return `CLOCK_APART: its clock is ${apartText(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
+}
+
+/** `aheadMs` is how far the joiner's clock is ahead of the clock of `server`. Faults: CLUSTER_CLOCK. */
+export function requireSameTime(aheadMs: number, server: string): void {
+  if (Math.abs(aheadMs) <= JOIN_APART_MS) return;
+  const message = `the clock of the node that wants to join is ${apartText(aheadMs)} that of ${server}; ${REMEDY}, then start the node again`;
+  throw new Fault('CLUSTER_CLOCK', message, 'never');
+}

@@ -1,0 +1,195 @@
+/**
+ * Join tokens in the store: who may join, until when, and how often. The store has only the hash of a token's secret.
+ * A record without fields is a token for ever: that of the first node, and those of earlier releases.
+ * Read next: join.ts (the form of a token), cluster.ts (a join).
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { Operation, Proposer } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TOKENS, unchanged } from './record-data.ts';
+
+export const TOKENS_MAX = 100;
+const DAY_MS = 86_400_000;
+export const LIFE_MS_DEFAULT = DAY_MS;
+const LIFE_MS_MAX = 3650 * DAY_MS;
+/** A token is named by the first digits of its hash: the name helps nobody to join. */
+const ID_DIGITS = 8;
+/** Ends the key of a token for agents. An earlier release, which would ignore a field and admit a server, does not find it. */
+const FOR_AGENTS = '.agent';
+
+export interface TokenTerms {
+  createdMs?: number;
+  expiresMs?: number;
+  /** Only one node may join with it. */
+  isOnce?: boolean;
+  /** Absent: it admits servers and agents. */
+  role?: 'agent';
+}
+
+interface TokenRecord extends TokenTerms {
+  /** The incarnation of the node that joined with a token for one. It may join again, since an answer can be lost. */
+  usedBy?: string;
+  usedByName?: string;
+  /** Absent where an earlier release has admitted the node. */
+  usedAs?: 'server' | 'agent';
+}
+
+export interface TokenView extends TokenTerms {
+  id: string;
+  /** The node that joined with a token for one. */
+  usedBy?: string;
+}
+
+interface Joiner {
+  name: string;
+  incarnation: string;
+  role?: 'agent' | undefined;
+}
+
+export interface Tokens {
+  /** Allows joins with the secret that has this hash. Removes tokens that have expired. Faults: CLUSTER_TOKENS. */
+  allow(hash: string, terms: TokenTerms, nowMs: number): Promise<TokenView>;
+  list(): Promise<TokenView[]>;
+  /** Faults: CLUSTER_TOKEN_UNKNOWN. */
+  withdraw(id: string): Promise<void>;
+  /** Whether a node could join with it now. */
+  isGood(hash: string, nowMs: number): Promise<boolean>;
+  isForAgentsOnly(hash: string): Promise<boolean>;
+  /** Checks a joiner's token, and marks one for a single use: then the answer is true. Faults: CLUSTER_TOKEN. */
+  use(hash: string, joiner: Joiner, nowMs: number): Promise<boolean>;
+  /** The joiner was not let in after all. */
+  giveBack(hash: string, joiner: Joiner): Promise<void>;
+}
+
+export function createTokens(options: { confirm: () => Promise<StoreView>; proposer: Proposer }): Tokens {
+  const { confirm, proposer } = options;
+  const write = async (operations: Operation[]): Promise<void> =>
+    void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
+
+  return {
+    async allow(secretHash, { role, ...terms }, nowMs) {
+      const hash = role === 'agent' ? secretHash + FOR_AGENTS : secretHash;
+      const known = tokensIn(await confirm());
+      const expired = known.filter(({ record }) => hasExpired(record, nowMs));
+      const present = known.find((one) => one.hash === hash);
+      if (present !== undefined) return viewOf(present);
+      if (known.length - expired.length >= TOKENS_MAX) {
+        const message = `the cluster has ${TOKENS_MAX} join tokens already; withdraw one ('kontiki token list' shows them)`;
+        throw new Fault('CLUSTER_TOKENS', message, 'never');
+      }
+      await write([...expired.map((one) => removal(one.hash)), putRecord(TOKENS + hash, terms)]);
+      return viewOf({ hash, record: terms });
+    },
+    list: async () => tokensIn(await confirm()).map(viewOf),
+    async withdraw(id) {
+      const found = tokensIn(await confirm()).filter(({ hash }) => id.length >= ID_DIGITS && hash.startsWith(id));
+      if (found.length === 0) {
+        const message = `no join token has the id '${id.slice(0, 64)}'; 'kontiki token list' shows them`;
+        throw new Fault('CLUSTER_TOKEN_UNKNOWN', message, 'never');
+      }
+      await write(found.map(({ hash }) => removal(hash)));
+    },
+    async isGood(hash, nowMs) {
+      const { record } = tokenIn(await confirm(), hash);
+      return record !== undefined && !hasExpired(record, nowMs) && record.usedBy === undefined;
+    },
+    isForAgentsOnly: async (hash) => tokenIn(await confirm(), hash).key.endsWith(FOR_AGENTS),
+    async use(hash, { name, incarnation, role }, nowMs) {
+      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+        const view = await confirm();
+        const { key, record } = tokenIn(view, hash);
+        if (record === undefined) throw refused('the join token is not one of this cluster, or was withdrawn');
+        if (hasExpired(record, nowMs)) throw refused(`the join token expired at ${timeOf(record.expiresMs)}`);
+        if (key.endsWith(FOR_AGENTS) && role !== 'agent') throw refused('the join token admits agents only (--agent)');
+        const usedAs = role ?? 'server';
+        const isRepeated =
+          record.usedBy === incarnation && record.usedByName === name && (record.usedAs ?? usedAs) === usedAs;
+        if (record.isOnce !== true || isRepeated) return false;
+        if (record.usedBy !== undefined)
+          throw refused(`the join token was for one node, and ${record.usedByName} has joined with it`);
+        const { createdMs, expiresMs } = record;
+        const used = { createdMs, expiresMs, isOnce: true, usedBy: incarnation, usedByName: name, usedAs };
+        const transaction = { conditions: [unchanged(view, key)], operations: [putRecord(key, used)] };
+        const [result] = await proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
+        if (result?.ok) return true;
+      }
+      throw new Fault('CLUSTER_BUSY', 'others use this join token at the same time; try again', 'later');
+    },
+    async giveBack(hash, { incarnation }) {
+      const view = await confirm();
+      const { key, record } = tokenIn(view, hash);
+      if (record?.usedBy !== incarnation) return;
+      const { createdMs, expiresMs } = record;
+      const free = putRecord(key, { createdMs, expiresMs, isOnce: true });
+      await proposer.propose([{ conditions: [unchanged(view, key)], operations: [free] }], { deadlineMs: DEADLINE_MS });
+    },
+  };
+}
+
+function tokenIn(view: StoreView, hash: string): { key: string; record: TokenRecord | undefined } {
+  const key = view.get(TOKENS + hash) === undefined ? TOKENS + hash + FOR_AGENTS : TOKENS + hash;
+  return { key, record: getRecord<TokenRecord>(view, key) };
+}
+
+const refused = (why: string): Fault =>
+  new Fault('CLUSTER_TOKEN', `${why}; 'kontiki token create' on a node of the cluster makes another`, 'never');
+const timeOf = (ms = 0): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
+const hasExpired = ({ expiresMs }: TokenRecord, nowMs: number): boolean =>
+  expiresMs !== undefined && expiresMs <= nowMs;
+const removal = (hash: string): Operation => ({
+  type: 'deleteRange',
+  from: TOKENS + hash,
+  to: `${TOKENS + hash} `,
+  limit: 1,
+});
+
+interface Known {
+  hash: string;
+  record: TokenRecord;
+}
+
+function tokensIn(view: StoreView): Known[] {
+  const { items } = view.range({ from: TOKENS, to: `${TOKENS}~`, limit: 0 });
+  return items.map(({ key, value }) => ({
+    hash: key.slice(TOKENS.length),
+    record: JSON.parse(new TextDecoder().decode(value.bytes)) as TokenRecord,
+  }));
+}
+
+function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: Known): TokenView {
+  return {
+    id: hash.slice(0, ID_DIGITS),
+    ...(createdMs === undefined ? {} : { createdMs }),
+    ...(expiresMs === undefined ? {} : { expiresMs }),
+    ...(isOnce === true ? { isOnce } : {}),
+    ...(hash.endsWith(FOR_AGENTS) ? { role: 'agent' } : {}),
+    ...(usedByName === undefined ? {} : { usedBy: usedByName }),
+  };
+}
+
+/** Reads the body of a request for a token. `lifeSeconds` 0 is a token for ever. Faults: CLUSTER_REQUEST. */
+export function parseTerms(body: unknown, nowMs: number): TokenTerms {
+  const {
+    lifeSeconds = LIFE_MS_DEFAULT / 1000,
+    once = false,
+    role = 'server',
+  } = (body ?? {}) as {
+    lifeSeconds?: unknown;
+    once?: unknown;
+    role?: unknown;
+  };
+  if (role !== 'server' && role !== 'agent')
+    throw new Fault('CLUSTER_REQUEST', 'role must be server or agent', 'never');
+  if (typeof once !== 'boolean') throw new Fault('CLUSTER_REQUEST', 'once must be true or false', 'never');
+  if (typeof lifeSeconds !== 'number' || !(lifeSeconds >= 0 && lifeSeconds * 1000 <= LIFE_MS_MAX)) {
+    const message = `lifeSeconds must be a number from 0 (for ever) to ${LIFE_MS_MAX / 1000}`;
+    throw new Fault('CLUSTER_REQUEST', message, 'never');
+  }
+  const createdMs = Math.round(nowMs);
+  return {
+    createdMs,
+    ...(lifeSeconds === 0 ? {} : { expiresMs: createdMs + Math.round(lifeSeconds * 1000) }),
+    ...(once ? { isOnce: true } : {}),
+    ...(role === 'agent' ? { role } : {}),
+  };
+}

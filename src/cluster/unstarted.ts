@@ -1,0 +1,69 @@
+/**
+ * Ends the membership of nodes that were admitted and have never started. Such a member has promised nothing, and its name stays
+ * taken. The leader removes it after some time. No other member is removed for being silent (docs/operations.md).
+ */
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { Records } from './records.ts';
+
+const NOT_REMOVED: ExpiringProblemKind = {
+  part: 'membership',
+  effect: 'A member that never started stays in the cluster.',
+  remedy: "Remove it with 'kontiki member remove'.",
+  afterMs: 60_000,
+  expiresMs: 120_000,
+  needsLeader: true,
+};
+
+/** Long enough for an operator to find out why the node did not start, and to start it again. */
+export const UNSTARTED_MS = 10 * 60_000;
+const LOOK_MS = 30_000;
+
+/** Standbys that this leader has not heard for UNSTARTED_MS and whose process has never registered. */
+export function unstartedIn(
+  { role, learners, progress }: Pick<ReplicaStatus, 'role' | 'learners' | 'progress'>,
+  bootsOf: (member: string) => { boots: number; isPast: boolean },
+): string[] {
+  if (role !== 'leader') return [];
+  return learners.filter((id) => {
+    const { boots, isPast } = bootsOf(id);
+    return boots === 0 && !isPast && (progress[id]?.lastContactMs ?? 0) >= UNSTARTED_MS;
+  });
+}
+
+export interface UnstartedSweep {
+  start(): void;
+  stop(): void;
+}
+
+export function createUnstartedSweep(options: {
+  membership: Membership;
+  records: Pick<Records, 'localBoots' | 'note'>;
+  clock: Clock;
+  log: Log;
+}): UnstartedSweep {
+  const { membership, records, clock } = options;
+  const log = options.log.scope('members');
+
+  async function look(): Promise<void> {
+    for (const id of unstartedIn(membership.status(), (member) => records.localBoots(member))) {
+      const reason = `${id} was let in and did not start within ${UNSTARTED_MS / 60_000} min; removed`;
+      try {
+        await membership.remove(id, reason);
+        log.info(reason);
+        await records.note({ atMs: clock.wallMs(), reason });
+      } catch (error) {
+        log.info('a member that never started was not removed yet', { member: id, why: messageOf(error) }, NOT_REMOVED);
+      }
+    }
+  }
+
+  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  return {
+    start: () => loop.start(),
+    stop: () => loop.stop(),
+  };
+}

@@ -1,0 +1,39 @@
+/** How the leader confirms reads: by a round of heartbeats, or under its lease (Ongaro thesis §6.4). reads.ts keeps the reads that wait. */
+import { type Core, READ_IDS } from './core.ts';
+import type { ReadRequest } from './reads.ts';
+import type { Message, NodeId } from './types.ts';
+
+export function takeRead(core: Core, from: NodeId, id: number): void {
+  const termCommitted = core.safeguards.isTermCommitted(core);
+  if (!termCommitted) core.mark('raft: read waited for an entry of the term');
+  core.reads.take({ from, id }, { termCommitted });
+}
+
+export function confirmReads(core: Core): void {
+  const hasConfirmed = (id: NodeId, context: number): boolean =>
+    id === core.id || (core.progress.get(id)?.readContext ?? 0) >= context;
+  const byQuorum = (context: number): boolean => core.safeguards.isConfirmed(core, (id) => hasConfirmed(id, context));
+  if (core.config.readMode === 'lease') core.reads.renewLease(byQuorum);
+  for (const { index, requests } of core.reads.confirmed(byQuorum)) answerReads(core, index, requests);
+}
+
+export function answerReads(core: Core, index: number, requests: readonly ReadRequest[]): void {
+  const term = core.currentTerm;
+  for (const { from, id } of requests) {
+    if (from === core.id) core.outbox.confirmRead({ id, index });
+    else core.outbox.send(from, { type: 'readIndexReply', term, id, index });
+  }
+}
+
+/** Reads that come before an entry of this term is committed wait for it under a lease, too (A3.4). */
+export function holdsLease(core: Core, nowMs = core.nowMs): boolean {
+  const isOn = core.config.readMode === 'lease' && !core.leaseGivenUp;
+  return isOn && core.reads.holdsLease(nowMs, core.safeguards.leaseMs(core));
+}
+
+/** The leader's answer to a read of this member. */
+export function onReadIndexReply(core: Core, { id, index }: Message & { type: 'readIndexReply' }): void {
+  if (core.safeguards.isOfThisProcess(id, { from: core.readBase, count: READ_IDS }))
+    core.outbox.confirmRead({ id: id % READ_IDS, index });
+  else core.mark('raft: answer to a read of an earlier life ignored');
+}

@@ -1,0 +1,67 @@
+/** Copies the log and the snapshot of a diverged replica, for whoever looks for the cause. */
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/clock.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+import { isOfLog } from '../../wal/names.ts';
+
+const COPY_BYTES = 1024 * 1024;
+/** The copy is not worth that the log, or another user of the disk, finds the disk full. */
+const ROOM_LEFT_BYTES = 256 * 1024 * 1024;
+
+interface Wanted {
+  disk: Disk;
+  log: Log;
+  /** The directory of the log. The copy lies beside it. */
+  directory: string;
+  /** The index at which the state had diverged. */
+  index: number;
+  isStopped: () => boolean;
+}
+
+/** Keeps one copy, and none when the disk has no room for it. */
+export async function keepAside(wanted: Wanted): Promise<void> {
+  const { disk, log, directory, index } = wanted;
+  const aside = `${directory}.diverged`;
+  try {
+    if ((await disk.list(aside)).length > 0) return;
+    await disk.makeDirectory(aside);
+    for (const name of await disk.list(directory)) {
+      if (isOfLog(name)) await copy(wanted, `${directory}/${name}`, `${aside}/${name}`);
+    }
+    await disk.syncDirectory(aside);
+    log.info('log and snapshot were kept aside', { directory: aside, index });
+  } catch (error) {
+    // The copy is for people; the cluster needs this replica to go on.
+    log.warn('log and snapshot could not be kept aside', { directory: aside, why: messageOf(error) });
+    await removeAll(wanted, aside);
+  }
+}
+
+/** Half a copy helps nobody, and its room is needed. */
+async function removeAll({ disk, log }: Wanted, directory: string): Promise<void> {
+  try {
+    for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
+  } catch (error) {
+    log.warn('a part of the copy is left', { directory, why: messageOf(error) });
+  }
+}
+
+async function copy({ disk, isStopped }: Wanted, from: string, to: string): Promise<void> {
+  const source = await disk.open(from);
+  try {
+    const size = await source.size();
+    if ((await disk.freeBytes()) < size + ROOM_LEFT_BYTES)
+      throw new Fault('DISK_FULL', `${size} bytes more would leave too little room on the disk`, 'later');
+    const target = await disk.open(to, { create: true });
+    try {
+      for (let at = 0; at < size && !isStopped(); at += COPY_BYTES) {
+        await target.write(at, [await source.read(at, Math.min(COPY_BYTES, size - at))]);
+      }
+      await target.sync();
+    } finally {
+      await target.close();
+    }
+  } finally {
+    await source.close();
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Decides how far back history is given up. Every replica takes samples of (revision, time, bytes written). The leader's decision becomes a
+ * `compact` command, so that all replicas agree.
+ */
+import type { Transaction } from '#src/base/store/command.ts';
+import { encodeCommand } from '#src/consensus/store/codec.ts';
+import {
+  FLOORS_DEADLINE_MS,
+  RETAIN_BYTES_MIN,
+  RETAIN_PART_OF_SCARCE,
+  RETAIN_SLACK,
+  SAMPLE_INTERVAL_MS,
+  SAMPLES_MAX,
+} from '../settings.ts';
+import type { Parts } from './snapshots.ts';
+
+/** When the floors of the kinds (store/snapshot-records.ts) could not be written this often in a row, history is given up without them. */
+const FLOOR_ATTEMPTS_MAX = 5;
+
+/** The newest revision at a moment. */
+export interface Moment {
+  revision: number;
+  /** Monotonic ms of this replica. */
+  atMs: number;
+}
+
+export type RetentionSample = Moment & {
+  /** The bytes of all events up to this revision. */
+  writtenBytes: number;
+};
+
+/** Add a sample, unless nothing was written since the last one. The oldest go when there are too many. */
+export function addSample(samples: RetentionSample[], sample: RetentionSample): void {
+  if (samples.at(-1)?.revision === sample.revision) return;
+  samples.push(sample);
+  if (samples.length > SAMPLES_MAX) samples.shift();
+}
+
+/**
+ * The revision up to which history can be given up; undefined when that is nothing new. Events stay that are younger than `retainMs` and
+ * within the last `retainBytes`.
+ */
+export function compactionTarget(options: {
+  samples: readonly RetentionSample[];
+  nowMs: number;
+  writtenBytes: number;
+  compactedRevision: number;
+  retainMs: number;
+  retainBytes: number;
+}): number | undefined {
+  const { samples, nowMs, writtenBytes, retainMs, retainBytes } = options;
+  let target: number | undefined;
+  for (const sample of samples) {
+    const old = nowMs - sample.atMs >= retainMs;
+    const far = writtenBytes - sample.writtenBytes >= retainBytes;
+    if (!old && !far) break;
+    target = sample.revision;
+  }
+  return target !== undefined && target > options.compactedRevision ? target : undefined;
+}
+
+/**
+ * Takes samples and proposes to compact: after a time, and under load after a number of bytes. In ten seconds a busy cluster writes several
+ * times what it retains, and all of that would go into every snapshot.
+ */
+export class Retention {
+  readonly #parts: Parts;
+  readonly #retainBytes: number;
+  /** The floors of the kinds are being written. */
+  #noting = false;
+  #failures = 0;
+  #samples: RetentionSample[] = [];
+  #sampleAt = 0;
+  #compactAt = 0;
+  /** `store.writtenBytes` when the leader last looked whether to compact. */
+  #compactedBytes = 0;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    const { scarceBytes = Infinity } = parts.wal;
+    const part = Math.max(RETAIN_BYTES_MIN, scarceBytes * RETAIN_PART_OF_SCARCE);
+    this.#retainBytes = Math.min(parts.settings.retainBytes, part);
+  }
+
+  get moments(): readonly Moment[] {
+    return this.#samples;
+  }
+
+  /** The state was replaced: the samples count bytes that this store has not written itself. */
+  replaced(): void {
+    this.#samples = [];
+  }
+
+  tick(nowMs: number, leads: boolean): void {
+    const { revision, writtenBytes, compactedRevision } = this.#parts.store;
+    const { retainMs, compactionIntervalMs } = this.#parts.settings;
+    const retainBytes = this.#retainBytes;
+    const slack = retainBytes * RETAIN_SLACK;
+    const unsampled = writtenBytes - (this.#samples.at(-1)?.writtenBytes ?? 0);
+    if (nowMs >= this.#sampleAt || unsampled >= slack) {
+      this.#sampleAt = nowMs + SAMPLE_INTERVAL_MS;
+      addSample(this.#samples, { revision, atMs: nowMs, writtenBytes });
+    }
+    if (!leads || (nowMs < this.#compactAt && writtenBytes - this.#compactedBytes < slack)) return;
+    this.#compactAt = nowMs + compactionIntervalMs;
+    this.#compactedBytes = writtenBytes;
+    const samples = this.#samples;
+    const target = compactionTarget({ samples, nowMs, writtenBytes, compactedRevision, retainMs, retainBytes });
+    if (target !== undefined && !this.#noting) void this.#compact(target);
+  }
+
+  /** Gives up the history up to this revision at once; leader only. */
+  forget(revision: number): void {
+    if (revision > this.#parts.store.compactedRevision && !this.#noting) void this.#compact(revision);
+  }
+
+  /** Returns true if the floors are applied here. */
+  async #write(floors: Transaction): Promise<boolean> {
+    const [result] = await this.#parts.writes.propose([floors], { deadlineMs: FLOORS_DEADLINE_MS });
+    return result?.ok === true;
+  }
+
+  async #compact(revision: number): Promise<void> {
+    const floors = this.#parts.store.floorsThrough(revision);
+    if (floors !== undefined) {
+      this.#noting = true;
+      const isWritten = await this.#write(floors).catch(() => false);
+      this.#noting = false;
+      this.#failures = isWritten ? 0 : this.#failures + 1;
+      // Memory must stay bounded. Without its floor each kind counts as written, and its watches end.
+      if (!isWritten && this.#failures < FLOOR_ATTEMPTS_MAX) return;
+    }
+    this.#parts.consensus.propose(encodeCommand({ version: 1, type: 'compact', revision }));
+  }
+}

@@ -1,0 +1,76 @@
+/** The callers on this node that wait for the outcome of a write, and how many there may be. */
+import { Fault } from '#src/base/fault.ts';
+import type { CommandVersion, TransactionResult } from '#src/base/store/command.ts';
+import { ITEM_TRANSACTIONS_MAX, PROPOSAL_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_CALLS_MAX } from '../settings.ts';
+
+/** One call of `propose`. */
+export type Call = {
+  /** The encoded transactions. */
+  body: Uint8Array;
+  /** The command version that they need. */
+  version: CommandVersion;
+  /** The number of transactions in the body. */
+  count: number;
+  beganAt: number;
+  deadlineAt: number;
+  resolve: (results: TransactionResult[]) => void;
+  reject: (fault: Fault) => void;
+  settled: boolean;
+};
+
+export class Calls {
+  #count = 0;
+  #bytes = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Why one more call, with `count` transactions in `body`, is refused; undefined when it is not. */
+  refusalOf(body: Uint8Array, count: number): Fault | undefined {
+    if (count > ITEM_TRANSACTIONS_MAX) {
+      const message = `${count} transactions in one proposal, the limit is ${ITEM_TRANSACTIONS_MAX}; split it`;
+      return new Fault('REPLICA_TOO_LARGE', message, 'never');
+    }
+    if (body.length > PROPOSAL_BYTES_MAX) {
+      const message = `a proposal of ${body.length} bytes is above the limit of ${PROPOSAL_BYTES_MAX}; split it`;
+      return new Fault('REPLICA_TOO_LARGE', message, 'never');
+    }
+    if (this.#count < QUEUE_CALLS_MAX && this.#bytes < QUEUE_BYTES_MAX) return undefined;
+    const message = `${this.#count} proposals of ${this.#bytes} bytes wait on this node already; try again later`;
+    return new Fault('REPLICA_OVERLOADED', message, 'later');
+  }
+
+  add(body: Uint8Array): void {
+    this.#count++;
+    this.#bytes += body.length;
+  }
+
+  answer(call: Call, results: TransactionResult[]): void {
+    this.#settle(call);
+    call.resolve(results);
+  }
+
+  fail(call: Call, fault: Fault): void {
+    this.#settle(call);
+    call.reject(fault);
+  }
+
+  #settle(call: Call): void {
+    call.settled = true;
+    this.#count--;
+    this.#bytes -= call.body.length;
+  }
+}
+
+export function unknownOutcome(why: string): Fault {
+  return new Fault(
+    'REPLICA_OUTCOME_UNKNOWN',
+    `the write may or may not happen: ${why}; read before writing again`,
+    'later',
+  );
+}

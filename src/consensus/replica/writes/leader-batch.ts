@@ -1,0 +1,124 @@
+/** The leader's side of writing: items of all members are joined into log entries, one a turn as far as they fit. */
+import { Fault } from '#src/base/fault.ts';
+import type { CommandVersion } from '#src/base/store/command.ts';
+import type { NodeId } from '#src/consensus/raft/types.ts';
+import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinItems } from '#src/consensus/store/codec.ts';
+import type { Consensus } from '../consensus/consensus.ts';
+import type { Shared } from '../parts.ts';
+import { checkedProposal, type ProposalMessage } from '../received.ts';
+import { ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
+
+export const PROPOSE_METHOD = 'replica.propose';
+
+type Taken = {
+  from: NodeId;
+  version: CommandVersion;
+  items: Uint8Array[];
+  resolve: () => void;
+  reject: (fault: Fault) => void;
+};
+
+interface Parts extends Shared {
+  readonly consensus: Consensus;
+}
+
+export class LeaderBatch {
+  readonly #parts: Parts;
+  #waiting: Taken[] = [];
+  /** Entries that were proposed here and are not applied yet, by index. */
+  #unapplied: { index: number; bytes: number }[] = [];
+  #unappliedBytes = 0;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    parts.peers.onRequest(PROPOSE_METHOD, async (from, payload) => {
+      if (!parts.isRunning) throw parts.consensus.notLeader();
+      const message = checkedProposal(payload);
+      // Copied: the bytes of a received frame may be gone by the end of the turn. (A Buffer's `slice` would not copy.)
+      await this.accept(from, { ...message, items: message.items.map((item) => new Uint8Array(item)) });
+      return null;
+    });
+  }
+
+  /**
+   * Resolves when the items are in this leader's log; their bytes must stay until then.
+   * @throws REPLICA_NOT_LEADER, REPLICA_OVERLOADED: nothing was proposed.
+   */
+  accept(from: NodeId, message: ProposalMessage): Promise<void> {
+    // When applying lags, proposals are held back here, so that heartbeats are not (docs/developers/raft-traps.md A3.26).
+    if (this.#unappliedBytes > UNAPPLIED_BYTES_MAX) {
+      const why = `${this.#unappliedBytes} bytes of entries are proposed and not applied on the leader; try again later`;
+      return Promise.reject(new Fault('REPLICA_OVERLOADED', why, 'later'));
+    }
+    if (message.open !== undefined) {
+      const data = encodeCommand({ version: 1, type: 'openSession', session: message.open });
+      if (!this.#propose(data, [from])) return Promise.reject(this.#parts.consensus.notLeader());
+    }
+    if (message.items.length === 0) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ from, version: message.version ?? 1, items: message.items, resolve, reject });
+      if (this.#waiting.length === 1) this.#parts.clock.endOfTurn(() => this.flush());
+    });
+  }
+
+  /** Entries up to this index were applied. */
+  applied(index: number): void {
+    let done = 0;
+    for (; done < this.#unapplied.length && this.#unapplied[done]!.index <= index; done++) {
+      this.#unappliedBytes -= this.#unapplied[done]!.bytes;
+    }
+    if (done > 0) this.#unapplied = this.#unapplied.slice(done);
+  }
+
+  /** This node has ceased to lead: its proposals may never be applied. */
+  reset(): void {
+    this.#unapplied = [];
+    this.#unappliedBytes = 0;
+  }
+
+  /** Put what was accepted in this turn into the log now, and not at the end of the turn. */
+  flush(): void {
+    const waiting = this.#waiting;
+    if (waiting.length === 0) return;
+    this.#waiting = [];
+    let group: Taken[] = [];
+    let bytes = BATCH_HEADER_BYTES;
+    for (const taken of waiting) {
+      const size = taken.items.reduce((sum, item) => sum + ITEM_HEADER_BYTES + item.length, 0);
+      // Command versions are kept apart, so that one which must wait holds up nothing else.
+      const fits = bytes + size <= ENTRY_BYTES_MAX && group[0]?.version === taken.version;
+      if (group.length > 0 && !fits) {
+        this.#proposeGroup(group);
+        group = [];
+        bytes = BATCH_HEADER_BYTES;
+      }
+      group.push(taken);
+      bytes += size;
+    }
+    this.#proposeGroup(group);
+  }
+
+  #proposeGroup(group: Taken[]): void {
+    const done = this.#propose(
+      joinItems(
+        group.flatMap(({ items }) => items),
+        group[0]?.version,
+      ),
+      group.map(({ from }) => from),
+    );
+    for (const { resolve, reject } of group) {
+      if (done) resolve();
+      else reject(this.#parts.consensus.notLeader());
+    }
+  }
+
+  #propose(data: Uint8Array, callers: NodeId[]): boolean {
+    const { consensus } = this.#parts;
+    const place = consensus.propose(data);
+    if (place === undefined) return false;
+    for (const member of callers) consensus.awaits(member, place.index);
+    this.#unapplied.push({ index: place.index, bytes: data.length });
+    this.#unappliedBytes += data.length;
+    return true;
+  }
+}

@@ -1,0 +1,80 @@
+/** The files of snapshots beside the log: written under another name, verified, and then renamed. */
+import { Fault, isFault } from '#src/base/fault.ts';
+import type { SnapshotRecord } from './format.ts';
+import type { PartialSnapshot, SnapshotOffer, SnapshotReader } from './interface.ts';
+import { isPartial, partialName, temporarySuffix } from './names.ts';
+import type { Place } from './safeguards.ts';
+import {
+  type Chunks,
+  type FileFacts,
+  type FindingRoom,
+  readPartialFile,
+  readSnapshotFile,
+  writeSnapshotFile,
+} from './snapshot-file.ts';
+
+/** The files of snapshots beside the log: written under another name, verified, and then renamed. */
+export class SnapshotFiles {
+  readonly #place: Place;
+  readonly #finding: FindingRoom;
+
+  constructor(place: Place, finding: FindingRoom) {
+    this.#place = place;
+    this.#finding = finding;
+  }
+
+  async partial({ sha256, bytes }: SnapshotOffer): Promise<PartialSnapshot> {
+    const read = (bytesMax: number): AsyncGenerator<Uint8Array> =>
+      readPartialFile(this.#place.disk, this.#path(partialName(sha256)), bytesMax);
+    let held = 0;
+    for await (const block of read(bytes)) held += block.length;
+    return { bytes: held, read: () => read(held) };
+  }
+
+  open(record: SnapshotRecord): SnapshotReader {
+    const { meta, bytes, sha256 } = record;
+    const read = (): AsyncIterable<Uint8Array> => readSnapshotFile(this.#place.disk, this.#path(record.file), record);
+    return { meta, bytes, sha256, read };
+  }
+
+  async write(file: string, chunks: Chunks, offer: SnapshotOffer | undefined): Promise<FileFacts> {
+    const { disk, directory } = this.#place;
+    const name = offer === undefined ? file + temporarySuffix : partialName(offer.sha256);
+    const temporary = this.#path(name);
+    // A partial file of another snapshot, which nobody will offer again once this one is there.
+    for (const other of await disk.list(directory))
+      if (isPartial(other) && other !== name) await disk.remove(this.#path(other));
+    let isKept = offer !== undefined;
+    try {
+      const facts = await writeSnapshotFile(disk, temporary, chunks, {
+        over: offer !== undefined,
+        finding: this.#finding,
+      });
+      isKept = false;
+      if (offer !== undefined && (facts.bytes !== offer.bytes || facts.sha256 !== offer.sha256))
+        throw mismatch(offer, facts);
+      // Verified by its checksums, as a later start will do. A snapshot from a leader has been compared with its hash above.
+      for await (const block of readSnapshotFile(disk, temporary, facts)) void block;
+      await this.#finding(() => disk.rename(temporary, this.#path(file)));
+      await disk.syncDirectory(directory);
+      return facts;
+    } catch (error) {
+      // The part that has come is kept for the next attempt, unless the disk needs the room or the part is wrong.
+      if (!isKept || isFault(error, 'DISK_FULL')) await disk.remove(temporary);
+      throw error;
+    }
+  }
+
+  async remove(file: string): Promise<void> {
+    await this.#place.disk.remove(this.#path(file));
+  }
+
+  #path(name: string): string {
+    return `${this.#place.directory}/${name}`;
+  }
+}
+
+function mismatch(offer: SnapshotOffer, { bytes, sha256 }: FileFacts): Fault {
+  const message = `the snapshot was offered as ${offer.bytes} bytes with SHA-256 ${offer.sha256}, and ${bytes} bytes with ${sha256} came; it is asked for anew`;
+  return new Fault('WAL_SNAPSHOT_MISMATCH', message, 'later');
+}

@@ -1,0 +1,247 @@
+/**
+ * Checks promises of a core that no message shows, at the place where the core makes them: a confirmed read is as new as it says,
+ * what counts as durable was handed to the disk as it is, a lease excludes other leaders, a damaged member believes nothing but
+ * appends, and a leader without a disk does not stay one. All calls of a core are intercepted here.
+ */
+import type { Raft } from '#src/consensus/raft/raft.ts';
+import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
+import type { NodeClock } from '../clock.ts';
+import type { GroupState } from './group-state.ts';
+
+/** The limit for waiting reads of one core. Further ones are not checked. */
+const readsMax = 5000;
+/** The number of written entries of one core whose term is remembered. */
+const writtenMax = 20_000;
+/** A replica may count its ticks a little late. */
+const ticksTolerated = 3;
+const hangLookMs = 50;
+/** How much later than the settings say a leader may notice a hang: a tick and a turn. */
+const hangGraceMs = 300;
+
+/** The terms of the entries that were handed to the disk, by index. */
+class WrittenLog {
+  readonly #terms = new Map<number, number>();
+  #last = 0;
+
+  constructor(raft: Raft) {
+    const { log } = raft;
+    for (let index = log.firstIndex; index <= log.persistedIndex; index += 1)
+      this.#terms.set(index, log.termAt(index) ?? 0);
+    this.#last = log.persistedIndex;
+  }
+
+  write(entries: Ready['entries'], keepFrom: number): void {
+    const first = entries[0]?.index;
+    if (first === undefined) return;
+    for (let index = first; index <= this.#last; index += 1) this.#terms.delete(index);
+    for (const { index, term } of entries) this.#terms.set(index, term);
+    this.#last = entries.at(-1)?.index ?? this.#last;
+    if (this.#terms.size <= writtenMax) return;
+    for (const index of this.#terms.keys()) if (index < keepFrom) this.#terms.delete(index);
+  }
+
+  termAt(index: number): number | undefined {
+    return this.#terms.get(index);
+  }
+}
+
+/**
+ * Checks promises of a core that no message shows, at the place where the core makes them: a confirmed read is as new as it says,
+ * what counts as durable was handed to the disk as it is, a lease excludes other leaders, a damaged member believes nothing but
+ * appends, and a leader without a disk does not stay one. All calls of a core are intercepted here.
+ */
+export class Promises {
+  readonly #group: GroupState;
+  readonly #committed: () => number;
+  /** Leaders whose disk hangs, with the time of its last progress. */
+  readonly #stuck = new Map<NodeId, { raft: Raft; term: number; persisted: number; tick: number; forMs: number }>();
+
+  /** `committed` returns the highest index that any member knew to be committed. */
+  constructor(group: GroupState, committed: () => number) {
+    this.#group = group;
+    this.#committed = committed;
+    group.world.after(hangLookMs, () => this.#lookForHangs());
+  }
+
+  /** Intercepts the calls of this core. */
+  watch({ raft, state }: Replica, clock: NodeClock): void {
+    this.#watchInstalls(raft, () => state.snapshotReceiver.installing !== undefined);
+    this.#watchReads(raft);
+    this.#watchWrites(raft);
+    this.#watchRepair(raft);
+    this.#watchVotes(raft, clock);
+  }
+
+  /** Checks at an election that no other node may still answer reads under a lease of an older term. */
+  elected(leader: Raft): void {
+    for (const { id, process } of this.#group.running()) {
+      const { raft } = process.replica;
+      if (raft === leader || raft.role !== 'leader' || raft.currentTerm >= leader.currentTerm) continue;
+      if (!raft.mayReadUnderLease(process.clock.monotonicMs())) continue;
+      this.#report(
+        `${leader.id} leads term ${leader.currentTerm} while ${id} holds a lease of term ${raft.currentTerm}`,
+      );
+    }
+  }
+
+  /** Checks that a confirmed read has an index at least as new as any index that was known to be committed when the read began. */
+  #watchReads(raft: Raft): void {
+    const asked = new Map<number, number>();
+    /** The requests that this process has sent. Other answers belong to an earlier process. */
+    const sent = new Set<number>();
+    let strange = 0;
+    let answers = 0;
+    const readIndex = raft.readIndex.bind(raft);
+    raft.readIndex = (id) => {
+      if (asked.size < readsMax) asked.set(id, this.#committed());
+      return readIndex(id);
+    };
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      if (message.type === 'readIndexReply' && sent.has(message.id)) answers += 1;
+      else if (message.type === 'readIndexReply') strange += 1;
+      receive(from, message);
+    };
+    this.#onReady(raft, ({ reads, messages }) => {
+      for (const { message } of messages)
+        if (message.type === 'readIndex' && sent.size < readsMax) sent.add(message.id);
+      if (strange > 0 && raft.role !== 'leader' && sent.size < readsMax && reads.length > answers)
+        this.#report(`${raft.id} took an answer to a read of a process before it for one of its own`);
+      strange = answers = 0;
+      for (const { id, index } of reads) {
+        const least = asked.get(id);
+        asked.delete(id);
+        if (least !== undefined && index < least)
+          this.#report(
+            `${raft.id} may answer a read at entry ${index}, although entry ${least} was committed when it was asked`,
+          );
+      }
+    });
+  }
+
+  /** Checks that entries which count as durable are the written ones, not others with the same index. */
+  #watchWrites(raft: Raft): void {
+    const written = new WrittenLog(raft);
+    const waiting: Ready[] = [];
+    this.#onReady(raft, (ready) => {
+      if (ready.entries.length > 0) waiting.push(ready);
+    });
+    const persisted = raft.persisted.bind(raft);
+    raft.persisted = (id) => {
+      while ((waiting[0]?.id ?? Infinity) <= id) written.write(waiting.shift()?.entries ?? [], raft.log.firstIndex);
+      persisted(id);
+      const { log } = raft;
+      const { persistedIndex: index } = log;
+      if (index < log.firstIndex || written.termAt(index) === log.termAt(index)) return;
+      this.#report(
+        `${raft.id} counts entry ${index} of term ${log.termAt(index)} as durable, and ${
+          written.termAt(index) === undefined ? 'nothing' : `one of term ${written.termAt(index)}`
+        } was written there`,
+      );
+    };
+  }
+
+  /** Checks that no message changes the log while a snapshot is being installed, which decides where the log on disk goes on. */
+  #watchInstalls(raft: Raft, isInstalling: () => boolean): void {
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      const { lastIndex, lastTerm } = raft.log;
+      receive(from, message);
+      if (isInstalling() && (raft.log.lastIndex !== lastIndex || raft.log.lastTerm !== lastTerm))
+        this.#report(`${raft.id} takes entries of ${from} while it installs a snapshot`);
+    };
+  }
+
+  /** Checks that a damaged member takes only those entries for committed that an append confirms. */
+  #watchRepair(raft: Raft): void {
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      const { impaired, commitIndex } = raft;
+      receive(from, message);
+      if (impaired && message.type === 'heartbeat' && raft.commitIndex > commitIndex)
+        this.#report(
+          `${raft.id} lost a part of its log and takes entry ${raft.commitIndex} for committed by a heartbeat of ${from}`,
+        );
+    };
+  }
+
+  /**
+   * Checks that a member that may vote for an equally long log does so (Raft §5.2, §5.4.1), and that with leases no member votes
+   * too early.
+   */
+  #watchVotes(raft: Raft, clock: NodeClock): void {
+    const { readMode, electionTimeoutTicks } = raft.config;
+    const startedMs = clock.monotonicMs();
+    const { tickMs = 1 } = this.#group.knobs.replica;
+    const promisedMs = (electionTimeoutTicks - ticksTolerated) * tickMs;
+    let heardMs = startedMs;
+    const receive = raft.receive.bind(raft);
+    raft.receive = (from: NodeId, message: Message) => {
+      const { currentTerm, hearsLeader, impaired, doubt, votedFor, log } = raft;
+      const fits = message.type === 'vote' && log.isUpToDate(message.lastLogIndex, message.lastLogTerm);
+      receive(from, message);
+      if ((message.type === 'append' || message.type === 'heartbeat') && message.term === raft.currentTerm)
+        heardMs = clock.monotonicMs();
+      if (message.type !== 'vote' || message.preVote) return;
+      const { term, transfer } = message;
+      const isWhole = !impaired && doubt === undefined;
+      const isFree =
+        this.#group.favoursAsEver &&
+        term > currentTerm &&
+        isWhole &&
+        readMode !== 'lease' &&
+        (transfer || !hearsLeader);
+      if (isFree && fits && raft.votedFor !== from)
+        this.#report(
+          `${raft.id} is free to vote in term ${term}, and ${from}, whose log is as long, did not get its vote`,
+        );
+      const votes = raft.votedFor === from && (votedFor !== from || term > currentTerm) && raft.currentTerm === term;
+      const agoMs = clock.monotonicMs() - heardMs;
+      if (readMode === 'lease' && votes && !transfer && agoMs < promisedMs)
+        this.#report(
+          `${raft.id} votes for ${from} in term ${term} ${agoMs.toFixed(1)} ms after it heard of a leader, or may have: a lease may be held`,
+        );
+    };
+  }
+
+  #onReady(raft: Raft, look: (ready: Ready) => void): void {
+    const ready = raft.ready.bind(raft);
+    raft.ready = () => {
+      const next = ready();
+      if (next !== undefined) look(next);
+      return next;
+    };
+  }
+
+  /** Checks that a leader whose disk hangs gives up leadership within the time in the settings. */
+  #lookForHangs(): void {
+    const { world, knobs } = this.#group;
+    for (const { id, process } of this.#group.running()) {
+      const { raft } = process.replica;
+      const { persistedIndex, lastIndex } = raft.log;
+      const before = this.#stuck.get(id);
+      const hangs =
+        raft.role === 'leader' && persistedIndex < lastIndex && process.disk.faults.syncDelayMs === Infinity;
+      const tick = process.clock.monotonicMs();
+      if (!hangs || before?.raft !== raft || before.term !== raft.currentTerm || before.persisted !== persistedIndex) {
+        if (hangs) this.#stuck.set(id, { raft, term: raft.currentTerm, persisted: persistedIndex, tick, forMs: 0 });
+        else this.#stuck.delete(id);
+        continue;
+      }
+      // A paused process cannot notice a hang.
+      if (!process.clock.paused) before.forMs += Math.min(hangLookMs, Math.max(0, tick - before.tick));
+      before.tick = tick;
+      const { diskHangMs = Infinity } = knobs.replica;
+      if (before.forMs > diskHangMs + hangGraceMs)
+        this.#report(
+          `${id} leads term ${raft.currentTerm}, and its disk has taken nothing for ${before.forMs.toFixed(0)} ms`,
+        );
+    }
+    world.after(hangLookMs, () => this.#lookForHangs());
+  }
+
+  #report(message: string): void {
+    this.#group.report({ kind: 'consensus', message });
+  }
+}

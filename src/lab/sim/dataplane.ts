@@ -1,0 +1,95 @@
+/** The data plane of the simulator: remembers its rules. The first node that asks owns it. */
+import { assert } from '#src/base/fault.ts';
+import type { Dataplane, NodeNetwork, PodAttachment, ServicePort, TestResult } from '#src/base/ports/dataplane.ts';
+
+/** Shared by the nodes of one simulated host. */
+export interface SimDataplaneHost {
+  owner: object | undefined;
+  waiting: { who: object; take: () => void }[];
+  services: ServicePort[];
+  pods: Map<string, PodAttachment>;
+  /** Addresses that this host answers for. */
+  announced: readonly string[];
+  /** Why no connection of a Pod passes on this host; undefined: they do. */
+  failure?: string | undefined;
+}
+
+export function createSimDataplaneHost(): SimDataplaneHost {
+  return { owner: undefined, waiting: [], services: [], pods: new Map(), announced: [] };
+}
+
+export interface SimDataplane extends Dataplane {
+  /** The process was killed: the kernel frees its lock, and the rules stay. */
+  crash(): void;
+}
+
+export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
+  const me = {};
+  let network: NodeNetwork | undefined;
+
+  function give(): void {
+    if (host.owner === me) {
+      const next = host.waiting.shift();
+      host.owner = next?.who;
+      next?.take();
+    } else {
+      host.waiting = host.waiting.filter((waiting) => waiting.who !== me);
+    }
+  }
+
+  return {
+    capabilities: () => Promise.resolve({ mode: 'sim', limits: [], ipv6: true }),
+    prepareNode(next) {
+      network = next;
+      return Promise.resolve();
+    },
+    acquire() {
+      assert(network, 'prepareNode comes before acquire');
+      if (host.owner === undefined || host.owner === me) {
+        host.owner = me;
+        return Promise.resolve();
+      }
+      return new Promise((take) => host.waiting.push({ who: me, take }));
+    },
+    owns: () => host.owner === me,
+    claimAddress: () => Promise.resolve(),
+    useCarrier: () => false,
+    attachPod(pod) {
+      host.pods.set(pod.podUid, pod);
+      return Promise.resolve();
+    },
+    detachPod(podUid) {
+      host.pods.delete(podUid);
+      return Promise.resolve();
+    },
+    applyServices(services) {
+      assert(host.owner === me, 'only the owner of the data plane applies rules');
+      host.services = services;
+      return Promise.resolve();
+    },
+    selfTest() {
+      const result: TestResult =
+        host.failure === undefined
+          ? { result: 'passed', detail: 'simulated' }
+          : { result: 'failed', detail: host.failure };
+      return Promise.resolve({ services: result, dns: result });
+    },
+    applyRoutes: () => Promise.resolve(),
+    applyPolicies: () => Promise.resolve(),
+    announce(ips) {
+      host.announced = ips;
+      return Promise.resolve();
+    },
+    applyHealthChecks: () => Promise.resolve(),
+    release() {
+      give();
+      return Promise.resolve();
+    },
+    removeAll() {
+      host.pods.clear();
+      host.services = [];
+      return Promise.resolve();
+    },
+    crash: give,
+  };
+}

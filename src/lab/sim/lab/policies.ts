@@ -1,0 +1,41 @@
+/** Runs scheduling policies of loaded modules without files and threads, so that answers repeat with the seed. */
+import type { Policies } from '#src/base/ports/policies.ts';
+
+interface SimPolicies extends Policies {
+  /** Adds or replaces a policy. With `hangs` it never answers. */
+  put(file: string, policy: unknown, options?: { hangs?: boolean }): void;
+}
+
+/** `run` calls the code of the policies. */
+export function createSimPolicies(run: <T>(act: () => T) => T = (act) => act()): SimPolicies {
+  const files = new Map<string, { policy: unknown; hangs: boolean; version: number }>();
+  const read = (file: string) => {
+    const found = files.get(file);
+    if (found === undefined) throw new Error(`there is no file ${file}`);
+    return found;
+  };
+  return {
+    put(file, policy, { hangs = false } = {}) {
+      files.set(file, { policy, hangs, version: (files.get(file)?.version ?? 0) + 1 });
+    },
+    fingerprint: async (file) => await Promise.resolve().then(() => String(read(file).version)),
+    open(file, module) {
+      const { policy, hangs } = read(file);
+      let engine: ReturnType<typeof module.createEngine> | undefined;
+      let isStopped = false;
+      return {
+        async ask(question) {
+          const own = (engine ??= module.createEngine(policy));
+          if (hangs && question !== undefined) return await new Promise<never>(() => undefined);
+          // Values are copied, as between threads.
+          const answer = structuredClone(run(() => own.answer(structuredClone(question))));
+          if (isStopped) throw new Error('it was stopped');
+          return await Promise.resolve(answer);
+        },
+        stop() {
+          isStopped = true;
+        },
+      };
+    },
+  };
+}

@@ -1,0 +1,109 @@
+/** Measures how many Pods of an experiment run, and for how long some are missing. */
+import type { World } from '../clock.ts';
+import type { SimCluster } from '../cluster.ts';
+import type { SimNode } from '../node.ts';
+
+/** The nodes of a cluster, or of several. */
+export interface PodHosts {
+  readonly world: World;
+  readonly nodes: readonly SimNode[];
+  /** Checks that run after every event. */
+  readonly checks: { push(check: () => void): unknown };
+  /** Nobody reaches this node now. */
+  isCutOff(node: SimNode): boolean;
+}
+
+export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
+  ...{ world, nodes, checks },
+  isCutOff: ({ name }) =>
+    nodes.length > 1 && nodes.every((other) => other.name === name || network.fabric.isCut(other.name, name)),
+});
+
+/** Counts running Pods. A Pod on an isolated node does not count, because nobody can reach it. */
+export class RunningPods {
+  readonly #hosts: PodHosts;
+  readonly #wanted: number;
+  /** How long Pods were missing, each time until all ran again. */
+  readonly replacedMs: number[] = [];
+  readonly gaps: [number, number][] = [];
+  /** The number of missing Pods, summed over all such times. */
+  lost = 0;
+  /** The largest number of Pods that were missing at one time. */
+  most = 0;
+  /** The largest number of surplus Pods: an isolated node goes on running Pods that were replaced elsewhere. */
+  doubled = 0;
+  missingMs = 0;
+  /** The time in which nodes ran without a Pod, summed over all nodes. */
+  #freeMs = 0;
+  #free = 0;
+  #beganMs = 0;
+  #fewest = 0;
+  #sinceMs: number | undefined;
+  #lastMs = 0;
+  #missing = 0;
+  #isOn = false;
+
+  constructor(hosts: PodHosts, wanted: number) {
+    this.#hosts = hosts;
+    this.#wanted = wanted;
+  }
+
+  running(reachable = true): number {
+    let count = 0;
+    for (const node of this.#hosts.nodes) {
+      if (reachable && this.#hosts.isCutOff(node)) continue;
+      for (const { state } of node.engine.containers.values()) if (state.state === 'running') count += 1;
+    }
+    return count;
+  }
+
+  get freeNodes(): number {
+    return this.#freeMs / Math.max(1, this.#lastMs - this.#beganMs);
+  }
+
+  begin(): void {
+    this.#isOn = true;
+    this.#beganMs = this.#hosts.world.nowMs();
+    this.#lastMs = this.#beganMs;
+    this.#free = this.#countFree();
+    this.#hosts.checks.push(() => this.#look());
+  }
+
+  end(): void {
+    this.#look();
+    this.#isOn = false;
+    if (this.#sinceMs !== undefined) this.#close();
+  }
+
+  #look(): void {
+    if (!this.#isOn) return;
+    const nowMs = this.#hosts.world.nowMs();
+    this.missingMs += this.#missing * (nowMs - this.#lastMs);
+    this.#freeMs += this.#free * (nowMs - this.#lastMs);
+    this.#free = this.#countFree();
+    this.#lastMs = nowMs;
+    this.#missing = Math.max(0, this.#wanted - this.running());
+    this.doubled = Math.max(this.doubled, this.running(false) - this.#wanted);
+    if (this.#missing > 0) {
+      this.#sinceMs ??= nowMs;
+      this.#fewest = Math.max(this.#fewest, this.#missing);
+    } else if (this.#sinceMs !== undefined) this.#close();
+  }
+
+  #close(): void {
+    const nowMs = this.#hosts.world.nowMs();
+    const sinceMs = this.#sinceMs ?? nowMs;
+    this.replacedMs.push(nowMs - sinceMs);
+    this.gaps.push([sinceMs, nowMs]);
+    this.lost += this.#fewest;
+    this.most = Math.max(this.most, this.#fewest);
+    this.#fewest = 0;
+    this.#sinceMs = undefined;
+  }
+
+  #countFree(): number {
+    const isFree = ({ process, engine }: SimNode): boolean =>
+      process?.stage === 'running' && ![...engine.containers.values()].some(({ state }) => state.state === 'running');
+    return this.#hosts.nodes.filter(isFree).length;
+  }
+}

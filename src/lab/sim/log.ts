@@ -1,0 +1,39 @@
+/** A log in memory: lines that tests read and a failing run prints. Imports: ports. */
+import { logOf } from '#src/base/log.ts';
+import type { Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import { createProblems } from '#src/base/problems.ts';
+
+export interface LogLine {
+  atMs: number;
+  level: LogLevel;
+  subsystem: string;
+  message: string;
+  fields: LogFields;
+}
+
+export interface SimLog extends Log {
+  /** Oldest first; shared by all scopes of this log. */
+  readonly lines: LogLine[];
+}
+
+/** Lines kept; the oldest go first, so that a long run does not fill the memory. */
+const linesMax = 10_000;
+
+/** `onLine` is called for every line at once, for checks. */
+export function createSimLog(
+  clock: Pick<Clock, 'monotonicMs'> & Partial<Pick<Clock, 'wallMs'>>,
+  onLine?: (line: LogLine) => void,
+): SimLog {
+  const lines: LogLine[] = [];
+  const problems = createProblems({ monotonicMs: () => clock.monotonicMs(), wallMs: () => clock.wallMs?.() ?? 0 });
+  const scoped = (subsystem: string): SimLog => {
+    const write = (level: LogLevel, message: string, fields: LogFields = {}): void => {
+      const line = { atMs: clock.monotonicMs(), level, subsystem, message, fields };
+      lines.push(line);
+      onLine?.(line);
+      if (lines.length > linesMax) lines.splice(0, linesMax / 10);
+    };
+    return { lines, ...logOf({ write, scope: scoped, problems }) };
+  };
+  return scoped('node');
+}

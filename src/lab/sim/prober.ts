@@ -1,0 +1,31 @@
+/** Probes of simulated containers: the program of the image answers them. */
+import { Fault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Prober } from '#src/base/ports/prober.ts';
+import { callsTo, programOf, type SimRuntimeHost } from './runtime-host.ts';
+
+/** Probes of simulated containers: the program of the image answers them. */
+export function createSimProber(host: SimRuntimeHost, clock: Clock): Prober {
+  const { take } = callsTo(host, clock);
+  return {
+    async probe(target, timeoutMs) {
+      await take(Math.min(host.latency.probe, timeoutMs));
+      const sandbox = [...host.sandboxes.values()].find((s) => s.ip === target.host && s.state === 'ready');
+      const running = [...host.containers.values()].filter(
+        (c) => c.state.sandboxId === sandbox?.id && c.state.state === 'running',
+      );
+      const answering = running.find((c) => programOf(host, c).probe) ?? running[0];
+      const refused = new Fault(
+        'RUNTIME_PROBE',
+        `dial tcp ${target.host}:${target.port}: connect: connection refused`,
+        'later',
+      );
+      if (!answering) throw refused;
+      const answer = programOf(host, answering).probe?.(target) ?? 200;
+      if (answer instanceof Error) throw refused;
+      if (target.type === 'grpc' && answer !== 200)
+        throw new Fault('RUNTIME_PROBE', 'service unhealthy (responded with "NOT_SERVING")', 'later');
+      return target.type === 'http' ? { status: answer } : {};
+    },
+  };
+}

@@ -1,0 +1,21 @@
+/** Single records of the state that the clusters of a federation share. */
+import type { Condition, Operation } from '#src/base/store/command.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+
+export function sharedRecord<T extends object>(view: StoreView, key: string): T | undefined {
+  const value = view.get(key);
+  if (value === undefined) return undefined;
+  // The store adds the revision to each record.
+  const { revision: _own, ...record } = JSON.parse(new TextDecoder().decode(value.bytes)) as { revision?: number };
+  return record as T;
+}
+
+/** Writes a record, or removes it. The store puts the revision between head and tail. */
+export function writeOf(key: string, record: object | undefined): Operation {
+  if (record === undefined) return { type: 'delete', key };
+  const head = `${JSON.stringify(record).slice(0, -1)},"revision":`;
+  return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };
+}
+
+/** Nobody else has written it meanwhile. */
+export const ifStill = (key: string, revision: number): Condition => ({ type: 'modRevision', key, revision });

@@ -1,0 +1,63 @@
+/**
+ * Faults of whole sites, which the simulator draws (run.ts) and experiments plan (lab/sites-run.ts). They have the names of the faults of
+ * nodes (src/lab/faults.ts), with a site as the victim.
+ */
+import type { FaultKind } from '#src/lab/faults.ts';
+import { beginNodeFault } from '../node-faults.ts';
+import type { SimNode } from '../node.ts';
+import type { Site, Sites } from './sites.ts';
+
+export const SITE_FAULTS = ['isolate', 'power', 'kill', 'cut', 'slow-link'] as const satisfies FaultKind[];
+export type SiteFaultKind = (typeof SITE_FAULTS)[number];
+
+export interface SiteFault {
+  kind: SiteFaultKind;
+  /** `cut` has two sites, which do not reach each other. */
+  sites: readonly Site[];
+  /** Of `slow-link`: the delay that is added to each way, in ms. */
+  amount?: number;
+}
+
+/** Returns the function that ends the fault. */
+export function beginSiteFault(sites: Sites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
+  const ends =
+    kind === 'cut' ? [cutBetween(sites, victims)] : victims.map((site) => begin(sites, kind, { site, amount }));
+  return () => {
+    for (const end of ends) end();
+  };
+}
+
+function begin(sites: Sites, kind: SiteFaultKind, { site, amount }: { site: Site; amount: number }): () => void {
+  const { cluster } = site;
+  if (kind === 'isolate') return cutWays(sites, sites.placesOf(site), sites.placesBeyond(site));
+  if (kind === 'slow-link') {
+    sites.setQuality(site, { ...sites.quality, minMs: sites.quality.minMs + amount });
+    return () => sites.setQuality(site);
+  }
+  for (const { name } of cluster.nodes) cluster.crash(name, kind === 'power' ? 'power' : 'process');
+  return () => {
+    for (const { name } of cluster.nodes) cluster.start(name);
+  };
+}
+
+const cutBetween = (sites: Sites, [one, other]: readonly Site[]): (() => void) =>
+  one === undefined || other === undefined
+    ? () => undefined
+    : cutWays(sites, sites.placesOf(one), sites.placesOf(other));
+
+function cutWays({ network }: Sites, near: readonly string[], far: readonly string[]): () => void {
+  const ways = near.flatMap((a) => far.map((b) => [a, b] as const));
+  for (const [a, b] of ways) network.partition(a, b);
+  return () => {
+    for (const [a, b] of ways) network.heal(a, b);
+  };
+}
+
+export const leaderOf = ({ cluster }: Site): SimNode | undefined =>
+  cluster.nodes.find(({ process }) => process?.stage === 'running' && process.node.inspect()?.raft.role === 'leader');
+
+/** Another node leads the cluster after this, if it has one. Undefined: there is no leader now. */
+export function beginLeaderFault(site: Site, kind: 'kill' | 'power' | 'pause' | 'isolate'): (() => void) | undefined {
+  const leader = leaderOf(site);
+  return leader && beginNodeFault(site.cluster, kind, leader);
+}

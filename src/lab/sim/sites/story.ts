@@ -1,0 +1,24 @@
+/** What happened in a run, in sentences with their times, for people who look for the cause of a failure. */
+import type { World } from '../clock.ts';
+
+const LINES_MAX = 2000;
+
+/** What happened in a run, in sentences with their times, for people who look for the cause of a failure. */
+export class Story {
+  readonly lines: string[] = [];
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  tell(text: string): void {
+    if (this.lines.length === LINES_MAX) this.lines.push(`… more than ${LINES_MAX} lines`);
+    if (this.lines.length < LINES_MAX)
+      this.lines.push(`${(this.#world.nowMs() / 1000).toFixed(1).padStart(7)} s  ${text}`);
+  }
+}
+
+/** `amsterdam 2, berlin 0` */
+export const tellCounts = (counts: Iterable<readonly [string, number]>): string =>
+  [...counts].map(([name, count]) => `${name} ${count}`).join(', ');

@@ -1,0 +1,43 @@
+/** Volumes of simulated Pods: values in the memory of their host. */
+import { Fault } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Volumes } from '#src/base/ports/volumes.ts';
+import { callsTo, type SimRuntimeHost } from './runtime-host.ts';
+
+/** Volumes of simulated Pods: values in the memory of their host. */
+export function createSimVolumes(host: SimRuntimeHost, clock: Clock): Volumes {
+  const { take } = callsTo(host, clock);
+  return {
+    mountImage: ({ podUid, name }) => Promise.resolve({ hostPath: `/sim/volumes/${podUid}/${name}` }),
+    async write({ podUid, name, files }) {
+      await take(1);
+      host.volumes.set(`${podUid}/${name}`, files);
+      return { hostPath: `/sim/volumes/${podUid}/${name}` };
+    },
+    async makeEmptyDir({ podUid, name, mustExist = false }) {
+      await take(1);
+      if (mustExist && !host.emptyDirs.has(`${podUid}/${name}`))
+        throw new Fault('RUNTIME_VOLUME_LOST', `/sim/volumes/${podUid}/${name} is missing`, 'later');
+      host.emptyDirs.set(`${podUid}/${name}`, host.emptyDirs.get(`${podUid}/${name}`) ?? 0);
+      return { hostPath: `/sim/volumes/${podUid}/${name}` };
+    },
+    async emptyDirBytes({ podUid, name }) {
+      await take(1);
+      return host.emptyDirs.get(`${podUid}/${name}`) ?? 0;
+    },
+    async openHostPath({ path, type }) {
+      await take(1);
+      if (host.badHostPaths.has(path))
+        throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not a ${type}`, 'later');
+    },
+    async owners() {
+      await take(1);
+      return [...new Set([...host.emptyDirs.keys(), ...host.volumes.keys()].map((key) => key.split('/')[0] ?? ''))];
+    },
+    async remove(podUid) {
+      await take(1);
+      for (const key of host.emptyDirs.keys()) if (key.startsWith(`${podUid}/`)) host.emptyDirs.delete(key);
+      for (const key of host.volumes.keys()) if (key.startsWith(`${podUid}/`)) host.volumes.delete(key);
+    },
+  };
+}

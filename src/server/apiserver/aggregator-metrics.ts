@@ -1,0 +1,39 @@
+/** Metrics about APIServices that do not answer, under the names of kube-aggregator (status/metrics, 1.36). */
+import type { Kind } from '#src/api/kinds.ts';
+import { findCondition } from '#src/api/object.ts';
+import type { Metrics } from '#src/base/metrics.ts';
+import type { ApiService } from '#src/server/registry/api-services.ts';
+
+/** The values are computed when the metrics are requested. */
+export function tellApiServices(
+  metrics: Metrics,
+  from: { kinds: () => readonly Kind[]; remote: () => readonly ApiService[] },
+): void {
+  const unavailable = metrics.gauge('aggregator_unavailable_apiservice', '1 for an APIService that does not answer', [
+    'name',
+  ]);
+  const failures = metrics.counter(
+    'aggregator_unavailable_apiservice_total',
+    'How often an APIService stopped to answer, by the reason',
+    ['name', 'reason'],
+  );
+  /** The time since which each APIService does not answer, by name; '' while it does. */
+  const known = new Map<string, string>();
+  metrics.onCollect(() => {
+    const now = new Map<string, string>();
+    for (const { group, version } of from.kinds()) now.set(`${version}.${group}`, '');
+    for (const { metadata, status } of from.remote()) {
+      const { name = '' } = metadata;
+      const condition = findCondition(status?.conditions ?? [], 'Available');
+      // An APIService that nobody has requested yet has not failed.
+      const since = condition === undefined || condition.status === 'True' ? '' : (condition.lastTransitionTime ?? '-');
+      now.set(name, since);
+      if (since !== '' && since !== known.get(name)) failures.add({ name, reason: condition?.reason ?? '' });
+    }
+    // A removed APIService no longer counts as failed.
+    for (const name of known.keys()) if (!now.has(name)) unavailable.set({ name }, 0);
+    for (const [name, since] of now) unavailable.set({ name }, since === '' ? 0 : 1);
+    known.clear();
+    for (const [name, since] of now) known.set(name, since);
+  });
+}

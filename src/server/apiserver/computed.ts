@@ -1,0 +1,85 @@
+/**
+ * API groups whose answers the node computes, without stored objects: custom.metrics.k8s.io and external.metrics.k8s.io. They are only
+ * read. An APIService for such a group has precedence (aggregated.ts).
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import { groupEntry } from '#src/api/discovery.ts';
+import { findKind } from '#src/api/kinds.ts';
+import { assert } from '#src/base/fault.ts';
+import type { RequirePermission } from '#src/server/registry/planners.ts';
+import type { RemoteGroup } from './aggregated.ts';
+import type { Exchange } from './exchange.ts';
+import type { ResourceRoute, Route } from './request-path.ts';
+
+export interface ComputedGroup {
+  name: string;
+  /** The preferred one first. */
+  versions: readonly string[];
+  /** What discovery shows: the names of metrics are not known in advance. */
+  resource: { name: string; kind: string };
+}
+
+export interface ComputedApis {
+  /** Those that this node serves now. */
+  groups(): ComputedGroup[];
+  /** @throws ApiError. */
+  read(route: ResourceRoute, query: URLSearchParams): Promise<object>;
+}
+
+/** The groups in the form of aggregated discovery. */
+export function computedDiscovery(apis: ComputedApis | undefined): RemoteGroup[] {
+  return (apis?.groups() ?? []).map(({ name: group, versions, resource }) => ({
+    name: group,
+    versions: versions.map((version) => ({
+      version,
+      freshness: 'Current',
+      resources: [
+        {
+          resource: resource.name,
+          responseKind: { group, version, kind: resource.kind },
+          ...{ scope: 'Namespaced', singularResource: '', verbs: ['get'] },
+        },
+      ],
+    })),
+  }));
+}
+
+/** True when the request was for such a group, and is answered. @throws ApiError 403, 404, 405. */
+export async function answerComputed(
+  apis: ComputedApis,
+  exchange: Exchange,
+  { route, require }: { route: Route; require: RequirePermission },
+): Promise<boolean> {
+  const [, root, name, version, ...rest] = route.type === 'path' ? route.path.split('/') : [];
+  const asked = route.type === 'resource' ? route : { group: root === 'apis' ? name : '', version: version ?? '' };
+  const group = apis.groups().find((one) => one.name === asked.group);
+  if (group === undefined || (asked.version !== '' && !group.versions.includes(asked.version))) return false;
+  const { method } = exchange.request;
+  if (method !== 'GET' && method !== 'HEAD')
+    throw new ApiError(405, 'MethodNotAllowed', 'the server does not allow this method on the requested resource');
+  if (route.type === 'resource') {
+    requireRead(require, route);
+    exchange.sendJson(200, await apis.read(route, exchange.query));
+    return true;
+  }
+  if (rest.join('') !== '') return false;
+  exchange.sendJson(200, documentOf(group, asked.version));
+  return true;
+}
+
+/** Roles name the resources of these groups: `pods/http_requests`, or `queue_length` for an external metric. */
+function requireRead(
+  require: RequirePermission,
+  { group, version, resource, namespace, name, subresource }: ResourceRoute,
+): void {
+  const pods = findKind({ group: '', version: 'v1', resource: 'pods' });
+  assert(pods !== undefined, 'the kind of Pods is known');
+  const kind = { ...pods, group, version, resource, namespaced: namespace !== undefined };
+  require(kind, name === undefined ? 'list' : 'get', { namespace, name, subresource });
+}
+
+function documentOf({ name, versions, resource }: ComputedGroup, version: string): object {
+  if (version === '') return { kind: 'APIGroup', apiVersion: 'v1', ...groupEntry(name, versions) };
+  const resources = [{ name: resource.name, singularName: '', namespaced: true, kind: resource.kind, verbs: ['get'] }];
+  return { kind: 'APIResourceList', apiVersion: 'v1', groupVersion: `${name}/${version}`, resources };
+}

@@ -1,0 +1,126 @@
+/**
+ * The paths of a kubelet's HTTP server, answered over the links between nodes: for `nodes/NAME/proxy/…` of the API, and for the
+ * server at the node itself (kubelet-server.ts). Pages come from kubelet/serving.ts; logs, exec and the like are the streams
+ * that the API's own subresources use. Source: Kubernetes 1.36 pkg/kubelet/server/server.go.
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import { findKind } from '#src/api/kinds.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { HttpUpgrade } from '#src/base/ports/http.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { utf8 } from '#src/server/registry/bytes.ts';
+import { badRequest } from '#src/server/registry/refusals.ts';
+import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { Exchange } from '../exchange.ts';
+import { logRequestOf, relayPodLogs } from '../pod-logs.ts';
+import { servePodStream } from '../pod-streams.ts';
+import { unavailable } from '../proxy-target.ts';
+import { runCommand } from './run-command.ts';
+
+/** The slowest page adds up what Pods have on disk. */
+const PAGE_TIMEOUT_MS = 30_000;
+const STREAMS: Record<string, string> = { exec: 'exec', attach: 'attach', portForward: 'portforward' };
+
+export interface AskedKubelet {
+  node: string;
+  /** Without the query. */
+  path: string;
+  /** The server's own: who may ask the kubelet need not be allowed to read its Pods. */
+  own: Verbs;
+  streams: Peers;
+  clock: Clock;
+}
+
+interface PodPath {
+  what: string;
+  pod: Pod;
+  container: string;
+}
+
+/** `/WHAT/NAMESPACE/POD[/UID]/CONTAINER`; undefined: another path. @throws ApiError 404. */
+async function podPathOf({ node, path, own }: AskedKubelet): Promise<PodPath | undefined> {
+  const [what = '', namespace = '', name = '', ...rest] = path.slice(1).split('/').map(decoded);
+  if (!Object.hasOwn(STREAMS, what) && !['containerLogs', 'run'].includes(what)) return undefined;
+  const kind = findKind({ group: '', version: 'v1', resource: 'pods' });
+  const isWhole = what === 'portForward' ? rest.length <= 1 : rest.length === 1 || rest.length === 2;
+  if (kind === undefined || namespace === '' || name === '' || !isWhole)
+    throw badRequest(`the path is /${what}/NAMESPACE/POD${what === 'portForward' ? '' : '/CONTAINER'}, not ${path}`);
+  const pod = (await own.get(kind, { namespace, name })).object() as Pod;
+  const uid = what === 'portForward' ? rest[0] : rest.length === 2 ? rest[0] : undefined;
+  if (pod.spec?.nodeName !== node || (uid !== undefined && uid !== pod.metadata.uid))
+    throw new ApiError(404, 'NotFound', `pod "${name}" is not on node "${node}"`, { details: { name, kind: 'pods' } });
+  return { what, pod, container: rest.at(-1) ?? '' };
+}
+
+function decoded(part: string): string {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    throw badRequest(`invalid URL escape ${JSON.stringify(part)}`);
+  }
+}
+
+/** A kubelet calls its options otherwise than the API server: `input=1`, not `stdin=true`. */
+function apiQuery(query: URLSearchParams, container: string): URLSearchParams {
+  const asked = new URLSearchParams(query);
+  for (const [own, name] of [
+    ['input', 'stdin'],
+    ['output', 'stdout'],
+    ['error', 'stderr'],
+  ] as const)
+    if (query.has(own)) asked.set(name, query.get(own) ?? '');
+  for (const port of query.getAll('port')) asked.append('ports', port);
+  if (container !== '') asked.set('container', container);
+  return asked;
+}
+
+/** @throws ApiError. */
+export async function answerOfKubelet(exchange: Exchange, asked: AskedKubelet): Promise<void> {
+  const { method } = exchange.request;
+  const { streams, clock, node, path } = asked;
+  const found = await podPathOf(asked);
+  const wanted = found?.what === 'run' ? ['POST'] : ['GET', 'HEAD'];
+  if (found !== undefined && Object.hasOwn(STREAMS, found.what))
+    throw badRequest('unable to upgrade: the request asks for no other protocol');
+  if (!wanted.includes(method))
+    throw new ApiError(405, 'MethodNotAllowed', 'the server does not allow this method on the requested resource', {
+      details: {},
+    });
+  if (found === undefined) return await sendPage(exchange, { streams, node, path });
+  const { pod, container } = found;
+  const query = apiQuery(exchange.query, container);
+  if (found.what === 'run') return await runCommand(exchange, { streams, pod, query });
+  await relayPodLogs(exchange, { pod, request: logRequestOf(query, pod), streams, clock });
+}
+
+async function sendPage(
+  exchange: Exchange,
+  { streams, node, path }: Pick<AskedKubelet, 'streams' | 'node' | 'path'>,
+): Promise<void> {
+  let answer: { status: number; contentType: string; body: string };
+  try {
+    answer = (await streams.request(node, 'kubelet.path', { path }, { timeoutMs: PAGE_TIMEOUT_MS })) as typeof answer;
+  } catch (error) {
+    throw unavailable(`error trying to reach service: ${messageOf(error)}`);
+  }
+  exchange.sendBytes(answer.status, answer.contentType, utf8(answer.body));
+}
+
+/** Resolves when the connection is over. @throws ApiError until the handshake. */
+export async function upgradeAtKubelet(
+  upgrade: HttpUpgrade,
+  asked: AskedKubelet & { query: URLSearchParams },
+): Promise<void> {
+  const found = await podPathOf(asked);
+  const what = found && STREAMS[found.what];
+  if (found === undefined || what === undefined)
+    throw badRequest(`the kubelet has nothing to upgrade at ${asked.path}`);
+  const { streams, clock, query } = asked;
+  const { pod, container } = found;
+  await servePodStream(
+    { upgrade, query: apiQuery(query, what === 'portforward' ? '' : container), pod, streams, clock },
+    what,
+  );
+}

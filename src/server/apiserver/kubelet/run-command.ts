@@ -1,0 +1,40 @@
+/** POST /run/NAMESPACE/POD/CONTAINER?cmd=…: what a command says, as one answer. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { LengthFrameReader } from '#src/base/length-frames.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Exchange } from '../exchange.ts';
+import { openKubeletStream } from '../kubelet-stream.ts';
+import { EXEC_MESSAGE_BYTES_MAX, execRequestOf, statusFor } from '../pod-exec.ts';
+
+const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Channels of the answer: 1 stdout, 2 stderr, 3 the outcome. @throws ApiError. */
+export async function runCommand(
+  exchange: Exchange,
+  { streams, pod, query }: { streams: Peers; pod: Pod; query: URLSearchParams },
+): Promise<void> {
+  const asked = new URLSearchParams(query);
+  // The kubelet splits a single string into words.
+  for (const word of (query.get('cmd') ?? '').split(' ')) if (word !== '') asked.append('command', word);
+  for (const option of ['stdout', 'stderr']) asked.set(option, 'true');
+  const stream = await openKubeletStream(streams, pod, {
+    method: 'kubelet.exec',
+    header: execRequestOf(asked, pod, false),
+  });
+  exchange.response.onClose(() => stream.cancel('the client went away'));
+  const reader = new LengthFrameReader(EXEC_MESSAGE_BYTES_MAX);
+  const said: Uint8Array[] = [];
+  let bytes = 0;
+  let failure = '';
+  for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
+    for (const message of reader.push(chunk)) {
+      const payload = message.slice(1);
+      if (message[0] === 3) failure = new TextDecoder().decode(statusFor('', payload));
+      else if (bytes < OUTPUT_BYTES_MAX) {
+        said.push(payload);
+        bytes += payload.length;
+      }
+    }
+  const text = said.map((part) => new TextDecoder().decode(part)).join('');
+  exchange.sendText(failure === '' ? 200 : 500, failure === '' ? text : `${text}${failure}\n`);
+}

@@ -1,0 +1,44 @@
+/** Streams a page of a proxied server: decompresses it and rewrites its links (proxy-target.ts). */
+import { type Answer, type HeaderList, headerOf } from './http-client.ts';
+import { LinkRewriter, type PageAddress } from './proxy-links.ts';
+
+/** Encodings that we can decompress; a page in another one keeps its links. */
+export const PAGE_ENCODINGS = ['gzip', 'deflate'];
+const ZLIB_FIRST_BYTE = 0x78;
+
+/** Undefined when the answer is no page, or only a part of one. */
+export function pageOf(
+  { status, headers, body }: Answer,
+  { method, address }: { method: string; address: PageAddress },
+): { headers: HeaderList; body: AsyncGenerator<Uint8Array>; wasPacked: boolean } | undefined {
+  const encoding = (headerOf(headers, 'content-encoding') ?? '').trim().toLowerCase();
+  const isPage = /^\s*text\/html\s*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '');
+  const isReadable = encoding === '' || encoding === 'identity' || PAGE_ENCODINGS.includes(encoding);
+  // The page of a redirect does not change, as in Kubernetes.
+  const isWhole = method !== 'HEAD' && status !== 206 && headerOf(headers, 'location') === undefined;
+  if (!isPage || !isReadable || !isWhole) return undefined;
+  const wasPacked = PAGE_ENCODINGS.includes(encoding);
+  return {
+    headers: headers.filter(([name]) => name !== 'content-length' && name !== 'content-encoding'),
+    body: rewritten(wasPacked ? unpacked(body, encoding) : body, new LinkRewriter(address)),
+    wasPacked,
+  };
+}
+
+async function* rewritten(body: AsyncIterable<Uint8Array>, links: LinkRewriter): AsyncGenerator<Uint8Array> {
+  for await (const chunk of body) yield* links.push(chunk);
+  const rest = links.end();
+  if (rest.length > 0) yield rest;
+}
+
+async function* unpacked(body: AsyncGenerator<Uint8Array>, encoding: string): AsyncGenerator<Uint8Array> {
+  const { value: first, done } = await body.next();
+  if (done === true) return;
+  // Some servers send deflate without the zlib header that RFC 9110 §8.4.1.2 requires.
+  const format = encoding === 'gzip' ? 'gzip' : first[0] === ZLIB_FIRST_BYTE ? 'deflate' : 'deflate-raw';
+  async function* whole(): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+    yield Uint8Array.from(first as Uint8Array);
+    for await (const chunk of body) yield Uint8Array.from(chunk);
+  }
+  yield* ReadableStream.from(whole()).pipeThrough(new DecompressionStream(format));
+}

@@ -1,0 +1,67 @@
+/**
+ * OpenAPI v3 of groups of other API servers. Our index lists their documents, and requests for them are passed on, so that
+ * `kubectl explain` and `apply` know those kinds. A server without documents, or without an answer, is left out.
+ */
+import type { Clock } from '#src/base/ports/clock.ts';
+import { parseStrictJson } from '#src/base/strict-json.ts';
+import type { ApiService } from '#src/server/registry/api-services.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import { DISCOVERED_MS } from './aggregated.ts';
+
+const ROOT = '/openapi/v3';
+
+export interface RemoteOpenApi {
+  /** The hashes of the documents by their paths, `apis/GROUP/VERSION`. */
+  index(): Promise<ReadonlyMap<string, string>>;
+  document(path: string): Promise<{ bytes: Uint8Array; hash: string } | undefined>;
+}
+
+/**
+ * OpenAPI v3 of groups of other API servers. Our index lists their documents, and requests for them are passed on, so that
+ * `kubectl explain` and `apply` know those kinds. A server without documents, or without an answer, is left out.
+ */
+export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clock): RemoteOpenApi {
+  let known: { atMs: number; hashes: Promise<ReadonlyMap<string, string>> } | undefined;
+
+  const services = (): Map<string, ApiService> => {
+    const own = new Set(kinds.all().map(({ group }) => group));
+    const remote = aggregation.all().filter(({ spec }) => !own.has(spec?.group ?? ''));
+    return new Map(remote.map((service) => [`apis/${service.spec?.group}/${service.spec?.version}`, service]));
+  };
+
+  const hashOf = async (path: string, service: ApiService): Promise<string | undefined> => {
+    try {
+      const index = parseStrictJson(await aggregation.fetch(service, ROOT)).value as {
+        paths?: Record<string, { serverRelativeURL?: unknown }>;
+      };
+      const url = index.paths?.[path]?.serverRelativeURL;
+      return typeof url === 'string' ? (new URL(url, 'https://server').searchParams.get('hash') ?? '') : undefined;
+    } catch {
+      return undefined; // This server is left out, so that the documents of the others remain available.
+    }
+  };
+
+  const ask = async (): Promise<ReadonlyMap<string, string>> => {
+    const all = [...services()];
+    const hashes = await Promise.all(all.map(async ([path, service]) => await hashOf(path, service)));
+    return new Map(
+      all.flatMap(([path], i): [string, string][] => (hashes[i] === undefined ? [] : [[path, hashes[i]]])),
+    );
+  };
+
+  const index = async (): Promise<ReadonlyMap<string, string>> => {
+    if (known === undefined || clock.monotonicMs() - known.atMs >= DISCOVERED_MS)
+      known = { atMs: clock.monotonicMs(), hashes: ask() };
+    return await known.hashes;
+  };
+
+  return {
+    index,
+    async document(path) {
+      const service = services().get(path);
+      const hash = service && (await index()).get(path);
+      if (service === undefined || hash === undefined) return undefined;
+      return { bytes: await aggregation.fetch(service, `${ROOT}/${path}`), hash };
+    },
+  };
+}

@@ -1,0 +1,61 @@
+/**
+ * Reads at resourceVersion=0 come from the local state, even without a quorum. If the last confirmation of that state is older
+ * than a limit, the answer says so in a header and in a warning, which kubectl prints. A watch could not report this, and would
+ * look as if nothing happened: so it ends, and its client may find another node.
+ */
+import { Fault } from '#src/base/fault.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RawWatch } from '#src/server/registry/watch.ts';
+import { type Exchange, warningHeaders } from './exchange.ts';
+
+/** A healthy node hears from its leader many times a second, and an election takes less than a second. */
+export const STATE_AGE_MS_MAX = 5_000;
+
+/** Long enough for elections and short failures of the network, which then end no watch. */
+export const WATCH_AGE_MS_MAX = 30_000;
+
+/** Adds the header before the head of the answer is sent. */
+export function markAge(exchange: Exchange, verbs: Verbs): void {
+  if (exchange.query.get('resourceVersion') !== '0') return;
+  const ageMs = verbs.stateAgeMs();
+  if (ageMs !== undefined && ageMs <= STATE_AGE_MS_MAX) return;
+  const when = ageMs === undefined ? 'never since this node started' : `${Math.round(ageMs / 1000)} s ago`;
+  const warning = `this node has lost contact with the cluster: the answer is of a state last confirmed ${when}`;
+  exchange.add({
+    ...warningHeaders([warning]),
+    'kontiki-state-age-ms': ageMs === undefined ? 'unknown' : String(Math.round(ageMs)),
+  });
+}
+
+/** The watch, until its node is out of contact with the cluster; then `next` fails. @throws Fault REPLICA_NOT_READY. */
+export function whileFresh(
+  watch: RawWatch,
+  { clock, verbs, exchange }: { clock: Clock; verbs: Verbs; exchange: Exchange },
+): RawWatch {
+  let lost: Fault | undefined;
+  let timer: Timer | undefined;
+  const look = (ageMs: number | undefined): void => {
+    if (ageMs !== undefined && ageMs <= WATCH_AGE_MS_MAX)
+      timer = clock.after(WATCH_AGE_MS_MAX, () => look(verbs.stateAgeMs()));
+    else {
+      const why = 'this node has lost contact with the cluster and hears of no changes; watch on another node';
+      lost = new Fault('REPLICA_NOT_READY', why, 'elsewhere');
+      watch.cancel();
+    }
+  };
+  // A client that accepts any state gets the present one at once, and a node that has just started will soon be in contact.
+  look(exchange.query.get('resourceVersion') === '0' ? 0 : (verbs.stateAgeMs() ?? 0));
+  return {
+    requestBookmark: () => watch.requestBookmark(),
+    cancel() {
+      timer?.cancel();
+      watch.cancel();
+    },
+    async next() {
+      const events = await watch.next();
+      if (events === undefined && lost !== undefined) throw lost;
+      return events;
+    },
+  };
+}

@@ -1,0 +1,55 @@
+/** PodSecurity for namespaces: their labels must be readable, and a stricter policy tells which Pods violate it already. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Policy } from '#src/api/pod-security.ts';
+import { invalid } from '#src/api/validation.ts';
+import { Causes } from '#src/api/validation/causes.ts';
+import type { NamedObject } from '../raw.ts';
+import { type Attributes, fixedKind } from './attributes.ts';
+import { checkLabels, isStricter, policiesOf, textOf } from './pod-security-policy.ts';
+import { violationsIn } from './pod-security-verdict.ts';
+
+const PODS = fixedKind('', 'v1', 'pods');
+/** Pods of one namespace that are judged for the warnings. */
+const PODS_MAX = 3000;
+
+/** @throws ApiError 422 for a new label that cannot be read. */
+export function judgeNamespace(attributes: Attributes, namespace: NamedObject): void {
+  const { core, kind, old, name, warnings } = attributes;
+  const causesOf = (labels: Record<string, string> = {}): Causes => {
+    const causes = new Causes();
+    checkLabels(causes, labels);
+    return causes;
+  };
+  const { list } = causesOf(namespace.metadata.labels);
+  const before = old === undefined ? [] : causesOf(old.metadata.labels).list;
+  if (list.length > 0 && JSON.stringify(list) !== JSON.stringify(before)) throw invalid(kind, name, list);
+  if (old === undefined) return;
+  const settings = core.config.podSecurity;
+  const { enforce } = policiesOf(namespace.metadata.labels ?? {}, settings);
+  const { enforce: previous } = policiesOf(old.metadata.labels ?? {}, settings);
+  const isRelaxed = enforce.version === previous.version && !isStricter(enforce, previous);
+  if (enforce.level === 'privileged' || isRelaxed || settings.exemptions.namespaces.includes(name)) return;
+  warnings.push(...warningsFor(attributes, enforce));
+}
+
+function warningsFor({ core, view, name }: Attributes, enforce: Policy): string[] {
+  const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
+  const pods = found.slice(0, PODS_MAX);
+  const { runtimeClasses } = core.config.podSecurity.exemptions;
+  /** The names of Pods by what is wrong with them. */
+  const wrong = new Map<string, string[]>();
+  for (const pod of pods) {
+    if (runtimeClasses.includes(pod.spec?.runtimeClassName ?? '')) continue;
+    const reasons = violationsIn(enforce, pod).map(({ reason }) => reason);
+    if (reasons.length === 0) continue;
+    const text = reasons.join(', ');
+    wrong.set(text, [...(wrong.get(text) ?? []), pod.metadata.name ?? '']);
+  }
+  const lines = [...wrong].map(([reasons, [first = '', ...others]]) => {
+    const more = others.length === 0 ? '' : ` (and ${others.length} other pod${others.length === 1 ? '' : 's'})`;
+    return `${first}${more}: ${reasons}`;
+  });
+  const cut = `new PodSecurity enforce level only checked against the first ${PODS_MAX} existing pods`;
+  const head = `existing pods in namespace "${name}" violate the new PodSecurity enforce level "${textOf(enforce)}"`;
+  return [...(found.length > PODS_MAX ? [cut] : []), ...(lines.length === 0 ? [] : [head]), ...lines.toSorted()];
+}

@@ -1,0 +1,54 @@
+/**
+ * The policy that the labels of a namespace name, with the defaults and exemptions of the settings. Source: Kubernetes 1.36
+ * pod-security-admission/api.
+ */
+import { type Mode, MODES, type PodSecuritySettings, type Policy, type SecurityLevel } from '#src/api/pod-security.ts';
+import type { Causes } from '#src/api/validation/causes.ts';
+
+const LABEL_PREFIX = 'pod-security.kubernetes.io/';
+export const LEVELS: readonly SecurityLevel[] = ['privileged', 'baseline', 'restricted'];
+const VERSION = /^(latest|v1\.(0|[1-9]\d{0,3}))$/;
+
+const PRIVILEGED: Policy = { level: 'privileged', version: 'latest' };
+export const POD_SECURITY_DEFAULTS: PodSecuritySettings = {
+  defaults: { enforce: PRIVILEGED, audit: PRIVILEGED, warn: PRIVILEGED },
+  exemptions: { usernames: [], runtimeClasses: [], namespaces: [] },
+};
+
+export const isLevel = (text: unknown): text is SecurityLevel => LEVELS.includes(text as SecurityLevel);
+export const isVersion = (text: unknown): text is string => typeof text === 'string' && VERSION.test(text);
+export const textOf = ({ level, version }: Policy): string => `${level}:${version}`;
+export const isStricter = (one: Policy, other: Policy): boolean =>
+  LEVELS.indexOf(one.level) > LEVELS.indexOf(other.level);
+
+type Labels = Readonly<Record<string, string>>;
+
+/** A label that cannot be read counts as the strictest level for `enforce`, and as none for the modes that only report. */
+export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): Record<Mode, Policy> {
+  const read = (mode: Mode): Policy => {
+    const level = labels[LABEL_PREFIX + mode];
+    const version = labels[`${LABEL_PREFIX}${mode}-version`];
+    const unreadable = mode === 'enforce' ? 'restricted' : 'privileged';
+    return {
+      level: level === undefined ? defaults[mode].level : isLevel(level) ? level : unreadable,
+      version: version === undefined ? defaults[mode].version : isVersion(version) ? version : 'latest',
+    };
+  };
+  const [enforce, audit, warn] = [read('enforce'), read('audit'), read('warn')];
+  // Whoever labels a namespace with `enforce` alone is also warned about templates whose Pods would be refused.
+  const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isLevel(labels[`${LABEL_PREFIX}enforce`]);
+  if (!isAlone || !isStricter(enforce, warn)) return { enforce, audit, warn };
+  const version = labels[`${LABEL_PREFIX}warn-version`] === undefined ? enforce.version : warn.version;
+  return { enforce, audit, warn: { level: enforce.level, version } };
+}
+
+export function checkLabels(causes: Causes, labels: Labels): void {
+  for (const mode of MODES) {
+    const names = [LABEL_PREFIX + mode, `${LABEL_PREFIX}${mode}-version`] as const;
+    const [level, version] = names.map((name) => labels[name]);
+    if (level !== undefined && !isLevel(level))
+      causes.invalid(`metadata.labels[${names[0]}]`, level, `must be one of ${LEVELS.join(', ')}`);
+    if (version !== undefined && !isVersion(version))
+      causes.invalid(`metadata.labels[${names[1]}]`, version, 'must be "latest" or "v1.x"');
+  }
+}

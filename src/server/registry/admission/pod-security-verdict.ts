@@ -1,0 +1,19 @@
+/** The violations of one policy in a Pod, and their text. */
+import type { Pod } from '#src/api/objects/pod.ts';
+import { type Policy, type Violation, violationsOf } from '#src/api/pod-security.ts';
+import { textOf } from './pod-security-policy.ts';
+
+/** The violations of one policy in a Pod, and their text. */
+export function violationsIn({ level, version }: Policy, pod: Pod): Violation[] {
+  if (level === 'privileged') return [];
+  const minor = version === 'latest' ? Number.POSITIVE_INFINITY : Number(version.slice('v1.'.length));
+  return violationsOf(level, minor, pod);
+}
+
+/** Undefined: the Pod fits. */
+export function violationText(policy: Policy, pod: Pod): string | undefined {
+  const found = violationsIn(policy, pod);
+  if (found.length === 0) return undefined;
+  const reasons = found.map(({ reason, detail }) => (detail === '' ? reason : `${reason} (${detail})`)).join(', ');
+  return `PodSecurity "${textOf(policy)}": ${reasons}`;
+}

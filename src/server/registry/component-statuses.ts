@@ -1,0 +1,58 @@
+/**
+ * ComponentStatus: the state of the control plane, computed for each request and never stored. The scheduler and the
+ * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also answers for
+ * etcd.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import type { Kind } from '#src/api/kinds.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { ListOptions } from '#src/client/client.ts';
+import { type RegistryCore, viewOf } from './core.ts';
+import { foundRaw, type RawObject } from './raw.ts';
+import { type RawList, selectionOf } from './read.ts';
+import { notFound } from './refusals.ts';
+
+const COMPONENTS = ['controller-manager', 'etcd-0', 'scheduler'];
+
+/**
+ * ComponentStatus: the state of the control plane, computed for each request and never stored. The scheduler and the
+ * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also answers for
+ * etcd.
+ */
+export function isComponentStatus({ group, resource }: Kind): boolean {
+  return group === '' && resource === 'componentstatuses';
+}
+
+export async function getComponentStatus(core: RegistryCore, kind: Kind, name: string): Promise<RawObject> {
+  if (!COMPONENTS.includes(name)) throw notFound(kind, name);
+  return statusOf(kind, name, await problemOf(core));
+}
+
+export async function listComponentStatuses(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+  const selection = selectionOf(kind, options);
+  const problem = await problemOf(core);
+  const items = COMPONENTS.map((name) => statusOf(kind, name, problem)).filter(
+    (item) => selection.everything || selection.matches(item.object()),
+  );
+  return { revision: core.reader.local().revision, continue: undefined, remainingItemCount: undefined, items };
+}
+
+/** The reason why no quorum confirms the state; undefined: a quorum does. */
+async function problemOf(core: RegistryCore): Promise<string | undefined> {
+  try {
+    await viewOf(core, { type: 'linearizable' });
+    return undefined;
+  } catch (error) {
+    if (isApiError(error) || isFault(error)) return messageOf(error);
+    throw error;
+  }
+}
+
+function statusOf(kind: Kind, name: string, problem: string | undefined): RawObject {
+  const condition =
+    problem === undefined
+      ? { type: 'Healthy', status: 'True', message: 'ok' }
+      : { type: 'Healthy', status: 'False', message: problem };
+  const object = { kind: kind.kind, apiVersion: kind.apiVersion, metadata: { name }, conditions: [condition] };
+  return foundRaw(kind, object);
+}

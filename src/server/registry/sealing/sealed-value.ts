@@ -1,0 +1,71 @@
+/**
+ * The form of an encrypted value in the store: as opaque as any other, with the gap for the revision in clear.
+ *
+ *   1 (byte) · id of the key, 8 characters · revision · nonce ‖ AES-256-GCM(u32 length of head ‖ head ‖ tail) ‖ tag
+ *
+ * The key of the object is part of what is authenticated, so that nobody can exchange the values of two objects.
+ */
+import { assert } from '#src/base/fault.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
+
+/** The first byte. Values in clear are JSON and begin with a brace. */
+const SEALED = 1;
+export const KEY_ID_LENGTH = 8;
+const HEAD_BYTES = 1 + KEY_ID_LENGTH;
+const LENGTH_BYTES = 4;
+
+export interface SealKey {
+  id: string;
+  secret: Uint8Array;
+}
+
+/** The parts of a value around its revision. */
+export interface Halves {
+  head: Uint8Array;
+  tail: Uint8Array;
+}
+
+export const isSealed = ({ bytes }: Pick<Value, 'bytes'>): boolean => bytes[0] === SEALED;
+
+export function keyIdOf({ bytes }: Pick<Value, 'bytes'>): string {
+  return String.fromCharCode(...bytes.subarray(1, HEAD_BYTES));
+}
+
+const valueContextOf = (id: string, key: Key): string => `kontiki value v1 ${id} ${key}`;
+
+export function sealHalves(crypto: Pick<Crypto, 'sealNow'>, by: SealKey, key: Key, { head, tail }: Halves): Halves {
+  assert(by.id.length === KEY_ID_LENGTH, `the id of a key has ${by.id.length} characters instead of ${KEY_ID_LENGTH}`);
+  const plain = new Uint8Array(LENGTH_BYTES + head.length + tail.length);
+  new DataView(plain.buffer).setUint32(0, head.length);
+  plain.set(head, LENGTH_BYTES);
+  plain.set(tail, LENGTH_BYTES + head.length);
+  const named = new Uint8Array(HEAD_BYTES);
+  named[0] = SEALED;
+  for (let at = 0; at < KEY_ID_LENGTH; at += 1) named[at + 1] = by.id.charCodeAt(at);
+  return { head: named, tail: crypto.sealNow(by.secret, plain, valueContextOf(by.id, key)) };
+}
+
+/** Faults: SEAL_BROKEN. */
+export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Halves {
+  const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
+  const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
+  const headEnd = LENGTH_BYTES + new DataView(plain.buffer, plain.byteOffset).getUint32(0);
+  return { head: plain.subarray(LENGTH_BYTES, headEnd), tail: plain.subarray(headEnd) };
+}
+
+/** The value as it would be stored in clear. Faults: SEAL_BROKEN. */
+export function openValue(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Value {
+  const { head, tail } = openHalves(crypto, by, key, value);
+  const { revisionAt, revisionLength, modRevision, createRevision } = value;
+  const bytes = new Uint8Array(head.length + revisionLength + tail.length);
+  bytes.set(head, 0);
+  bytes.set(value.bytes.subarray(revisionAt, revisionAt + revisionLength), head.length);
+  bytes.set(tail, head.length + revisionLength);
+  return { bytes, revisionAt: head.length, revisionLength, modRevision, createRevision };
+}
+
+/** The parts of a value in clear. */
+export function halvesOf({ bytes, revisionAt, revisionLength }: Value): Halves {
+  return { head: bytes.slice(0, revisionAt), tail: bytes.slice(revisionAt + revisionLength) };
+}

@@ -1,0 +1,115 @@
+/**
+ * The kinds that are served: the fixed ones and those of the definitions in the store. They are read from the local state each
+ * time, so that every node serves what it has applied.
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
+import type { Definition } from '#src/api/custom/definition.ts';
+import { findKind, type Kind, kindOf, KINDS, type Verb } from '#src/api/kinds.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import type { Value } from '#src/base/store/command.ts';
+import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { decodeValue } from './bytes.ts';
+import { objectKey, objectRange } from './keys.ts';
+import { methodNotAllowed } from './refusals.ts';
+
+/** Definitions whose kinds are kept; others are computed again at each use. */
+const READY_DEFINITIONS_MAX = 1000;
+
+export const DEFINITIONS = findKind({
+  group: 'apiextensions.k8s.io',
+  version: 'v1',
+  resource: 'customresourcedefinitions',
+}) as Kind;
+
+export interface ServedKinds {
+  /** All kinds in the local state. The array is the same as long as nothing has changed. */
+  all(): readonly Kind[];
+  /** Finds a kind by the names in a URL, in the local state. */
+  find(ref: ResourceRef): Kind | undefined;
+  /** As `find`, but a quorum confirms that there is no such kind. */
+  lookup(ref: ResourceRef): Promise<Kind | undefined>;
+  /** Finds a kind by apiVersion and kind. */
+  of(apiVersion: string, kind: string): Kind | undefined;
+}
+
+interface Ready {
+  value: Value;
+  kinds: readonly Kind[];
+}
+
+/** Linearizable reads outlast one leader election. */
+export const CONFIRM_DEADLINE_MS = 10_000;
+
+export function servedKinds(reader: Reader): ServedKinds {
+  const ready = new Map<string, Ready>();
+  let whole: { kinds: readonly Kind[]; values: readonly Value[] } = { kinds: KINDS, values: [] };
+
+  const kindsOf = (key: string, value: Value): readonly Kind[] => {
+    const known = ready.get(key);
+    if (known?.value === value) return known.kinds;
+    // A fixed kind has precedence: a definition of the same resource is not served.
+    const kinds = kindsOfDefinition(decodeValue(value) as unknown as Definition).filter(
+      (kind) => findKind(kind) === undefined,
+    );
+    ready.delete(key);
+    ready.set(key, { value, kinds });
+    if (ready.size > READY_DEFINITIONS_MAX) ready.delete(ready.keys().next().value ?? '');
+    return kinds;
+  };
+
+  const findIn = (view: StoreView, ref: ResourceRef): Kind | undefined => {
+    const key = objectKey(DEFINITIONS, undefined, `${ref.resource}.${ref.group}`);
+    const value = ref.group === '' ? undefined : view.get(key);
+    return value === undefined ? undefined : kindsOf(key, value).find((kind) => kind.version === ref.version);
+  };
+
+  const all = (): readonly Kind[] => {
+    const { items } = reader.local().range({ ...objectRange(DEFINITIONS, undefined), limit: 0 });
+    const values = items.map((item) => item.value);
+    const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
+    if (!same) {
+      const custom = items.flatMap(({ key, value }) => kindsOf(key, value));
+      whole = { values, kinds: values.length === 0 ? KINDS : [...KINDS, ...custom] };
+    }
+    return whole.kinds;
+  };
+
+  return {
+    all,
+    find: (ref) => findKind(ref) ?? findIn(reader.local(), ref),
+    async lookup(ref) {
+      const known = findKind(ref) ?? findIn(reader.local(), ref);
+      if (known !== undefined || ref.group === '') return known;
+      // Another node may have reported just now that the definition is established.
+      return findIn(await reader.confirm({ type: 'linearizable' }, { deadlineMs: CONFIRM_DEADLINE_MS }), ref);
+    },
+    of: (apiVersion, name) =>
+      kindOf(apiVersion, name) ?? all().find((kind) => kind.apiVersion === apiVersion && kind.kind === name),
+  };
+}
+
+/**
+ * Finds the kind for the name of a resource, and checks its verbs.
+ * @throws ApiError 404 when the resource is not served.
+ */
+export function requireKind(core: { kinds: ServedKinds }, resource: ResourceRef): Kind {
+  const kind = core.kinds.find(resource);
+  if (kind !== undefined) return kind;
+  throw new ApiError(404, 'NotFound', 'the server could not find the requested resource', {
+    details: {
+      causes: [
+        {
+          reason: 'UnexpectedServerResponse',
+          message: `no resource ${resource.resource} in ${resource.group}/${resource.version}`,
+        },
+      ],
+    },
+  });
+}
+
+/** @throws ApiError 405 when the kind does not have the verb. */
+export function requireVerb(kind: Kind, verb: Verb): void {
+  if (!kind.verbs.includes(verb))
+    throw methodNotAllowed(`the server does not allow this method on the requested resource`);
+}

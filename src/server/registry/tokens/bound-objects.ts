@@ -1,0 +1,23 @@
+/** Looks up the objects that tokens are bound to. */
+import { findKind } from '#src/api/kinds.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { objectKey } from '../keys.ts';
+import type { DecodedCache, NamedObject } from '../raw.ts';
+
+/** An object of the core group. It is shared: never change it. */
+export function lookUp(
+  core: { decoded: DecodedCache },
+  view: StoreView,
+  resource: string,
+  namespace: string | undefined,
+  name: string,
+): NamedObject | undefined {
+  const kind = findKind({ group: '', version: 'v1', resource });
+  const value = kind && view.get(objectKey(kind, kind.namespaced ? namespace : undefined, name));
+  return kind === undefined || value === undefined ? undefined : core.decoded.peek(kind, value);
+}
+
+/** Looks up the objects that tokens are bound to. */
+export function otherUid(asked: string): string {
+  return `the UID in the bound object reference (${asked}) does not match the UID in record. The object might have been deleted and then recreated`;
+}

@@ -1,0 +1,83 @@
+/** The claims in the token of a ServiceAccount, and the identity that follows from them (KEP-1205, KEP-4193). */
+import type { Identity } from '#src/client/client.ts';
+
+export interface ObjectName {
+  name: string;
+  uid: string;
+}
+
+/** The token is valid only as long as this object exists. */
+export interface Binding {
+  pod?: ObjectName;
+  /** Beside a Pod: the node that the Pod was on, for the audit log only. Alone: the token is bound to the node. */
+  node?: { name: string; uid?: string };
+  secret?: ObjectName;
+}
+
+export interface Claims {
+  iss: string;
+  sub: string;
+  aud: string[];
+  /** Seconds since 1970, like all times here. */
+  exp: number;
+  nbf: number;
+  iat: number;
+  jti: string;
+  'kubernetes.io': Binding & {
+    namespace: string;
+    serviceaccount: ObjectName;
+    /**
+     * The token lives longer than was asked for. A client that still uses it after this time should have read its file again.
+     */
+    warnafter?: number;
+  };
+}
+
+const USER_PREFIX = 'system:serviceaccount:';
+const GROUP = 'system:serviceaccounts';
+const AUTHENTICATED = 'system:authenticated';
+const EXTRA = 'authentication.kubernetes.io/';
+
+export function userNameOf(namespace: string, name: string): string {
+  return `${USER_PREFIX}${namespace}:${name}`;
+}
+
+export function groupsOf(namespace: string): string[] {
+  return [GROUP, `${GROUP}:${namespace}`, AUTHENTICATED];
+}
+
+export function identityOf({ jti, 'kubernetes.io': { namespace, serviceaccount, pod, node } }: Claims): Identity {
+  const extra = {
+    [`${EXTRA}credential-id`]: [`JTI=${jti}`],
+    ...(pod === undefined ? {} : { [`${EXTRA}pod-name`]: [pod.name], [`${EXTRA}pod-uid`]: [pod.uid] }),
+    ...(node === undefined ? {} : { [`${EXTRA}node-name`]: [node.name] }),
+    ...(node?.uid === undefined ? {} : { [`${EXTRA}node-uid`]: [node.uid] }),
+  };
+  return {
+    user: userNameOf(namespace, serviceaccount.name),
+    uid: serviceaccount.uid,
+    groups: groupsOf(namespace),
+    extra: Object.fromEntries(Object.entries(extra).toSorted(([a], [b]) => (a < b ? -1 : 1))),
+  };
+}
+
+/**
+ * Undefined unless all claims are there and have the right types: another version of this program may have signed the token.
+ */
+export function claimsIn(value: Record<string, unknown>): Claims | undefined {
+  const { iss, sub, aud, exp, nbf, iat, jti, 'kubernetes.io': own } = value as Partial<Claims>;
+  const times = [exp, nbf, iat].every((time) => Number.isSafeInteger(time));
+  const texts = [iss, sub, jti].every((text) => typeof text === 'string');
+  if (!times || !texts || !Array.isArray(aud) || !aud.every((one) => typeof one === 'string')) return undefined;
+  if (typeof own !== 'object' || own === null || typeof own.namespace !== 'string') return undefined;
+  if (!isNamed(own.serviceaccount)) return undefined;
+  const { pod, secret, node } = own;
+  if ((pod !== undefined && !isNamed(pod)) || (secret !== undefined && !isNamed(secret))) return undefined;
+  if (node !== undefined && !(isNamed(node) || typeof (node as ObjectName | null)?.name === 'string')) return undefined;
+  return sub === userNameOf(own.namespace, own.serviceaccount.name) ? (value as unknown as Claims) : undefined;
+}
+
+function isNamed(value: unknown): value is ObjectName {
+  const { name, uid } = (value ?? {}) as Partial<ObjectName>;
+  return typeof name === 'string' && typeof uid === 'string';
+}

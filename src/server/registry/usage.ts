@@ -1,0 +1,73 @@
+/**
+ * metrics.k8s.io: the resource usage of nodes and Pods. The nodes are asked at each request, and nothing is stored. The store
+ * says which objects exist. Objects that their node has not measured are left out.
+ */
+import { findKind, type Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { nodeMetrics, podMetrics } from '#src/api/usage.ts';
+import type { ListOptions } from '#src/client/client.ts';
+import type { RegistryCore } from './core.ts';
+import { foundRaw, type NamedObject, type RawObject } from './raw.ts';
+import { type RawList, readList, readObject, selectionOf } from './read.ts';
+import { notFound } from './refusals.ts';
+
+const GROUP = 'metrics.k8s.io';
+const NODES = findKind({ group: '', version: 'v1', resource: 'nodes' }) as Kind;
+const PODS = findKind({ group: '', version: 'v1', resource: 'pods' }) as Kind;
+
+/**
+ * metrics.k8s.io: the resource usage of nodes and Pods. The nodes are asked at each request, and nothing is stored. The store
+ * says which objects exist. Objects that their node has not measured are left out.
+ */
+export function isMetrics({ group }: Kind): boolean {
+  return group === GROUP;
+}
+
+export async function getMetrics(
+  core: RegistryCore,
+  kind: Kind,
+  { namespace, name }: { namespace?: string | undefined; name: string },
+): Promise<RawObject> {
+  const object = (await readObject(core, measuredKind(kind), { namespace, name })).object();
+  const [metrics] = await measure(core, kind, [object]);
+  if (metrics !== undefined) return foundRaw(kind, metrics);
+  const shown = kind.namespaced ? `${namespace}/${name}` : name;
+  throw notFound({ group: GROUP, version: kind.version, resource: kind.kind.toLowerCase() }, shown);
+}
+
+/** Selectors match the labels and names of the measured objects. There are no pages, as with metrics-server. */
+export async function listMetrics(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+  // Metrics have no other fields that a selector could name.
+  selectionOf(kind, options);
+  const { namespace, labelSelector, fieldSelector } = options;
+  const found = await readList(core, measuredKind(kind), {
+    ...(namespace === undefined ? {} : { namespace }),
+    ...(labelSelector === undefined ? {} : { labelSelector }),
+    ...(fieldSelector === undefined ? {} : { fieldSelector }),
+  });
+  const objects = await measure(
+    core,
+    kind,
+    found.items.map((item) => item.object()),
+  );
+  const items = objects.map((object) => foundRaw(kind, object));
+  return { revision: found.revision, continue: undefined, remainingItemCount: undefined, items };
+}
+
+function measuredKind(kind: Kind): Kind {
+  return kind.namespaced ? PODS : NODES;
+}
+
+/** Asks every node once, all at the same time. */
+async function measure(core: RegistryCore, kind: Kind, objects: NamedObject[]): Promise<KubeObject[]> {
+  const nodeOf = (object: NamedObject): string =>
+    (kind.namespaced ? (object as Pod).spec?.nodeName : object.metadata.name) ?? '';
+  const nodes = [...new Set(objects.map(nodeOf))].filter((name) => name !== '');
+  const answers = await Promise.all(nodes.map(async (name) => await core.measureNode?.(name)));
+  const reports = new Map(nodes.map((name, i) => [name, answers[i]]));
+  return objects.flatMap((object) => {
+    const report = reports.get(nodeOf(object));
+    return (kind.namespaced ? podMetrics(object as Pod, report) : nodeMetrics(object, report)) ?? [];
+  });
+}

@@ -1,0 +1,156 @@
+/**
+ * Takes the samples that others send by remote write 1.0, such as agents outside of the cluster, or by OpenTelemetry's protocol. What cannot be
+ * kept costs no other sample, and the sender is told of it.
+ * Source: prometheus.io/docs/specs/prw/remote_write_spec.
+ */
+import snappy from 'snappyjs';
+import { messageOf } from '#src/base/fault.ts';
+import type { Rejected } from '../otlp/partial-success.ts';
+import {
+  readWriteRequest,
+  RequestProblem,
+  type WriteRequest,
+  type WrittenSeries,
+} from '../remote-write/read-request.ts';
+import type { Metadata } from '../scrape/exposition.ts';
+import { SCRAPE_LIMITS } from '../scrape/target.ts';
+import { type Sample, SENT_AHEAD_MS_MAX, type SeriesStore } from '../series/series.ts';
+
+/** The most different reasons that one answer names. */
+const REASONS_MAX = 3;
+/** The characters that separate names and values in the store (series/series.ts). */
+const SEPARATOR = /[\u0000\u0001]/;
+
+interface Receipt {
+  /** After 400, all samples but those that the message counts are kept. */
+  status: 204 | 400 | 413;
+  /** What was wrong. */
+  message: string;
+}
+
+interface Receiver {
+  /** Takes a request of remote write. */
+  receive(body: Uint8Array): Receipt;
+  /** Keeps what was received by another protocol. */
+  keep(request: WriteRequest): Rejected;
+}
+
+/**
+ * Takes the samples that others send by remote write 1.0, such as agents outside of the cluster, or by OpenTelemetry's protocol. What cannot be
+ * kept costs no other sample, and the sender is told of it.
+ * Source: prometheus.io/docs/specs/prw/remote_write_spec.
+ */
+export function createReceiver(options: {
+  append: SeriesStore['appendSent'];
+  metadata: (name: string, change: Partial<Metadata>) => void;
+  nowMs: () => number;
+  /** The age up to which samples are kept. */
+  ageMsMax: number;
+}): Receiver {
+  const { append, metadata, nowMs, ageMsMax } = options;
+
+  /** Returns how many samples are not kept, and the reasons. */
+  function store({ series, metadata: told }: WriteRequest): { refused: number; reasons: Set<string> } {
+    const reasons = new Set<string>();
+    let refused = 0;
+    const refuse = (count: number, why: string): void => {
+      refused += count;
+      if (reasons.size < REASONS_MAX) reasons.add(why);
+    };
+    const latestMs = nowMs() + SENT_AHEAD_MS_MAX;
+    const earliestMs = nowMs() - ageMsMax;
+    const byTime = new Map<number, Sample[]>();
+    for (const one of series) {
+      const { labels, samples } = one;
+      const problem = problemOf(one);
+      if (problem !== undefined) {
+        refuse(Math.max(1, samples.length), problem);
+        continue;
+      }
+      for (const { timeMs, value } of samples) {
+        if (timeMs > latestMs) refuse(1, `${labels['__name__']} has a sample ${AHEAD}`);
+        else if (timeMs < earliestMs)
+          refuse(1, `${labels['__name__']} has a sample older than the history, which keeps ${ageMsMax / 3_600_000} h`);
+        else {
+          const others = byTime.get(timeMs);
+          if (others === undefined) byTime.set(timeMs, [{ labels, value }]);
+          else others.push({ labels, value });
+        }
+      }
+    }
+    for (const { name, ...one } of told) metadata(name, one);
+    for (const [timeMs, samples] of [...byTime].toSorted(([a], [b]) => a - b))
+      append(timeMs, samples, ({ labels }, why) => refuse(1, `${labels['__name__']}: ${why}`));
+    return { refused, reasons };
+  }
+
+  return {
+    keep(request) {
+      const { refused: points, reasons } = store(request);
+      return { points, message: [...reasons].join('; ') };
+    },
+    receive(body) {
+      try {
+        const request = readWriteRequest(uncompressed(body));
+        const count = request.series.reduce((sum, { samples }) => sum + samples.length, 0);
+        const { samplesMax } = SCRAPE_LIMITS;
+        if (count > samplesMax)
+          throw new TooMuch(`a request has at most ${samplesMax} samples, and this one has ${count}`);
+        const { refused, reasons } = store(request);
+        if (refused === 0) return { status: 204, message: '' };
+        return { status: 400, message: `${refused} of ${count} samples are not kept: ${[...reasons].join('; ')}` };
+      } catch (error) {
+        if (error instanceof TooMuch) return { status: 413, message: error.message };
+        if (error instanceof RequestProblem) return { status: 400, message: error.message };
+        throw error;
+      }
+    },
+  };
+}
+
+const AHEAD = `more than ${SENT_AHEAD_MS_MAX / 60_000} minutes ahead; compare the clock of the sender with that of this node`;
+
+class TooMuch extends Error {}
+
+function uncompressed(body: Uint8Array): Uint8Array {
+  const { bodyBytesMax } = SCRAPE_LIMITS;
+  if (lengthOf(body) > bodyBytesMax) throw new TooMuch(`a request has at most ${bodyBytesMax >> 20} MiB, uncompressed`);
+  try {
+    return snappy.uncompress(body);
+  } catch (error) {
+    throw new RequestProblem(`the body must be compressed with Snappy, as a block: ${messageOf(error)}`);
+  }
+}
+
+/** The length of the content, with which a block of Snappy begins. */
+function lengthOf(body: Uint8Array): number {
+  let [value, factor] = [0, 1];
+  for (const byte of body.subarray(0, 5)) {
+    value += (byte & 127) * factor;
+    factor *= 128;
+    if (byte < 128) return value;
+  }
+  return Infinity;
+}
+
+/** Returns what is wrong with a series, for people. Names may have all characters, as in Prometheus 3. */
+function problemOf({ labels, problem }: WrittenSeries): string | undefined {
+  const { labelsMax, labelNameLengthMax, labelValueLengthMax } = SCRAPE_LIMITS;
+  const { __name__: metric = '' } = labels;
+  const shown = metric.slice(0, 100);
+  if (metric === '') return 'a series has no name (__name__)';
+  if (problem !== undefined) return `${shown}: ${problem}`;
+  const names = Object.keys(labels);
+  if (names.length > labelsMax) return `${shown} has ${names.length} labels, more than ${labelsMax}`;
+  for (const name of names) {
+    const value = labels[name] ?? '';
+    if (name === '') return `${shown} has a label without a name`;
+    if (name.length > labelNameLengthMax)
+      return `${shown} has a label whose name has more than ${labelNameLengthMax} characters`;
+    if (value.length > labelValueLengthMax)
+      return `the value of ${name} of ${shown} has more than ${labelValueLengthMax} characters`;
+    if (SEPARATOR.test(name) || SEPARATOR.test(value))
+      return `${shown} has a label with the character U+0000 or U+0001`;
+  }
+  return undefined;
+}

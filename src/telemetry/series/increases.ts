@@ -1,0 +1,109 @@
+/** Reads columns of counters only for their increases, and adds those to the increases of other counters. */
+import { FORM_CODES, POWERS } from './codes.ts';
+
+/** The first and the last value of the column that was read last. An object for each would cost as much as to read it. */
+export const ends = new Float64Array(2);
+
+/**
+ * Adds the increases of a column that only rises to `sums`, at the places of its values from `to` on; the first value has none. A `sign` of -1
+ * takes them away again.
+ */
+export function addIncreases(
+  data: Uint8Array,
+  at: number,
+  count: number,
+  sums: Float64Array,
+  to: number,
+  sign: number,
+): void {
+  const form = data[at] ?? 0;
+  if (form >= FORM_CODES) addCodes(data, at, count, sums, to, sign);
+  else addVarints(data, at, count, sums, to, sign);
+}
+
+/** The place at which the next varint begins. */
+let position = 0;
+
+function varint(data: Uint8Array): number {
+  const first = data[position++] ?? 0;
+  if (first < 128) return first;
+  const second = data[position++] ?? 0;
+  if (second < 128) return (first & 127) | (second << 7);
+  let code = (first & 127) + (second & 127) * 128;
+  let factor = 128 * 128;
+  for (;;) {
+    const octet = data[position++] ?? 0;
+    code += (octet & 127) * factor;
+    if (octet < 128) return code;
+    factor *= 128;
+  }
+}
+
+/** Twice the number whose code this is. */
+const doubled = (code: number): number => (code % 2 === 0 ? code : -1 - code);
+
+function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
+  const scale = POWERS[data[at] ?? 0] ?? 1;
+  // The codes of rising numbers are twice the differences.
+  const unit = (0.5 / scale) * sign;
+  const end = to + count;
+  position = at + 1;
+  let next = to + 1;
+  let total = varint(data);
+  if (total === 0) next += varint(data);
+  else total = doubled(total);
+  ends[0] = total / 2 / scale;
+  while (next < end) {
+    const code = varint(data);
+    if (code === 0) {
+      next += varint(data) + 1;
+      continue;
+    }
+    total += code;
+    sums[next] = (sums[next] ?? 0) + code * unit;
+    next++;
+  }
+  ends[1] = total / 2 / scale;
+}
+
+function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
+  const scale = POWERS[(data[at] ?? 0) - FORM_CODES] ?? 1;
+  const unit = (0.5 / scale) * sign;
+  const width = data[at + 1] ?? 0;
+  const end = to + count;
+  let place = at + 2;
+  position = place + count * width;
+  const limit = 2 ** (8 * width) - 1;
+  let first = 0;
+  for (let octet = width - 1; octet >= 0; octet--) first = (first << 8) | (data[place + octet] ?? 0);
+  first = doubled(first === limit ? varint(data) : first);
+  place += width;
+  ends[0] = first / 2 / scale;
+  // Sums of integers with 32 bits are added faster than others.
+  let total = 0;
+  let long = first;
+  if (width === 1)
+    for (let next = to + 1; next < end; next++) {
+      let code = data[place++] ?? 0;
+      if (code === 0xff) long += code = varint(data);
+      else total += code;
+      sums[next] = (sums[next] ?? 0) + code * unit;
+    }
+  else if (width === 2)
+    for (let next = to + 1; next < end; next++) {
+      let code = (data[place] ?? 0) | ((data[place + 1] ?? 0) << 8);
+      place += 2;
+      if (code === 0xffff) long += code = varint(data);
+      else total += code;
+      sums[next] = (sums[next] ?? 0) + code * unit;
+    }
+  else
+    for (let next = to + 1; next < end; next++) {
+      let code = (data[place] ?? 0) | ((data[place + 1] ?? 0) << 8) | ((data[place + 2] ?? 0) << 16);
+      place += 3;
+      if (code === 0xffffff) code = varint(data);
+      long += code;
+      sums[next] = (sums[next] ?? 0) + code * unit;
+    }
+  ends[1] = (total + long) / 2 / scale;
+}

@@ -1,0 +1,43 @@
+/** The journal: samples that are in no block yet, written every minute as one block of all series, so that a crash does not lose them. */
+import { type Part, type Stored, valuesOf } from './block.ts';
+import type { Catalog, KnownSeries } from './catalog.ts';
+import { Scrape } from './open-samples.ts';
+
+/** The samples that came after the last entry of the journal. */
+export function unwritten(catalog: Catalog): { parts: Part[]; untilMs: number } {
+  const parts: Part[] = [];
+  let untilMs = 0;
+  for (const { id, open } of catalog.all()) {
+    if (open === undefined || open.count === open.written) continue;
+    parts.push({ id, times: open.column.times, values: open.values, from: open.written, to: open.count });
+    untilMs = Math.max(untilMs, open.lastMs);
+  }
+  return { parts, untilMs };
+}
+
+interface Member {
+  series: KnownSeries;
+  values: Float64Array;
+}
+
+/** Puts the samples of a journal back into memory, those of one scrape together. */
+export function replay(block: readonly Stored[], byId: ReadonlyMap<number, KnownSeries>, fromMs: number): void {
+  const columns = new Map<Float64Array, Member[]>();
+  for (const stored of block) {
+    const series = byId.get(stored.id);
+    if (series === undefined) continue;
+    const column = columns.get(stored.times) ?? [];
+    column.push({ series, values: valuesOf(stored) });
+    columns.set(stored.times, column);
+  }
+  for (const [times, members] of columns)
+    for (const [at, time] of times.entries()) if (time >= fromMs) replayScrape(new Scrape(time), members, at);
+}
+
+/** A function of its own: as a loop within the others V8 would compile all of them anew for each scrape. */
+function replayScrape(scrape: Scrape, members: readonly Member[], at: number): void {
+  for (const { series, values } of members) {
+    series.open ??= scrape.begin();
+    scrape.add(series.open, values[at] ?? 0);
+  }
+}

@@ -1,0 +1,68 @@
+/** The key of a set of labels, and the form in which a store keeps labels. */
+import type { Labels } from './series.ts';
+
+const NAME_END = '\u0000';
+const VALUE_END = '\u0001';
+
+/**
+ * Returns a key that is equal for equal labels, whatever their order. Keys sort as Prometheus sorts series.
+ * @param except the name of a label that does not count
+ */
+export function keyOf(labels: Labels, except?: string): string {
+  let key = '';
+  let last = '';
+  for (const name in labels) {
+    if (name === except) continue;
+    if (name < last) {
+      const names = Object.keys(labels).filter((one) => one !== except);
+      return keyOfNames(labels, names.toSorted());
+    }
+    last = name;
+    key += name + NAME_END + labels[name] + VALUE_END;
+  }
+  return key;
+}
+
+function keyOfNames(labels: Labels, names: readonly string[]): string {
+  let key = '';
+  for (const name of names) key += name + NAME_END + (labels[name] ?? '') + VALUE_END;
+  return key;
+}
+
+/**
+ * A number for the labels of a key from `keyOf` but the metric's name. It is equal for series that differ only by that, and hardly ever for others.
+ */
+export function unnamedHash(key: string): number {
+  const name = `__name__${NAME_END}`;
+  const from = key.startsWith(name) ? 0 : key.indexOf(VALUE_END + name) + 1;
+  const hasName = from > 0 || key.startsWith(name);
+  const to = hasName ? key.indexOf(VALUE_END, from) + 1 : 0;
+  let low = 0x811c9dc5;
+  let high = 0x9747b28c;
+  for (let at = 0; at < key.length; at++) {
+    if (at === from && hasName) at = to;
+    const code = key.charCodeAt(at);
+    low = Math.imul(low ^ code, 0x01000193);
+    high = Math.imul(high ^ code, 0x85ebca6b);
+  }
+  return (low >>> 0) + (high >>> 11) * 2 ** 32;
+}
+
+/** The labels of a key from `keyOf`, without empty ones. `share` returns the same string for equal texts, which saves memory. */
+export function labelsOfKey(key: string, share: (text: string) => string): Labels {
+  const labels: Record<string, string> = {};
+  for (const pair of key.split(VALUE_END)) {
+    const end = pair.indexOf(NAME_END);
+    if (end > 0 && end < pair.length - 1) labels[share(pair.slice(0, end))] = share(pair.slice(end + 1));
+  }
+  return labels;
+}
+
+/** The key of labels as a store keeps them: without empty ones, which equal missing ones. */
+export function tidyKeyOf(labels: Labels): string {
+  for (const name in labels) {
+    if (labels[name] !== '') continue;
+    return keyOf(Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== '')));
+  }
+  return keyOf(labels);
+}

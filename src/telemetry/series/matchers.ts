@@ -1,0 +1,65 @@
+/** Compiles the matchers of selectors. Regular expressions are RE2's, match whole values, and their dot matches line breaks. */
+import { compileRegexp, RegexpProblem } from '#src/base/re2.ts';
+import type { Labels, Matcher } from './series.ts';
+
+/** The number of values whose answer is remembered for each regular expression. */
+const REMEMBERED_MAX = 100_000;
+
+/** Thrown when a regular expression of a selector is invalid or takes too long. */
+export class SelectorProblem extends Error {}
+
+/** Returns a test for the value of one label; '' stands for a missing label. @throws SelectorProblem */
+export function compileMatcher({ name, type, value }: Matcher): (text: string) => boolean {
+  if (type === '=') return (text) => text === value;
+  if (type === '!=') return (text) => text !== value;
+  const fits = compilePattern(name, value);
+  return type === '=~' ? fits : (text) => !fits(text);
+}
+
+/** Returns a test that labels pass when all matchers fit. @throws SelectorProblem */
+export function compileMatchers(matchers: readonly Matcher[]): (labels: Labels) => boolean {
+  const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileMatcher(matcher) }));
+  return (labels) => {
+    for (const { name, fits } of tests) if (!fits(labels[name] ?? '')) return false;
+    return true;
+  };
+}
+
+function compilePattern(name: string, pattern: string): (text: string) => boolean {
+  if (pattern === '.*') return () => true;
+  if (pattern === '.+') return (text) => text !== '';
+  // Most patterns of dashboards are lists: `a|b|c`.
+  if (/^[\w\-:/ |]*$/.test(pattern)) {
+    const list = new Set(pattern.split('|'));
+    return (text) => list.has(text);
+  }
+  const [, start, more] = /^([\w\-:/ ]+)\.([*+])$/.exec(pattern) ?? [];
+  if (start !== undefined) return (text) => text.startsWith(start) && (more === '*' || text.length > start.length);
+  return remembering(name, pattern);
+}
+
+function remembering(name: string, pattern: string): (text: string) => boolean {
+  const regexp = guarded(name, pattern, () => {
+    // The pattern is compiled alone first: inside of our parentheses, a stray one of its own would go unnoticed.
+    compileRegexp(pattern);
+    return compileRegexp(`^(?s:${pattern})$`);
+  });
+  const known = new Map<string, boolean>();
+  return (text) => {
+    let answer = known.get(text);
+    if (answer === undefined) {
+      answer = guarded(name, pattern, () => regexp.test(text));
+      if (known.size < REMEMBERED_MAX) known.set(text, answer);
+    }
+    return answer;
+  };
+}
+
+function guarded<T>(name: string, pattern: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof RegexpProblem)) throw error;
+    throw new SelectorProblem(`the regular expression "${pattern}" for label ${name}: ${error.message}`);
+  }
+}

@@ -1,0 +1,25 @@
+/** Divides time into windows and spans: a block holds a window; thinning joins the windows of a span. */
+
+export const WINDOW_MS = 1_800_000;
+export const SPAN_WINDOWS = 4;
+
+export function windowOf(ms: number): number {
+  return Math.floor(ms / WINDOW_MS);
+}
+
+/** The first window of the span. */
+export function spanOf(window: number): number {
+  return Math.floor(window / SPAN_WINDOWS) * SPAN_WINDOWS;
+}
+
+/** The index of the first time after `ms`, among the first `count` times. */
+export function indexAfter(times: Float64Array, count: number, ms: number): number {
+  let low = 0;
+  let high = count;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((times[middle] ?? 0) <= ms) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
