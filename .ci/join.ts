@@ -27,7 +27,7 @@ async function keepJoined(): Promise<void> {
 
 /** The manifests of every cluster as lines of JSON, which the first node reads much faster than YAML. */
 async function keepManifests(): Promise<void> {
-  const { linesFileOf, linesOf } = await import('../src/host/dashboard-files.ts');
+  const { linesFileOf, linesOf } = await import('../src/host/manifests.ts');
   const folder = join(ROOT, 'cluster-config/manifests');
   for (const name of readdirSync(folder).filter((one) => one.endsWith('.yaml'))) {
     const yaml = readFileSync(join(folder, name), 'utf8');

@@ -8,7 +8,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statS
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, join } from 'node:path';
 import { commitOf } from '../src/host/commit.ts';
-import { linesOf } from '../src/host/dashboard-files.ts';
+import { linesOf } from '../src/host/manifests.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';

@@ -3,12 +3,13 @@
  * Pure. After kubernetes/pkg/controller/history, 1.36.
  * Read next: actors/controllers/revisions.ts, which carries the intents out.
  */
-import { equalAsWritten } from '#src/api/defaults.ts';
+import { equalAsWritten } from '#src/api/always-written.ts';
 import { controllerOf, controllerReference, deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { nameWithHash, templateHash } from './deployment/sizes.ts';
+import { nameWithHash } from './deployment/history.ts';
+import { templateHash } from './deployment/template-hash.ts';
 
 /** Names of revisions become values of labels. */
 const NAME_LENGTH_MAX = 63;

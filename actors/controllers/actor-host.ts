@@ -21,7 +21,7 @@ import { createExpectations, type Expectations, type InformerFor } from './expec
 import { type Change, type Transition, Transitions } from './transitions.ts';
 import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
-export type { Change, Transition } from './transitions.ts';
+export type { Transition } from './transitions.ts';
 
 /** The time until the next look after a write whose effect does not show. */
 export const RECHECK_MS = 5_000;

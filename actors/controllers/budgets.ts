@@ -1,6 +1,6 @@
 /** PodDisruptionBudgets say what they allow. After pkg/controller/disruption, 1.36; evictions count for themselves. */
+import { equalAsWritten } from '#src/api/always-written.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { equalAsWritten } from '#src/api/defaults.ts';
 import {
   countDisruptions,
   DISRUPTED_MS_MAX,

@@ -7,6 +7,7 @@
  */
 import { releaseJobPods } from '#actors/job/job-pods.ts';
 import type { Life } from '#actors/life.ts';
+import { makeEphemeralClaims } from '#actors/volume-claim/ephemeral-claims.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
 import type { Cache } from '#src/client/cache.ts';
@@ -29,9 +30,8 @@ import { keepAttachments } from './csi/attachments.ts';
 import { keepSnapshots } from './csi/snapshots.ts';
 import { cronJobs } from '#actors/cronjob/cron-jobs.ts';
 import { daemonSets } from '#actors/daemonset/daemon-sets.ts';
-import { writeInLots, type Controller } from './define-controller.ts';
+import type { Controller } from './define-controller.ts';
 import { deployments } from '#actors/deployment/deployments.ts';
-import { makeEphemeralClaims } from '#actors/volume-claim/local-path.ts';
 import { expireEvents } from './event-expiry.ts';
 import { flowSchemas } from './flow-schemas.ts';
 import { collectGarbage } from './garbage-collector.ts';
@@ -42,15 +42,18 @@ import { mirroredEndpoints } from '#actors/mirrored-endpoints/mirrored-endpoints
 import { namespaces } from '#actors/namespace/namespaces.ts';
 import { nodes } from '#actors/node/nodes.ts';
 import { persistentVolumes } from '#actors/persistent-volume/persistent-volumes.ts';
+import { writeInLots } from './lots.ts';
 import { collectPods } from './pod-collector.ts';
 import { makeDeviceClaims, resourceClaims } from '#actors/resource-claim/resource-claims.ts';
 import { replicaSets, replicationControllers } from '#actors/replicaset/replica-sets.ts';
 import { services } from '#actors/service/services.ts';
 import { signingRequests } from '#actors/signing-request/signing-requests.ts';
 import { statefulSets } from '#actors/statefulset/stateful-sets.ts';
+import { publishRootCa } from './root-ca.ts';
+import { keepServiceAccounts } from './service-accounts.ts';
 import { endStaleDisruptions } from './stale-disruptions.ts';
 import { createOnce } from './sure-creates.ts';
-import { publishRootCa, keepServiceAccounts, fillTokenSecrets } from './token-secrets.ts';
+import { fillTokenSecrets } from './token-secrets.ts';
 import { volumeClaims } from '#actors/volume-claim/volume-claims.ts';
 import { keyOf } from '#src/client/object-copy.ts';
 

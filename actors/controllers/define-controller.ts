@@ -4,29 +4,19 @@
  * Writes of many objects that are wanted at the same time become one proposal.
  * Read next: actors/plan.ts (the plan), actors/life.ts (the states), docs/CONTRIBUTING.md.
  */
-import type { Note, Now, Plan, Intent } from '#actors/plan.ts';
-import { lifeOf, type StateTable } from '#actors/life.ts';
 import type { AnyStateMachine } from 'xstate';
-import { asHere, isAsHere } from '#src/api/local-share.ts';
-import { deepEqual, type KubeObject } from '#src/api/object.ts';
+import { lifeOf, type StateTable } from '#actors/life.ts';
+import type { Intent, Note, Now, Plan } from '#actors/plan.ts';
+import { asHere } from '#src/api/local-share.ts';
+import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import {
-  createActorHost,
-  type ActorHost,
-  type ActorKind,
-  type WriteStatusIntent,
-  type ReconcileContext,
-} from './actor-host.ts';
-import type { ControllerContext, WriteInLots } from './context.ts';
-import { NAMESPACE, type Informers } from './informers.ts';
-import { STATUS_HERE_ANNOTATION } from '#src/api/well-known.ts';
-import type { Write, Client } from '#src/client/client.ts';
-import { isApiError } from '#src/api/api-error.ts';
-import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
-import type { Change } from './transitions.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
 import { objectKey } from '#src/client/object-copy.ts';
+import { type ActorHost, type ActorKind, createActorHost, type WriteStatusIntent } from './actor-host.ts';
+import { type Act, actOf, type Identity, recordNote, statusWrite } from './acts.ts';
+import type { ControllerContext } from './context.ts';
+import type { Informers } from './informers.ts';
+import { LOT_WRITES_MAX } from './lots.ts';
+import type { Wake } from './wakes.ts';
 
 export interface ControllerDefinition<
   T extends KubeObject,
@@ -142,203 +132,4 @@ function createNotes(context: ControllerContext, identity: Identity) {
     },
     forget: (key: string) => void told.delete(key),
   };
-}
-
-/** Where controllers write the status of an object: of one that a federation spreads, into an annotation. */
-
-/** Writes the status of an object that `asHere` has returned. */
-function statusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
-  if (!isAsHere(object)) {
-    return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
-  }
-  const { namespace, name = '', uid } = object.metadata ?? {};
-  const body = { metadata: { uid, annotations: { [STATUS_HERE_ANNOTATION]: JSON.stringify(status) } } };
-  return {
-    verb: 'patch',
-    resource,
-    ...(namespace === undefined ? {} : { namespace }),
-    name,
-    patch: { type: 'merge', body },
-  };
-}
-
-/** The argument of each function that performs an intent. */
-export interface Act<T> {
-  readonly context: ControllerContext;
-  readonly object: T;
-  /** Attempts that failed since the last success. */
-  readonly failures: number;
-  /**
-   * Returns the written objects. Throws the first refusal after all writes were tried; a deleted object that is already gone is
-   * no refusal. Creates in a namespace that is being deleted are left out.
-   */
-  write: (writes: readonly Write[]) => Promise<KubeObject[]>;
-  /** Records an Event of the object. */
-  note: (note: Note) => void;
-  /** Plans the object again at once, for steps that change nothing that would wake its actor. */
-  lookAgain: () => void;
-}
-
-/** The kind of the objects, and the source of their Events as Kubernetes names it. */
-interface Identity {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly component: string;
-}
-
-/** The means to carry out a controller's plan: writes under the leader's term, and Events of the object. */
-function actOf<T extends KubeObject>(with_: {
-  identity: Identity;
-  context: ControllerContext;
-  object: T;
-  reconcile: ReconcileContext;
-  lookAgain: () => void;
-}): Act<T> {
-  const { identity, context, object, reconcile, lookAgain } = with_;
-  return {
-    context,
-    lookAgain,
-    object,
-    failures: reconcile.failures,
-    write: (writes) => writeAll(context, reconcile, writes),
-    note: (note) => recordNote(context, identity, object, note),
-  };
-}
-
-async function writeAll(
-  context: ControllerContext,
-  { term, expectations }: ReconcileContext,
-  asked: readonly Write[],
-): Promise<KubeObject[]> {
-  const writes = asked.filter((write) => !isTooLate(write, context.informers));
-  const results = await Promise.allSettled(writes.map((write) => context.write(term, write)));
-  const written: KubeObject[] = [];
-  let refusal: unknown;
-  results.forEach((result, at) => {
-    const write = writes[at]!;
-    if (result.status === 'fulfilled') {
-      written.push(result.value);
-      expectations.effectOf(write, result.value);
-    } else if (write.verb !== 'delete' || !isApiError(result.reason, 'NotFound')) refusal ??= result.reason;
-  });
-  if (refusal !== undefined) throw refusal;
-  return written;
-}
-
-/**
- * Returns true for a create in a namespace that is being deleted: there Pods go first, and their controllers would make new
- * ones.
- */
-function isTooLate(write: Write, { namespaces }: Informers): boolean {
-  if (write.verb !== 'create' || write.namespace === undefined) return false;
-  return namespaces.get(undefined, write.namespace)?.metadata.deletionTimestamp !== undefined;
-}
-
-function recordNote(
-  context: ControllerContext,
-  { apiVersion, kind, component }: Identity,
-  object: KubeObject,
-  note: Note,
-): void {
-  context.recorder(component).record({ ...object, apiVersion, kind }, note);
-}
-
-// Finds the objects that a change of another object concerns.
-
-/** Calls `wake` with the keys of the objects that a change concerns; with the change, people are told what it was. */
-export type Wake = (
-  informers: Informers,
-  wake: (key: string, change?: Change) => void,
-  kind: { kind: string; resource: ResourceRef },
-) => void;
-
-/**
- * Wakes the owner of a changed object of this resource. An object without an owner wakes those that select it and may adopt it.
- */
-export function owned(resource: ResourceRef): Wake {
-  return (informers, wake, { kind, resource: own }) => {
-    informers.whole(resource).onChange((type, object, previous) => {
-      const change: Change = { resource, type, object, previous };
-      const namespace = object.metadata?.namespace ?? '';
-      for (const version of [object, previous]) {
-        for (const owner of version?.metadata?.ownerReferences ?? [])
-          if (owner.kind === kind) wake(`${namespace}/${owner.name}`, change);
-      }
-      if ((object.metadata?.ownerReferences ?? []).length > 0) return;
-      // Its labels decide which object may adopt it; only its status changes often.
-      const { ownerReferences, labels } = previous?.metadata ?? {};
-      const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
-      if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
-      for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE, namespace))
-        if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectKey(other), change);
-    });
-  };
-}
-
-type Selecting = KubeObject & { spec?: { selector?: LabelSelector | Record<string, string> } };
-
-/** The selector of a ReplicationController is a map of labels. */
-function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
-  if (kind !== 'ReplicationController') return storedSelectorMatcher(spec?.selector);
-  return storedSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
-}
-
-/** A change of these wakes the object that has their key, or the key that `keyOf` answers. */
-export function named(resource: ResourceRef, keyOf: (object: KubeObject) => string | undefined = objectKey): Wake {
-  return (informers, wake) => {
-    informers.whole(resource).onChange((type, object, previous) => {
-      for (const version of [object, previous]) {
-        const key = version === undefined ? undefined : keyOf(version);
-        if (key !== undefined) wake(key, { resource, type, object, previous });
-      }
-    });
-  };
-}
-
-// Writes that many keys ask for at the same time become one proposal, with an answer for each.
-
-/** Writes in one proposal: to apply them and to tell all watches takes a few milliseconds of one turn. */
-export const LOT_WRITES_MAX = 128;
-
-interface Waiting {
-  write: Write;
-  resolve: (object: KubeObject) => void;
-  reject: (error: Error) => void;
-}
-
-export function writeInLots({ client, clock }: { client: Client; clock: Clock }): WriteInLots {
-  const waiting = new Map<number, Waiting[]>();
-
-  const send = async (term: number, lot: Waiting[]): Promise<void> => {
-    try {
-      const results = await client.batch(
-        lot.map(({ write }) => write),
-        { term },
-      );
-      lot.forEach(({ resolve, reject }, at) => {
-        const result = results[at];
-        if (result?.ok === true) resolve(result.object);
-        else reject(result?.error ?? new Error('a write of a lot had no answer'));
-      });
-    } catch (error) {
-      for (const { reject } of lot) reject(error as Error);
-    }
-  };
-
-  const flush = async (term: number): Promise<void> => {
-    const all = waiting.get(term) ?? [];
-    waiting.delete(term);
-    for (let at = 0; at < all.length; at += LOT_WRITES_MAX) await send(term, all.slice(at, at + LOT_WRITES_MAX));
-  };
-
-  return (term, write) =>
-    new Promise((resolve, reject) => {
-      const lot = waiting.get(term);
-      if (lot !== undefined) {
-        lot.push({ write, resolve, reject });
-        return;
-      }
-      waiting.set(term, [{ write, resolve, reject }]);
-      clock.soon(() => void flush(term));
-    });
 }

@@ -3,7 +3,8 @@ import type { Plan } from '#actors/plan.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { defineController, type Wake } from './define-controller.ts';
+import { defineController } from './define-controller.ts';
+import type { Wake } from './wakes.ts';
 
 interface FlowSchema extends KubeObject {
   spec?: { priorityLevelConfiguration?: { name?: string } };

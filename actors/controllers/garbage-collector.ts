@@ -10,7 +10,7 @@ import type { Informer } from '#src/client/informer.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { keyedLoop, type ControlLoop } from './control-loop.ts';
-import { LOT_WRITES_MAX } from './define-controller.ts';
+import { LOT_WRITES_MAX } from './lots.ts';
 import { resourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type Kind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';

@@ -10,8 +10,9 @@ import type { Timer } from '#src/base/ports/clock.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, everySweep } from './control-loop.ts';
+import { findStored } from './find-stored.ts';
 import { NODE } from './informers.ts';
-import { findStored, removePods } from './pod-writes.ts';
+import { removePods } from './pod-writes.ts';
 
 /** Deleted per sweep of each sort. */
 const PODS_PER_SWEEP = 500;

@@ -1,12 +1,11 @@
 /** Pods made, changed and deleted for their controller, with the Events that people look for. */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Write, Client } from '#src/client/client.ts';
 import { hasEnded, observedGenerationOf } from '#src/api/pod-state.ts';
+import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Act } from './define-controller.ts';
-import { PODS, type ResourceRef } from '#src/api/resources.ts';
-import { isApiError } from '#src/api/api-error.ts';
+import type { Write } from '#src/client/client.ts';
+import type { Act } from './acts.ts';
 
 /** Creates all Pods at once; after a refusal in doubling lots, so that a quota is not asked 500 times. */
 export async function createPods<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
@@ -100,20 +99,4 @@ function statusPatch({ metadata }: Pod, status: object): Write {
   const { namespace = '', name = '', uid = '' } = metadata;
   const patch = { type: 'strategic' as const, body: { metadata: { uid }, status } };
   return { verb: 'patch', resource: PODS, subresource: 'status', namespace, name, patch };
-}
-
-// Asks a quorum whether an object is there: before a step that cannot be undone, a copy that may be behind is not enough.
-
-/** Finds a stored object; undefined: there is none of that name. */
-export async function findStored<T extends KubeObject>(
-  client: Client,
-  resource: ResourceRef,
-  { name, namespace }: { name: string; namespace?: string | undefined },
-): Promise<T | undefined> {
-  try {
-    return await client.get<T>(resource, name, namespace === undefined ? {} : { namespace });
-  } catch (error) {
-    if (isApiError(error, 'NotFound')) return undefined;
-    throw error;
-  }
 }

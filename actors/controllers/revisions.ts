@@ -2,7 +2,7 @@
 import type { RevisionIntent, RevisionsInput } from '#actors/revisions.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
-import type { Act } from './define-controller.ts';
+import type { Act } from './acts.ts';
 import { CONTROLLER, type Informers } from './informers.ts';
 import { CONTROLLER_REVISIONS } from '#src/api/resources.ts';
 

@@ -3,14 +3,13 @@
  * of the cluster, and deleted with it. The token is bound to the Secret: deleting that is how it is taken back.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { deepEqual } from '#src/api/object.ts';
-import type { Secret, ServiceAccount, ConfigMap } from '#src/api/objects/namespace.ts';
+import type { Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
+import { SECRETS, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
-import type { ControllerContext } from './context.ts';
-import { keyedLoop, type ControlLoop } from './control-loop.ts';
-import { ACCOUNT } from './informers.ts';
-import { SECRETS, SERVICE_ACCOUNTS, CONFIG_MAPS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { ACCOUNT } from './informers.ts';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 /** The longest there is, 136 years: such tokens do not expire in Kubernetes. */
@@ -83,72 +82,6 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
   informers.serviceAccounts.onChange((type, account) => {
     if (type === 'MODIFIED') return;
     for (const secret of informers.tokenSecrets.byIndex(ACCOUNT, objectKey(account))) loop.look(objectKey(secret));
-  });
-  return loop;
-}
-
-const NAME = 'default';
-
-/** Every namespace has a ServiceAccount `default`. After kubernetes/pkg/controller/serviceaccount, 1.36. */
-export function keepServiceAccounts(context: ControllerContext): ControlLoop {
-  const { informers, client } = context;
-  const { namespaces, serviceAccounts } = informers;
-  const loop = keyedLoop(context, {
-    name: 'serviceaccount',
-    keys: () => namespaces.list().map(objectKey),
-    async handle(namespace, term) {
-      const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
-      if (isEnding || serviceAccounts.get(namespace, NAME) !== undefined) return;
-      const metadata = { name: NAME, namespace };
-      const account: ServiceAccount = { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
-      await client.create(SERVICE_ACCOUNTS, account, { term, namespace });
-    },
-    // The account was made meanwhile, or the namespace is being deleted.
-    outdated: ['AlreadyExists', 'NotFound', 'Forbidden'],
-  });
-  namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectKey(namespace));
-  });
-  serviceAccounts.onChange((type, { metadata }) => {
-    if (type === 'DELETED' && metadata.name === NAME) loop.look(metadata.namespace ?? '');
-  });
-  return loop;
-}
-
-const CA_MAP = 'kube-root-ca.crt';
-const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints.';
-
-/**
- * Publishes the CA of the API in a ConfigMap of every namespace, for its Pods.
- * After kubernetes/pkg/controller/certificates/rootcacertpublisher, 1.36.
- */
-export function publishRootCa(context: ControllerContext): ControlLoop {
-  const { informers, client, config } = context;
-  const { namespaces, configMaps } = informers;
-  const loop = keyedLoop(context, {
-    name: 'root-ca-cert-publisher',
-    keys: () => namespaces.list().map(objectKey),
-    async handle(namespace, term) {
-      const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
-      const before = configMaps.get(namespace, CA_MAP);
-      const data = { 'ca.crt': config.rootCa };
-      if (isEnding || config.rootCa === '' || deepEqual(before?.data, data)) return;
-      if (before !== undefined) {
-        await client.update<ConfigMap>(CONFIG_MAPS, { ...before, data }, { term });
-        return;
-      }
-      const metadata = { name: CA_MAP, namespace, annotations: { 'kubernetes.io/description': NOTE } };
-      const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
-      await client.create(CONFIG_MAPS, map, { term, namespace });
-    },
-    // The ConfigMap was made or changed meanwhile, or the namespace is being deleted.
-    outdated: ['AlreadyExists', 'Conflict', 'NotFound', 'Forbidden'],
-  });
-  namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectKey(namespace));
-  });
-  configMaps.onChange((type, { metadata }) => {
-    if (type !== 'ADDED' && metadata.name === CA_MAP) loop.look(metadata.namespace ?? '');
   });
   return loop;
 }

@@ -1,8 +1,9 @@
 /** CronJobs: a Job at each time of a schedule. actors/cronjob/cron-jobs.ts decides which Jobs are due. */
+import { owned } from '#actors/controllers/wakes.ts';
 import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { defineController, owned, type Controller } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';

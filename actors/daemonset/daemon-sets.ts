@@ -1,8 +1,10 @@
 /** DaemonSets: a Pod on every node that suits it. actors/daemonset/daemon-sets.ts plans each of them. */
+import { owned, type Wake } from '#actors/controllers/wakes.ts';
 import { podOf, targetOf, type Place } from '#actors/daemonset/pod.ts';
+import { resolvePercent } from '#src/api/int-or-string.ts';
 import { controllerReference, deepEqual, controllerOf } from '#src/api/object.ts';
 import type { DaemonSet, ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';
-import { defineController, owned, type Wake } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
 import { CONTROLLER_REVISIONS, DAEMON_SETS, PODS } from '#src/api/resources.ts';
@@ -16,7 +18,6 @@ import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { BURST_PODS, positive } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
 import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } from './places.ts';
-import { resolvePercent } from '#src/api/disruptions.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { setup } from 'xstate';
 import type { AboutState, StateOf } from '../life.ts';

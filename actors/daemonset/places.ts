@@ -2,8 +2,8 @@
  * The nodes as a DaemonSet sees them: which should have a Pod, which have one, and what each needs for that, whatever the
  * state of a rollout. After podsShouldBeOnNode of kubernetes/pkg/controller/daemon, 1.36.
  */
+import { resolvePercent } from '#src/api/int-or-string.ts';
 import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
-import { resolvePercent } from '#src/api/disruptions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';

@@ -2,7 +2,7 @@
 import type { Toleration } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';
-import { podFromTemplate } from '#src/api/pod-state.ts';
+import { podFromTemplate } from '#src/api/pod-template.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 
 /**

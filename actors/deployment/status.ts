@@ -4,7 +4,8 @@
  */
 import { deepEqual, findCondition, formatTime } from '#src/api/object.ts';
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { newReplicaSet, fenceposts } from './sizes.ts';
+import { newReplicaSet } from './history.ts';
+import { fenceposts } from './sizes.ts';
 
 /** progressDeadlineSeconds for "no deadline". */
 const NO_DEADLINE = 2_147_483_647;

@@ -1,8 +1,8 @@
 /** Releases Pods whose Job is gone: their end will not be counted, so the finalizer that waits for that is removed. */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
-import { LOT_WRITES_MAX } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
+import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
 import { isTracked } from '#actors/job/pods.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, type OwnerReference } from '#src/api/object.ts';

@@ -1,8 +1,10 @@
 /** Jobs: Pods that run to their end. actors/job/plan.ts plans each of them. */
-import { defineController, owned } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
-import { indexMachine, type JobFacts, type JobIntent, jobMachine, type JobPlan, planJob } from '#actors/job/plan.ts';
+import { owned } from '#actors/controllers/wakes.ts';
+import { indexMachine, jobMachine } from '#actors/job/life.ts';
+import { type JobFacts, type JobIntent, type JobPlan, planJob } from '#actors/job/plan.ts';
 import { TRACKING } from '#actors/job/pods.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';

@@ -5,7 +5,7 @@ import { COMPLETION_INDEX, countIn, INDEX_FAILURES, INDEX_IGNORED, TRACKING } fr
 import type { EnvVar } from '#src/api/objects/container.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { podFromTemplate } from '#src/api/pod-state.ts';
+import { podFromTemplate } from '#src/api/pod-template.ts';
 
 const INDEX_VARIABLE = 'JOB_COMPLETION_INDEX';
 /** The registry adds five letters, and a Pod's name is its host name. */

@@ -1,6 +1,7 @@
 /** Endpoints that a user made for a Service without a selector get EndpointSlices, which is what proxies read. */
-import { defineController, named } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { SERVICE } from '#actors/controllers/informers.ts';
+import { named } from '#actors/controllers/wakes.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';

@@ -5,7 +5,7 @@
  */
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import { oncePerStorage } from '#actors/controllers/custom-informers.ts';
-import { LOT_WRITES_MAX } from '#actors/controllers/define-controller.ts';
+import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { resourceName } from '#src/api/resources.ts';

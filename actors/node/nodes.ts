@@ -2,6 +2,7 @@
  * Nodes: finds silent ones, and evicts their Pods. actors/node/plan.ts plans each of them; nodes.ts is the leader's
  * memory of them.
  */
+import type { Wake } from '#actors/controllers/wakes.ts';
 import {
   nodeMachine,
   planNode,
@@ -20,7 +21,7 @@ import { claimsOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { defineController, type Controller, type Wake } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { LEASE_NAMESPACE, NODE, type Informers } from '#actors/controllers/informers.ts';
 import { deletionOf, disruptionOf, removePods } from '#actors/controllers/pod-writes.ts';
 import { NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';

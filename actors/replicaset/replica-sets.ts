@@ -2,13 +2,15 @@
  * ReplicaSets and ReplicationControllers: as many Pods as they want. A ReplicationController is read as a ReplicaSet
  * whose selector is a map. plan.ts plans each of them.
  */
-import { type Controller, defineController, owned } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER, type Informers } from '#actors/controllers/informers.ts';
 import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
+import { owned } from '#actors/controllers/wakes.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet, ReplicationController } from '#src/api/objects/workloads.ts';
-import { isActive, podFromTemplate } from '#src/api/pod-state.ts';
+import { isActive } from '#src/api/pod-state.ts';
+import { podFromTemplate } from '#src/api/pod-template.ts';
 import { PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, type ResourceRef } from '#src/api/resources.ts';
 import type { Now, Plan } from '../plan.ts';
 import { replicaSetMachine, type ReplicaSetState } from './life.ts';

@@ -1,4 +1,6 @@
 /** ResourceClaims are given back by Pods that are done with them. Decided in actors/resource-claim/resource-claims.ts. */
+import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
+import type { Wake } from '#actors/controllers/wakes.ts';
 import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/device-claims.ts';
 import type {
   ResourceClaim,
@@ -6,7 +8,7 @@ import type {
   ResourceClaimStatus,
   ResourceClaimTemplate,
 } from '#src/api/objects/devices.ts';
-import { defineController, LOT_WRITES_MAX, type Wake } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { PODS, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES, split } from '#src/api/resources.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod, PodResourceClaim } from '#src/api/objects/pod.ts';

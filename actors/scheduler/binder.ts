@@ -1,6 +1,7 @@
 /** Carries out what was decided: bindings, reasons and evictions, many in one proposal, with their Events. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
+import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
@@ -9,7 +10,6 @@ import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { writeSurely, type Errand } from './sure-writes.ts';
 import { formatTime } from '#src/api/object.ts';
-import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTED } from './preemption.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

@@ -11,7 +11,7 @@ import { hasEnded } from '#src/api/pod-state.ts';
 import { type ChangeHandler, objectKey } from '#src/client/object-copy.ts';
 import { createDeviceCopies } from './devices/copies.ts';
 import type { Change } from './framework.ts';
-import { groupKeyOf, PodGroups, type Membership } from './queue.ts';
+import { groupKeyOf, type Membership, PodGroups } from './pod-groups.ts';
 import type { PodInfo } from './pod-info.ts';
 import { Snapshot } from './snapshot.ts';
 import { createStorage, type StorageCopies } from './storage.ts';

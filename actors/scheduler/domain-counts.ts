@@ -3,7 +3,8 @@
  * about other Pods costs the same with ten Pods and with a hundred thousand.
  */
 import type { NodeInfo } from './node-info.ts';
-import type { NamespaceLabels, PodInfo, PodSelection } from './pod-info.ts';
+import type { PodInfo } from './pod-info.ts';
+import type { NamespaceLabels, PodSelection } from './selection.ts';
 
 export interface Counted {
   readonly selection: PodSelection;

@@ -2,7 +2,8 @@
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { podInfo, add, allocatable, subtract, type PodInfo, type Amounts, type Labels } from './pod-info.ts';
+import { add, allocatable, type Amounts, podInfo, type PodInfo, subtract } from './pod-info.ts';
+import type { Labels } from './selection.ts';
 
 /**
  * The numbers of all nodes of a snapshot side by side: a search that looks at thousands of nodes, of which one has

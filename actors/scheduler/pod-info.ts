@@ -2,13 +2,12 @@
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { hostPortsOf } from '#src/api/host-ports.ts';
 import { controllerOf } from '#src/api/object.ts';
+import type { Container } from '#src/api/objects/container.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
+import { type Amounts, podRequests } from '#src/api/pod-requests.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
-import { podRequests, type Amounts } from '#src/api/pod-requests.ts';
-import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
-import type { LabelSelector } from '#src/api/objects/reference.ts';
-import type { Container } from '#src/api/objects/container.ts';
+import { type AffinityTerm, affinityTerm, type Labels, type Selectable } from './selection.ts';
 
 export interface WeightedTerm {
   readonly term: AffinityTerm;
@@ -110,80 +109,22 @@ function kindTextOf({ pod: { spec }, requests, scored, hostPorts }: PodInfo): st
   ]);
 }
 
-// The resources that a Pod is assumed to need when nodes are scored. Its requests are in src/api/pod-requests.ts.
-
 // The parts of the scheduler import them from here.
-export { add, allocatable, amountsOf, podRequests, subtract, type Amounts } from '#src/api/pod-requests.ts';
+export { add, allocatable, podRequests, subtract, type Amounts } from '#src/api/pod-requests.ts';
 
 /** A container without requests is taken to need something, so that such Pods spread too (Kubernetes). */
 const DEFAULT_CPU_MILLIS = 100;
 const DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024;
 
-/** The requests for the scores: as podRequests, but a container without requests counts with a default. */
+/**
+ * The resources that a Pod is assumed to need when nodes are scored. Its requests are in src/api/pod-requests.ts.
+ * The requests for the scores: as podRequests, but a container without requests counts with a default.
+ */
 function scoredRequests(spec: PodSpec | undefined, requests: Amounts): { cpu: number; memory: number } {
   const without = (name: string) =>
     (spec?.containers ?? []).filter((container: Container) => container.resources?.requests?.[name] === undefined);
   return {
     cpu: (requests['cpu'] ?? 0) + without('cpu').length * DEFAULT_CPU_MILLIS,
     memory: (requests['memory'] ?? 0) + without('memory').length * DEFAULT_MEMORY_BYTES,
-  };
-}
-
-// The Pods that an affinity term selects, by namespaces and labels, compiled once for all Pods with the same term. Equal
-// selections have equal keys, so that their Pods can be counted once (domain-counts.ts).
-
-export type Labels = Readonly<Record<string, string>>;
-
-/** The fields of a Pod that a selection reads. */
-export interface Selectable {
-  readonly namespace: string;
-  readonly labels: Labels;
-  readonly isEnding: boolean;
-}
-
-/** The labels of a namespace; undefined: it is not known. */
-export type NamespaceLabels = (name: string) => Labels | undefined;
-
-export interface PodSelection {
-  readonly key: string;
-  selects(pod: Selectable, namespaces: NamespaceLabels): boolean;
-}
-
-export interface AffinityTerm extends PodSelection {
-  readonly topologyKey: string;
-}
-
-/** Compiled terms that are kept; those of all Pods of one template are one. */
-const TERMS_MAX = 4_096;
-const compiled = new Map<string, AffinityTerm>();
-
-/** A term of a Pod of this namespace, which is meant where the term names none. */
-export function affinityTerm(term: PodAffinityTerm, namespace: string): AffinityTerm {
-  const { labelSelector, namespaceSelector, topologyKey } = term;
-  const named = term.namespaces ?? [];
-  const namespaces = named.length === 0 && namespaceSelector === undefined ? [namespace] : named;
-  const key = JSON.stringify([topologyKey, namespaces, namespaceSelector, labelSelector]);
-  const known = compiled.get(key);
-  if (known !== undefined) return known;
-  const pods = storedSelectorMatcher(labelSelector);
-  const places = namespaceSelector === undefined ? undefined : storedSelectorMatcher(namespaceSelector);
-  const isHere = (name: string, labelsOf: NamespaceLabels): boolean =>
-    namespaces.includes(name) || (places !== undefined && (places.everything || places.matches(labelsOf(name) ?? {})));
-  const made: AffinityTerm = {
-    key,
-    topologyKey,
-    selects: (pod, labelsOf) => pods.matches(pod.labels) && isHere(pod.namespace, labelsOf),
-  };
-  if (compiled.size >= TERMS_MAX) compiled.clear();
-  compiled.set(key, made);
-  return made;
-}
-
-/** Pods to spread among: of one namespace, and not about to go. */
-export function spreadSelection(selector: LabelSelector | undefined, namespace: string): PodSelection {
-  const matcher = labelSelectorMatcher(selector);
-  return {
-    key: `spread ${namespace} ${JSON.stringify(selector)}`,
-    selects: (pod) => !pod.isEnding && pod.namespace === namespace && matcher.matches(pod.labels),
   };
 }

@@ -2,24 +2,22 @@
  * The profiles: the rules that place a Pod, chosen by its spec.schedulerName. Order, names and weights are kube-scheduler's.
  */
 import type { Plugin, Profile } from './framework.ts';
+import { dynamicResources } from './plugins/dynamic-resources.ts';
 import { imageLocality } from './plugins/image-locality.ts';
 import { nodePorts } from './plugins/node-ports.ts';
 import { nodeResourcesBalancedAllocation } from './plugins/node-resources-balanced-allocation.ts';
 import { nodeUnschedulable } from './plugins/node-unschedulable.ts';
+import { nodeVolumeLimits } from './plugins/node-volume-limits.ts';
 import { podTopologySpread } from './plugins/pod-topology-spread.ts';
 import { taintToleration } from './plugins/taint-toleration.ts';
-import {
-  dynamicResources,
-  nodeVolumeLimits,
-  volumeBinding,
-  volumeCopies,
-  volumeRestrictions,
-  volumeZone,
-} from './plugins/volume-binding.ts';
+import { volumeBinding } from './plugins/volume-binding.ts';
 import { mostAllocated, nodeResourcesFit, type ResourceWeights } from './plugins/node-resources-fit.ts';
 import { interPodAffinity } from './plugins/inter-pod-affinity.ts';
 import { nodeAffinity, nodeName } from './plugins/node-affinity.ts';
 import { isolation } from './plugins/isolation.ts';
+import { volumeCopies } from './plugins/volume-copies.ts';
+import { volumeRestrictions } from './plugins/volume-restrictions.ts';
+import { volumeZone } from './plugins/volume-zone.ts';
 
 export const DEFAULT_PROFILE = 'default-scheduler';
 export const BIN_PACKING_PROFILE = 'bin-packing-scheduler';

@@ -10,12 +10,12 @@ import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Devices } from './devices/devices.ts';
 import { type Counted, countedKey, DomainCounts } from './domain-counts.ts';
 import { NodeBoard, NodeInfo } from './node-info.ts';
-import { type NamespaceLabels, type Labels, podInfo, podRequests, type PodInfo } from './pod-info.ts';
+import { podInfo, type PodInfo, podRequests } from './pod-info.ts';
+import type { Labels, NamespaceLabels } from './selection.ts';
 import { type HeldTerm, TermIndex } from './term-index.ts';
 import type { Storage } from './volume-needs.ts';
 
 export { nodeInfo, withPod, NodeInfo } from './node-info.ts';
-export { hostPortsOf } from '#src/api/host-ports.ts';
 
 const NO_STORAGE: Storage = {
   claim: () => undefined,

@@ -1,6 +1,7 @@
 /** Terms about other Pods that Pods already placed hold, counted by domain: a new Pod asks each distinct term once. */
 import type { NodeInfo } from './node-info.ts';
-import type { AffinityTerm, NamespaceLabels, PodInfo } from './pod-info.ts';
+import type { PodInfo } from './pod-info.ts';
+import type { AffinityTerm, NamespaceLabels } from './selection.ts';
 
 export interface HeldTerm {
   readonly term: AffinityTerm;

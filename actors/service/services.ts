@@ -1,4 +1,5 @@
 /** Services: the EndpointSlices of their Pods. actors/service/plan.ts plans the slices. */
+import { named, type Wake } from '#actors/controllers/wakes.ts';
 import { hasEndpoints, type ServiceInput, planSlices, type SlicesPlan } from '#actors/service/plan.ts';
 import { serviceMachine, type ServiceState } from '#actors/service/life.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
@@ -10,7 +11,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { defineController, named, type Wake } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';

@@ -1,9 +1,10 @@
 /** CertificateSigningRequests: approved for kubelets, signed, and removed after their time. Decided in actors/signing-request/. */
+import type { Act } from '#actors/controllers/acts.ts';
 import { formatTime, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { CertificateSigningRequest, SubjectAccessReview } from '#src/api/objects/access.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { defineController, type Act, type Controller } from '#actors/controllers/define-controller.ts';
+import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { expiryOf, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
 import type { Now, Plan } from '../plan.ts';

@@ -6,7 +6,7 @@ import { controllerOf, controllerReference, deepCopy, type OwnerReference } from
 import type { Pod, PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
-import { podFromTemplate } from '#src/api/pod-state.ts';
+import { podFromTemplate } from '#src/api/pod-template.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 
 export const POD_NAME = 'statefulset.kubernetes.io/pod-name';

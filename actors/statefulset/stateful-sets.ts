@@ -1,12 +1,9 @@
 /** StatefulSets: Pods with names and claims of their own. actors/statefulset/plan.ts plans each of them. */
+import type { Act } from '#actors/controllers/acts.ts';
+import { owned, type Wake } from '#actors/controllers/wakes.ts';
+import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from '#actors/statefulset/facts.ts';
 import { ordinalMachine, statefulSetMachine } from '#actors/statefulset/life.ts';
-import {
-  planStatefulSet,
-  type NewPod,
-  type StatefulSetFacts,
-  type StatefulSetIntent,
-  type StatefulSetPlan,
-} from '#actors/statefulset/plan.ts';
+import { planStatefulSet } from '#actors/statefulset/plan.ts';
 import { ownerOf } from '#actors/statefulset/identity.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -14,7 +11,7 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { type ResourceRef, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
-import { defineController, owned, type Act, type Wake } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER, NAMESPACE } from '#actors/controllers/informers.ts';
 import { revisionPerformers, revisionsFor } from '#actors/controllers/revisions.ts';
 import { objectKey } from '#src/client/object-copy.ts';

@@ -1,24 +1,12 @@
 /** PersistentVolumeClaims: each gets a volume. actors/volume-claim/volume-claims.ts plans each of them. */
-import { claimMachine, volumeOf, refusalOf, type ClaimState } from '#actors/volume-claim/local-path.ts';
-import { BOUND_BY_CONTROLLER } from '#actors/persistent-volume/persistent-volumes.ts';
+import type { Wake } from '#actors/controllers/wakes.ts';
+import { BOUND_BY_CONTROLLER } from '#actors/persistent-volume/plan.ts';
+import { claimMachine, type ClaimState } from '#actors/volume-claim/life.ts';
+import { refusalOf, volumeOf } from '#actors/volume-claim/local-path.ts';
+import { capabilityOf, RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import {
-  capabilityOf,
-  RESIZE_PENDING,
-  CLAIM_PROTECTION,
-  claimsOf,
-  classOf,
-  isBound,
-  LOCAL_PATH,
-  NO_PROVISIONER,
-  SELECTED_NODE,
-  findVolume,
-  isFor,
-  isKeptFor,
-  mismatch,
-  waitsForPod,
-} from '#src/api/volume-binding.ts';
+import { CLAIM_PROTECTION, claimsOf, classOf, findVolume, isBound, isFor, isKeptFor, LOCAL_PATH, mismatch, NO_PROVISIONER, SELECTED_NODE, waitsForPod } from '#src/api/volume-binding.ts';
 import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
 import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity.ts';
 import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
@@ -27,7 +15,7 @@ import type { Write } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { callDriver, followDrivers, isExhausted, makerOf, secretOf, toldThere } from '#actors/controllers/csi/calls.ts';
 import { createVolume, topologyOf } from '#actors/controllers/csi/create-volume.ts';
-import { defineController, type Wake } from '#actors/controllers/define-controller.ts';
+import { defineController } from '#actors/controllers/define-controller.ts';
 import { NAMESPACE, VOLUME_SOURCE, type Informers } from '#actors/controllers/informers.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';

@@ -1,6 +1,6 @@
 /** Conversion between the versions of one stored object: Events of both groups, HorizontalPodAutoscalers of v1 and v2. */
+import { writeAlways } from './always-written.ts';
 import { hpaToV1, hpaToV2 } from './convert-autoscaling.ts';
-import { writeAlways } from './defaults.ts';
 import { defaultAutoscalerV2 } from './defaults/workloads.ts';
 import type { Kind } from './kind.ts';
 import type { KubeObject } from './object.ts';

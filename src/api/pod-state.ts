@@ -2,8 +2,8 @@
  * Common questions about a Pod: has it ended, is it ready, since when. Pure. Taints are in node-fit.ts, and controllers in
  * object.ts.
  */
-import { findCondition, isConditionTrue, controllerReference, deepCopy, type KubeObject } from './object.ts';
-import type { Pod, PodTemplateSpec } from './objects/pod.ts';
+import { findCondition, isConditionTrue } from './object.ts';
+import type { Pod } from './objects/pod.ts';
 
 /** Its containers have ended, and none will start again. */
 export function hasEnded({ status }: Pick<Pod, 'status'>): boolean {
@@ -49,33 +49,6 @@ export function availability(
     else wakeAfterMs = Math.min(wakeAfterMs ?? waitMs, waitMs);
   }
   return { available, wakeAfterMs };
-}
-
-const NAME_LENGTH_MAX = 253;
-
-// Creates a Pod from a template, in the same way for all workloads.
-
-/** The name starts with that of the owner; the registry adds a suffix. */
-export function podFromTemplate(
-  owner: KubeObject & { apiVersion: string; kind: string },
-  template: PodTemplateSpec | undefined,
-  prefix = `${owner.metadata?.name ?? ''}-`,
-): Pod {
-  const { labels, annotations, finalizers } = template?.metadata ?? {};
-  return {
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: {
-      // With its dash the prefix may be longer than a name can be.
-      generateName: prefix.slice(0, NAME_LENGTH_MAX),
-      namespace: owner.metadata?.namespace ?? '',
-      ...(labels === undefined ? {} : { labels: { ...labels } }),
-      ...(annotations === undefined ? {} : { annotations: { ...annotations } }),
-      ...(finalizers === undefined ? {} : { finalizers: [...finalizers] }),
-      ownerReferences: [controllerReference(owner)],
-    },
-    ...(template?.spec === undefined ? {} : { spec: deepCopy(template.spec) }),
-  };
 }
 
 /** For a condition that is written about the Pod as it is now. Pods that earlier releases stored may have no generation. */

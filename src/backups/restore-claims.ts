@@ -1,19 +1,11 @@
 /** Which volume each claim has after a restore. A claim never gets the volume of another. Pure. Read next: restore-plan.ts. */
+import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { compareQuantity, formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { claimSourceOf } from '#src/api/snapshots.ts';
-import {
-  classOf,
-  CSI_FINALIZER,
-  DIRECTORY_FINALIZER,
-  DIRECTORY_USED,
-  LOCAL_PATH,
-  NODE_ATTRIBUTE,
-  REPLICATED,
-  VOLUME_PROTECTION,
-} from '#src/api/volume-binding.ts';
+import { classOf, DIRECTORY_FINALIZER, DIRECTORY_USED, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { isCovered, whyNotCovered } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';

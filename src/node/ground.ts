@@ -1,59 +1,48 @@
 /** The things that all parts of a node share: the API's registry, clients, the cache, metrics. Read next: parts.ts. */
+import { checkedReport, type MeasureNode, type UsageReport } from '#src/api/usage.ts';
+import { checkBackupSettings } from '#src/backups/settings.ts';
+import { type Fault, messageOf } from '#src/base/fault.ts';
+import { createMetrics, type Metrics } from '#src/base/metrics.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { StoreView } from '#src/base/store/view.ts';
-import { createAccountKeys } from '#src/cluster/account-keys.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
-import { createRecords, type Records } from '#src/cluster/records.ts';
-import type { Start, Identity, Keys } from '#src/cluster/identity.ts';
-import { podCidrOf } from '#src/cluster/cluster.ts';
-import { getRecord, listNodes, type NodeRecord, NODES } from '#src/cluster/record-data.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
+import type { Ports } from '#src/base/ports/ports.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
-import { createCache, type Cache } from '#src/client/cache.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { type Cache, createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { SECTIONS } from '#src/client/cluster-settings.ts';
+import { createAccountKeys } from '#src/cluster/account-keys.ts';
+import { podCidrOf } from '#src/cluster/cluster.ts';
+import type { Identity, Keys, Start } from '#src/cluster/identity.ts';
+import { unhex } from '#src/cluster/join.ts';
+import { presentMember } from '#src/cluster/member-names.ts';
+import { allKeys, keysAt } from '#src/cluster/own-key.ts';
+import type { PaceMeter } from '#src/cluster/pace-meter.ts';
+import { getRecord, listNodes, type NodeRecord, NODES } from '#src/cluster/record-data.ts';
+import { createRecords, type Records } from '#src/cluster/records.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
+import type { Wire } from '#src/consensus/wire/wire.ts';
 import { repositoriesIn } from '#src/dashboard/charts.ts';
 import { isFederated } from '#src/federation/own-records.ts';
 import { settingsOf as acmeSettingsOf } from '#src/network/ingress/acme/settings.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
+import type { SettingsChecks } from '#src/server/registry/config.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 import { createSealing, type Sealing } from '#src/server/registry/sealing/sealing.ts';
-import { unhex } from '#src/cluster/join.ts';
-import { type Person, sessionIn } from '#src/server/registry/tokens/person.ts';
-import type { PaceMeter } from '#src/cluster/pace-meter.ts';
-import type { Replica } from '#src/consensus/replica/replica.ts';
-import { messageOf, type Fault } from '#src/base/fault.ts';
-import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { Ports } from '#src/base/ports/ports.ts';
-import type { Wire } from '#src/consensus/wire/wire.ts';
 import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { checkSettings } from '#src/telemetry/settings-object.ts';
-import { checkBackupSettings } from '#src/backups/settings.ts';
+import { recordsIn } from '#src/volumes/records/records.ts';
+import { type AccessGuard, createAccessGuard } from './access-guard.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import { createNodeCertificates, type NodeCertificates } from './certificates.ts';
+import type { NodeConfig } from './config.ts';
+import { cordonWarnings } from './cordon-warnings.ts';
 import type { PreparedNetwork } from './links.ts';
 import { clientAddressOf } from './moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
 import { followOwnKey } from './own-key.ts';
 import type { NodeStatus } from './status.ts';
-import type { NodeConfig } from './config.ts';
-import { checkedReport, type UsageReport, type MeasureNode } from '#src/api/usage.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import { ACCESS_GROUP, type Access } from '#src/cluster/access.ts';
-import type {
-  Http,
-  HttpClientIdentity,
-  HttpServer,
-  HttpServerIdentity,
-  HttpRequest,
-  HttpResponse,
-  HttpUpgrade,
-} from '#src/base/ports/http.ts';
-import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
-import { recordsIn } from '#src/volumes/records/records.ts';
-import { cordonWarnings } from './cordon-warnings.ts';
-import type { SettingsChecks } from '#src/server/registry/config.ts';
 
 /** The things that exist before the parts of a node are made. */
 export interface Beginning extends PreparedNetwork {
@@ -244,190 +233,5 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
     const answer = await entry.answer;
     entry.untilMs = clock.monotonicMs() + REMEMBERED_MS;
     return answer;
-  };
-}
-
-/** Uses are noted again after this time, and the record is as exact. */
-const USE_NOTE_MS = 86_400_000;
-const MASTERS = 'system:masters';
-const MESSAGE = "this kubeconfig was withdrawn; an administrator makes another with 'kontiki access create NAME'";
-const HEADERS = { 'content-type': 'application/json' };
-
-const REFUSAL = new TextEncoder().encode(
-  JSON.stringify({
-    kind: 'Status',
-    apiVersion: 'v1',
-    metadata: {},
-    status: 'Failure',
-    message: MESSAGE,
-    reason: 'Unauthorized',
-    code: 401,
-  }),
-);
-
-export interface AccessGuard {
-  /** The same port, whose servers refuse. */
-  http: Http;
-  /** Gives all servers other certificates. */
-  renew(identity: HttpServerIdentity): void;
-  /** Cuts the connections of certificates that were withdrawn since the last call, and what runs for sessions that are over. */
-  look(): void;
-}
-
-/**
- * Refuses withdrawn client certificates at every HTTP server of this node, and cuts their connections with the watches and shells
- * that run on them, also those of sessions at the dashboard. Notes when the certificate of each kubeconfig is used.
- */
-export function createAccessGuard(options: {
-  http: Http;
-  clock: Clock;
-  log: Log;
-  access: Pick<Access, 'isWithdrawn' | 'withdrawn' | 'used'>;
-  /** Whether somebody has signed out. */
-  isSignedOut: (person: Person) => boolean;
-}): AccessGuard {
-  const { http, clock, access } = options;
-  const log = options.log.scope('access');
-  const servers: HttpServer[] = [];
-  const sessions = createOpenSessions({
-    isOver: (person) =>
-      clock.wallMs() >= person.expiresMs ||
-      (person.via !== undefined && access.isWithdrawn(person.via)) ||
-      options.isSignedOut(person),
-  });
-  let identity: HttpServerIdentity | undefined;
-  const cut = new Set<string>();
-  /** When a certificate was seen last; as many as there are administrators. */
-  const seen = new Map<string, number>();
-
-  function note({ commonName: name, fingerprint = '', expiresMs }: HttpClientIdentity): void {
-    const nowMs = clock.wallMs();
-    const lastMs = seen.get(fingerprint);
-    if (lastMs !== undefined && nowMs - lastMs < USE_NOTE_MS) return;
-    seen.set(fingerprint, nowMs);
-    access.used(fingerprint, { name, expiresMs }, nowMs).catch((error: unknown) => {
-      seen.delete(fingerprint);
-      log.debug('the use of a kubeconfig was not noted', { name, why: messageOf(error) });
-    });
-  }
-
-  /** Whether the request may go on. */
-  function admits(client: HttpClientIdentity | undefined): boolean {
-    if (client?.fingerprint === undefined) return true;
-    if (access.isWithdrawn(client.fingerprint)) return false;
-    if (client.organizations.some((one) => one === MASTERS || one.startsWith(ACCESS_GROUP))) note(client);
-    return true;
-  }
-
-  async function serve(given: Parameters<Http['serve']>[0]): Promise<HttpServer> {
-    const { handle, upgrade } = given;
-    const server = await http.serve({
-      ...given,
-      handle(request, response) {
-        if (admits(request.client)) {
-          sessions.follow(request, response);
-          handle(request, response);
-        } else {
-          response.head(401, HEADERS);
-          response.end(REFUSAL);
-        }
-      },
-      ...(upgrade && {
-        upgrade(asked) {
-          if (admits(asked.request.client)) upgrade(sessions.followed(asked));
-          else asked.refuse(401, HEADERS, REFUSAL);
-        },
-      }),
-    });
-    // The certificates may have been renewed while the server began to listen.
-    if (identity !== undefined) server.renew(identity);
-    servers.push(server);
-    return server;
-  }
-
-  return {
-    http: { serve, fetch: async (asked) => await http.fetch(asked), open: async (asked) => await http.open(asked) },
-    renew(next) {
-      identity = next;
-      for (const server of servers) server.renew(next);
-    },
-    look() {
-      for (const fingerprint of access.withdrawn()) {
-        if (cut.has(fingerprint)) continue;
-        cut.add(fingerprint);
-        for (const server of servers) server.cut(fingerprint);
-      }
-      sessions.look();
-    },
-  };
-}
-
-const WHY = 'the session at the dashboard is over';
-/** RFC 6455 §7.4.1: the server's rules forbid to go on. */
-const POLICY_VIOLATION = 1008;
-const BEARER = /^bearer +/i;
-
-interface OpenSessions {
-  /** Follows a request until it has been answered. */
-  follow(request: HttpRequest, response: HttpResponse): void;
-  /** The same upgrade, whose connection is followed. */
-  followed(upgrade: HttpUpgrade): HttpUpgrade;
-  /** Cuts everything whose session is over. */
-  look(): void;
-}
-
-interface Running {
-  person: Person;
-  cut: () => void;
-}
-
-/**
- * The requests that run for sessions at the dashboard: watches, logs, shells. A session is checked when a request begins; these go on for
- * hours, so they are cut when their session is over.
- */
-export function createOpenSessions({ isOver }: { isOver: (person: Person) => boolean }): OpenSessions {
-  const running = new Set<Running>();
-
-  const personOf = ({ headers }: HttpRequest): Person | undefined => {
-    const given = headers['authorization'];
-    return given === undefined ? undefined : sessionIn(given.replace(BEARER, '').trim());
-  };
-
-  function add(person: Person, cut: () => void): () => void {
-    const one = { person, cut };
-    running.add(one);
-    return () => void running.delete(one);
-  }
-
-  return {
-    follow(request, response) {
-      const person = personOf(request);
-      if (person !== undefined) response.onClose(add(person, () => response.abort(WHY)));
-    },
-    followed(upgrade) {
-      const person = personOf(withBearerInHeader(upgrade).request);
-      if (person === undefined) return upgrade;
-      return {
-        request: upgrade.request,
-        async acceptWebSocket(protocol) {
-          const socket = await upgrade.acceptWebSocket(protocol);
-          socket.onClose(add(person, () => socket.close(POLICY_VIOLATION, WHY)));
-          return socket;
-        },
-        acceptRaw(headers) {
-          const stream = upgrade.acceptRaw(headers);
-          stream.onClose(add(person, () => stream.end()));
-          return stream;
-        },
-        refuse: (status, headers, body) => upgrade.refuse(status, headers, body),
-      };
-    },
-    look() {
-      for (const one of [...running]) {
-        if (!isOver(one.person)) continue;
-        running.delete(one);
-        one.cut();
-      }
-    },
   };
 }

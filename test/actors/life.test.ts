@@ -1,20 +1,20 @@
 /** Which transitions there are in the lives of objects, and which are impossible. */
-import { jobMachine, indexMachine } from '#actors/job/plan.ts';
+import { deploymentMachine } from '#actors/deployment/life.ts';
+import { indexMachine, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
 import type { AnyStateMachine } from 'xstate';
-import { deploymentMachine } from '#actors/deployment/deployments.ts';
 import { daemonSetMachine } from '#actors/daemonset/daemon-sets.ts';
 import { lifeOf } from '#actors/life.ts';
-import { namespaceMachine } from '#actors/namespace/namespaces.ts';
+import { namespaceMachine } from '#actors/namespace/life.ts';
 import { nodeMachine } from '#actors/node/plan.ts';
-import { volumeMachine } from '#actors/persistent-volume/persistent-volumes.ts';
+import { volumeMachine } from '#actors/persistent-volume/life.ts';
 import { replicaSetMachine } from '#actors/replicaset/life.ts';
 import { deviceClaimMachine } from '#actors/resource-claim/resource-claims.ts';
 import { serviceMachine } from '#actors/service/life.ts';
 import { signingRequestMachine } from '#actors/signing-request/signing-requests.ts';
 import { ordinalMachine, statefulSetMachine } from '#actors/statefulset/life.ts';
 import { attachmentMachine } from '#actors/volume-attachment/plan.ts';
-import { claimMachine } from '#actors/volume-claim/local-path.ts';
+import { claimMachine } from '#actors/volume-claim/life.ts';
 
 /** Each row: what may become of what, but never the other way round. */
 const FOR_GOOD: readonly [AnyStateMachine, ...(readonly [string, string])[]][] = [

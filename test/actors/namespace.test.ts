@@ -1,6 +1,6 @@
 /** What a Namespace needs while it is deleted, and what its conditions say. */
 import test from 'ava';
-import { namespaceConditions, planNamespace } from '#actors/namespace/namespaces.ts';
+import { namespaceConditions, planNamespace } from '#actors/namespace/plan.ts';
 
 const deleted = { name: 'x', deletionTimestamp: '2026-01-01T00:00:00Z' };
 const held = { finalizers: ['kubernetes'] };

@@ -1,9 +1,10 @@
 /** The numbers: rollouts, rankings, statuses; by table and by property. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { fenceposts, planDeployment, proportionalScale } from '#actors/deployment/deployments.ts';
+import { fenceposts, proportionalScale } from '#actors/deployment/sizes.ts';
+import { planDeployment } from '#actors/deployment/plan.ts';
 import { planStatus } from '#actors/deployment/status.ts';
-import { templateHash } from '#actors/deployment/sizes.ts';
+import { templateHash } from '#actors/deployment/template-hash.ts';
 import { planNode, toleratedMs, type NodeInput } from '#actors/node/plan.ts';
 import { evictionIntervalMs, zoneOf, type ZoneState } from '#actors/node/nodes.ts';
 import { planReplicaSet } from '#actors/replicaset/plan.ts';

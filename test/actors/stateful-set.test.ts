@@ -1,8 +1,9 @@
 /** What a StatefulSet does next, as values; and a property: whatever its Pods do, their order holds, and it gets there. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
+import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
 import { claimOwners, ordinalOf } from '#actors/statefulset/identity.ts';
-import { planStatefulSet, type StatefulSetPlan } from '#actors/statefulset/plan.ts';
+import { planStatefulSet } from '#actors/statefulset/plan.ts';
 import { planRevisions, surplusRevisions, templateOf } from '#actors/revisions.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

@@ -1,6 +1,6 @@
 /** What claims and volumes need, as values: the cases that a healthy cluster seldom has. */
 import test from 'ava';
-import { planVolume, RECLAIM_AFTER_MS } from '#actors/persistent-volume/persistent-volumes.ts';
+import { planVolume, RECLAIM_AFTER_MS } from '#actors/persistent-volume/plan.ts';
 import { planClaim, type ClaimFacts } from '#actors/volume-claim/volume-claims.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { CLAIM_PROTECTION, LOCAL_PATH, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';

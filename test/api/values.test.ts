@@ -2,7 +2,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { ageOf, goDuration, humanDuration } from '#src/api/human-duration.ts';
-import { resolvePercent } from '#src/api/disruptions.ts';
+import { resolvePercent } from '#src/api/int-or-string.ts';
 import { findKind } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual, withCondition, type ConditionLike } from '#src/api/object.ts';
 import {

@@ -4,21 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
+import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import {
-  claimsOf,
-  classOf,
-  CSI_FINALIZER,
-  DIRECTORY_FINALIZER,
-  isBound,
-  REPLICATED,
-  SELECTED_NODE,
-  VOLUME_PROTECTION,
-} from '#src/api/volume-binding.ts';
+import { claimsOf, classOf, DIRECTORY_FINALIZER, isBound, REPLICATED, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { parseAllDocuments } from 'yaml';
 import type { Definition } from '#src/api/custom/definition.ts';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { dataOf, readSettings, SECTIONS, SETTINGS, type Section } from '#src/client/cluster-settings.ts';

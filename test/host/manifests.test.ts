@@ -1,7 +1,7 @@
 /** The objects that every cluster starts with, as each new leader asks for them. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { linesOf, readManifests } from '#src/host/dashboard-files.ts';
+import { linesOf, readManifests } from '#src/host/manifests.ts';
 
 test('what is there is told by its first lines, and only the rest is read', async (t) => {
   const all = await readManifests();

@@ -1,6 +1,6 @@
 /** Volumes of CSI drivers on a node, in virtual time, with a driver that keeps to the protocol. */
 import test, { type ExecutionContext } from 'ava';
-import { attachmentName } from '#src/api/volume-binding.ts';
+import { attachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';

@@ -1,7 +1,7 @@
 /** What runs for a session at the dashboard ends with the session. */
 import test from 'ava';
 import type { HttpRequest, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import { createOpenSessions } from '#src/node/ground.ts';
+import { createOpenSessions } from '#src/node/open-sessions.ts';
 import { issuePersonToken } from '#src/server/registry/tokens/person.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { byHand } from '#test/support/hand-clock.ts';

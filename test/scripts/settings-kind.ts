@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { SETTINGS, SETTINGS_NAME, type Section } from '#src/client/cluster-settings.ts';
 

@@ -1,6 +1,6 @@
 /** The text of docs/reference/lifecycles.md: a chart of every kind whose objects have a life, and the states of the others. */
 import { chartOf, listOf } from '#actors/chart.ts';
-import { indexMachine } from '#actors/job/plan.ts';
+import { indexMachine } from '#actors/job/life.ts';
 import { containerMachine } from '#actors/container/container.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { ordinalMachine } from '#actors/statefulset/life.ts';

@@ -1,9 +1,10 @@
 /** Reports attached volumes: in `status.volumesAttached` of their Node, which tools wait on during a drain, and as Events of their Pods. */
+import { volumeInUse } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
-import { claimsOf, volumeInUse } from '#src/api/volume-binding.ts';
+import { claimsOf } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
 import { keyedLoop, type ControlLoop } from '../control-loop.ts';
 import { NODE } from '../informers.ts';

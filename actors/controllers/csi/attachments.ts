@@ -3,7 +3,8 @@
  * attachment itself is made by calls.ts, or by the driver's csi-attacher.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { attachmentName, volumeInUse, claimsOf, LOCAL_PATH, REPLICATED } from '#src/api/volume-binding.ts';
+import { attachmentName, volumeInUse } from '#src/api/csi-volumes.ts';
+import { claimsOf, LOCAL_PATH, REPLICATED } from '#src/api/volume-binding.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

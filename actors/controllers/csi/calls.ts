@@ -3,20 +3,13 @@
  * csi-resizer, csi-snapshotter). If none of them runs, the leader has a node with the driver do it. docs/volumes.md.
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
+import { abilitiesOf, type ControllerAbility, isAttachmentName, toldTo, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode, SecretReference, TopologySelectorTerm, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, SECRETS } from '#src/api/resources.ts';
-import {
-  abilitiesOf,
-  type ControllerAbility,
-  isAllowed,
-  isAttachmentName,
-  REPLICATED,
-  toldTo,
-  type VolumeCapability,
-} from '#src/api/volume-binding.ts';
+import { isAllowed, REPLICATED } from '#src/api/volume-binding.ts';
 import { SERVER_LABEL } from '#src/api/well-known.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';

@@ -2,6 +2,7 @@
  * What a new volume begins with: the content of a snapshot or of another claim, in the same namespace. Checked as
  * external-provisioner does it, since a driver knows neither sizes of claims nor namespaces.
  */
+import { abilitiesOf } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
@@ -16,9 +17,9 @@ import {
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
-import { abilitiesOf, isBound } from '#src/api/volume-binding.ts';
+import { isBound } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
-import { findStored } from '../pod-writes.ts';
+import { findStored } from '../find-stored.ts';
 
 /** One member of csi.v1.VolumeContentSource. */
 type ContentSource = { snapshot: { snapshotId: string } } | { volume: { volumeId: string } };

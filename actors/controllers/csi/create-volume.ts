@@ -1,4 +1,5 @@
 /** A new volume from a CSI driver, for a claim: what external-provisioner asks for, and the object that it makes. */
+import { abilitiesOf, capabilitiesOf, CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type {
   CSINode,
   PersistentVolume,
@@ -9,15 +10,7 @@ import type {
 } from '#src/api/objects/storage.ts';
 import { formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { CSI_NODES } from '#src/api/resources.ts';
-import {
-  abilitiesOf,
-  capabilitiesOf,
-  CSI_FINALIZER,
-  REPLICATED,
-  SCRATCH_ANNOTATION,
-  SELECTED_NODE,
-  VOLUME_PROTECTION,
-} from '#src/api/volume-binding.ts';
+import { REPLICATED, SCRATCH_ANNOTATION, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';

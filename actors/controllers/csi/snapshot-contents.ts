@@ -3,7 +3,8 @@
  * program csi-snapshotter beside the driver asks; where it runs, this is left to it.
  * After external-snapshotter/pkg/sidecar-controller, 8.
  */
-import { abilitiesOf, reaches } from '#src/api/volume-binding.ts';
+import { abilitiesOf } from '#src/api/csi-volumes.ts';
+import { reaches } from '#src/api/volume-binding.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { CSINode, PersistentVolume, SecretReference } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES } from '#src/api/resources.ts';
@@ -22,7 +23,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
-import { findStored } from '../pod-writes.ts';
+import { findStored } from '../find-stored.ts';
 import { callDriver, hasSidecar, makerOf, secretOf } from './calls.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';

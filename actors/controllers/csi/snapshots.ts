@@ -40,8 +40,8 @@ import { Fault } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '../context.ts';
 import { keyedLoop, type ControlLoop } from '../control-loop.ts';
+import { findStored } from '../find-stored.ts';
 import { NAMESPACE, VOLUME_SOURCE } from '../informers.ts';
-import { findStored } from '../pod-writes.ts';
 import { followDrivers, hasSidecar } from './calls.ts';
 import { createContentDuty, snapshotSecretOf, type Duty } from './snapshot-contents.ts';
 

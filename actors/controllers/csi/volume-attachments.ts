@@ -7,11 +7,13 @@ import {
   type AttachmentPlan,
   planAttachment,
 } from '#actors/volume-attachment/plan.ts';
+import { abilitiesOf, attachedFor } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
-import { abilitiesOf, attachedFor } from '#src/api/volume-binding.ts';
-import { type Act, defineController, type Wake } from '../define-controller.ts';
+import type { Act } from '../acts.ts';
+import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
+import type { Wake } from '../wakes.ts';
 import { callDriver, followDrivers, hasSidecar, makerOf, secretOf, toldThere } from './calls.ts';
 
 /**

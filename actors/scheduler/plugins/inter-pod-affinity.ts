@@ -1,7 +1,8 @@
 /** Places a Pod near other Pods, or away from them: by its own terms, and by those of Pods that are placed already. */
 import { type Plugin, SCORE_MAX } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
-import type { PodInfo, PodSelection } from '../pod-info.ts';
+import type { PodInfo } from '../pod-info.ts';
+import type { PodSelection } from '../selection.ts';
 import type { Snapshot } from '../snapshot.ts';
 
 const NOT_NEAR = { reasons: ["node(s) didn't match pod affinity rules"], unresolvable: true };

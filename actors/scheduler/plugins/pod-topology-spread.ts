@@ -6,7 +6,8 @@ import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import type { Counted } from '../domain-counts.ts';
 import { type NodeScore, type Plugin, SCORE_MAX } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
-import { type PodInfo, spreadSelection } from '../pod-info.ts';
+import type { PodInfo } from '../pod-info.ts';
+import { spreadSelection } from '../selection.ts';
 import type { Snapshot } from '../snapshot.ts';
 
 const REASON = "node(s) didn't match pod topology spread constraints";

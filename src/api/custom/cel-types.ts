@@ -1,6 +1,6 @@
 /** The types that CEL sees for values of a schema (apiserver pkg/cel/common/schemas.go 1.36). */
 import type { CelType, ObjectType } from '#src/api/cel/cel.ts';
-import { additionalOf, isEmbedded, type JsonSchema, keepsUnknown, OBJECT_FIELDS } from './prune.ts';
+import { additionalOf, isEmbedded, type JsonSchema, keepsUnknown, OBJECT_FIELDS } from './schema.ts';
 
 /** Reserved words of the language, which cannot name a field. */
 const KEYWORDS: ReadonlySet<string> = new Set(

@@ -6,7 +6,7 @@ import { validateClientConfig, validateReviewVersions } from '#src/api/validatio
 import { checkSchema } from './check-schema.ts';
 import { isEstablished, type Definition, type DefinitionVersion } from './definition.ts';
 import { parseJsonPath, plainPath } from './json-path.ts';
-import type { JsonSchema } from './prune.ts';
+import type { JsonSchema } from './schema.ts';
 
 const SCOPES = ['Cluster', 'Namespaced'];
 const COLUMN_TYPES = ['boolean', 'date', 'integer', 'number', 'string'];

@@ -3,8 +3,10 @@ import { deepCopy } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import { tryRegexp } from '#src/base/re2.ts';
 import { checkValue } from './check-value.ts';
-import { Patterns, isEmbedded, isRecord, keepsUnknown, prune, type JsonSchema } from './prune.ts';
+import { Patterns } from './patterns.ts';
+import { prune } from './prune.ts';
 import { compileRules } from './rules.ts';
+import { isEmbedded, isRecord, type JsonSchema, keepsUnknown } from './schema.ts';
 
 const TYPES = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
 /** Levels of nesting; deeper schemas are refused. */

@@ -7,28 +7,14 @@ import { type Schema, schemaOfType } from '#src/api/managed-fields/schema.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { Cell } from '../kind.ts';
 import { checkValue } from './check-value.ts';
-import {
-  Conversion,
-  type Definition,
-  type DefinitionVersion,
-  type PrinterColumn,
-  storageVersionOf,
-} from './definition.ts';
+import { Conversion } from './conversion.ts';
+import { type Definition, type DefinitionVersion, type PrinterColumn, storageVersionOf } from './definition.ts';
 import { firstAtPath, type JsonPath, parseJsonPath, plainPath } from './json-path.ts';
 import { openApiOf } from './openapi.ts';
-import {
-  additionalOf,
-  dropNulls,
-  fillDefaults,
-  hasDefaults,
-  isRecord,
-  type Json,
-  type JsonSchema,
-  keepsUnknown,
-  Patterns,
-  prune,
-} from './prune.ts';
+import { Patterns } from './patterns.ts';
+import { dropNulls, fillDefaults, hasDefaults, prune } from './prune.ts';
 import { checkRules, compileRules, type RuleTree } from './rules.ts';
+import { additionalOf, isRecord, type Json, type JsonSchema, keepsUnknown } from './schema.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 

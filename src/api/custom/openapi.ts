@@ -1,6 +1,6 @@
 /** The schema of a custom resource as OpenAPI v3 publishes it, with the fields that all objects have. */
 import type { DefinitionNames } from './definition.ts';
-import { isEmbedded, type JsonSchema } from './prune.ts';
+import { isEmbedded, type JsonSchema } from './schema.ts';
 
 const META = '#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1';
 const API_VERSION_TEXT = 'The versioned schema that this representation of the object follows.';

@@ -13,7 +13,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
 import { celTypeOf } from './cel-types.ts';
 import { correlateItems } from './check-value.ts';
-import { additionalOf, childPath, isRecord, type JsonSchema, type ValidationRule } from './prune.ts';
+import { additionalOf, childPath, isRecord, type JsonSchema, type ValidationRule } from './schema.ts';
 
 interface CompiledRule {
   rule: ValidationRule;

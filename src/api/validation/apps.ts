@@ -1,5 +1,5 @@
 /** Rules of Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
-import { percentOf, type IntOrString } from '../disruptions.ts';
+import { type IntOrString, percentOf } from '../int-or-string.ts';
 import { deepEqual } from '../object.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';

@@ -1,6 +1,7 @@
 /** Rules of Jobs and CronJobs. Source: Kubernetes 1.36 pkg/apis/batch/validation/validation.go. */
 import { isFault } from '#src/base/fault.ts';
-import { isTimeZone, parseCron } from '../cron.ts';
+import { isTimeZone } from '../cron-times.ts';
+import { parseCron } from '../cron.ts';
 import { isDns1123Label, isQualifiedName } from '../names.ts';
 import { deepCopy, deepEqual, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';

@@ -13,13 +13,9 @@ import type {
 import type { Pod, PodSpec } from '../objects/pod.ts';
 import type { Volume, DownwardAPIVolumeFile, KeyToPath, VolumeProjection } from '../objects/volume.ts';
 import type { Causes } from './causes.ts';
-import {
-  validateContainer,
-  validateEphemeralContainers,
-  FILE_FIELDS,
-  validateFieldRef,
-  validateResourceFieldRef,
-} from './container.ts';
+import { validateContainer } from './container.ts';
+import { FILE_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
+import { validateEphemeralContainers } from './ephemeral.ts';
 import { validateLabels, validateLabelSelector } from './metadata.ts';
 
 const UPDATABLE =

@@ -1,5 +1,6 @@
 /** Plays single runs in this process, for workers and for `lab trace`. */
 import { readFile } from 'node:fs/promises';
+import { readFederationKinds } from '#src/host/manifests.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
@@ -10,7 +11,6 @@ import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { withMistakes } from './programs.ts';
 import { hunt, shrinkHunt, SHRINK_MS_MAX } from './safety.ts';
-import { readFederationKinds } from '#src/host/dashboard-files.ts';
 import { exportOf, rulesFrom } from '#src/host/rules-module.ts';
 import { coreFrom } from '../sim/cores.ts';
 import { createSimHost, withTurns } from '../sim/event-loop.ts';

@@ -5,7 +5,7 @@
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { readFederationKinds } from '#src/host/dashboard-files.ts';
+import { readFederationKinds } from '#src/host/manifests.ts';
 import { profiles } from '#src/lab/sim/faults.ts';
 import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/mistakes.ts';
 import { runSites, type SitesResult } from '#src/lab/sim/sites/run.ts';

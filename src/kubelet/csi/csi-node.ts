@@ -1,10 +1,10 @@
 /** Shows the CSI drivers of this node to the cluster: in its CSINode, and in labels and an annotation of its Node. */
 import { isApiError } from '#src/api/api-error.ts';
+import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
 import { CSI_NODES, NODES } from '#src/api/resources.ts';
-import { CONTROLLER_ANNOTATION } from '#src/api/volume-binding.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Registered } from './driver-facts.ts';
 

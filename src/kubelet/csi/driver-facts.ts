@@ -1,9 +1,9 @@
 /** Asks a CSI driver for its abilities when it registers. */
+import type { ControllerAbility } from '#src/api/csi-volumes.ts';
 import type { CSINodeDriver } from '#src/api/objects/storage.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import { validateLabels } from '#src/api/validation/metadata.ts';
 import { validateCsiNode } from '#src/api/validation/storage.ts';
-import type { ControllerAbility } from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 

@@ -1,5 +1,5 @@
 /** The calls to a CSI driver that mount a volume on this node and unmount it (CSI: NodeStageVolume to NodeUnstageVolume). */
-import { toldTo, type VolumeCapability } from '#src/api/volume-binding.ts';
+import { toldTo, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { Driver } from './driver-facts.ts';

@@ -1,9 +1,9 @@
 /** The description of a volume for its driver, from the PersistentVolume or from the Pod itself. */
+import { attachmentName, capabilityOf, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } from '#src/api/objects/storage.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { attachmentName, capabilityOf, type VolumeCapability } from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { CsiVolume, GrownVolume } from './mount-calls.ts';

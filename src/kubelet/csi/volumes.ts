@@ -2,7 +2,8 @@
  * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is noted first, in a file beside the mounts: the next
  * process of the node goes on with it, and unmounts what belongs to no Pod any more.
  */
-import { isForOnePod, REPLICATED, volumeInUse } from '#src/api/volume-binding.ts';
+import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
+import { REPLICATED } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/clock.ts';

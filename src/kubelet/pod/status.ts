@@ -1,5 +1,5 @@
 /** A Pod's status from what its node sees. Pure; Kubernetes' words and rules. */
-import { equalAsWritten } from '#src/api/defaults.ts';
+import { equalAsWritten } from '#src/api/always-written.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
 import type {

@@ -18,8 +18,9 @@ import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserv
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { createSealing } from '#src/server/registry/sealing/sealing.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
+import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
-import { createAccessGuard, registryOf } from '../ground.ts';
+import { registryOf } from '../ground.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblemSender, type ProblemMessage } from '#src/base/problem-relay.ts';

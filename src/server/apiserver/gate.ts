@@ -8,11 +8,12 @@ import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { NotPermitted } from '#src/server/registry/authorize.ts';
+import { NotPermitted } from '#src/server/registry/access-questions.ts';
 import { Waits } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isRemote } from './aggregated.ts';
 import { createAudit, type Audit, type AuditOptions, type AuditTrail } from './audit/audit.ts';
+import { audited } from './audited-upgrade.ts';
 import {
   ANONYMOUS,
   asksToStandIn,
@@ -22,17 +23,17 @@ import {
   type Caller,
 } from './authenticate.ts';
 import { withBearerInHeader } from './bearer-protocol.ts';
-import { BodyReader } from './body.ts';
-import { isWebSocket } from './connect-options.ts';
 import { consulting, Deadlines, Exchange } from './exchange.ts';
-import { widthOf } from './fairness/configuration.ts';
 import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
+import { widthOf } from './fairness/width.ts';
+import { BodyReader } from './intake.ts';
 import { durationMsOf } from './query.ts';
-import { parseTarget, requestInfoOf, type RequestInfo, type Target } from './request-info.ts';
+import { type RequestInfo, requestInfoOf } from './request-info.ts';
 import { createRequestMetrics, type RequestMetrics } from './request-metrics.ts';
+import { parseTarget, type Target } from './request-path.ts';
 import { encodeReply, findRoute, sendReply, type Asked, type Permission, type Reply, type Route } from './route.ts';
 import { apiErrorOf, notFoundPath, RETRY_AFTER_SECONDS, statusOf } from './status.ts';
-import { audited } from './stream-protocols.ts';
+import { isWebSocket } from './stream-negotiation.ts';
 import { messagesFor, webSocketResponse } from './web-socket-answer.ts';
 
 /** Watches and followed logs that may be open at the same time. */

@@ -2,29 +2,23 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind, Subresource, Verb } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
+import type { TokenRequest } from '#src/api/token-request.ts';
 import { deprecationOf } from '#src/api/warnings.ts';
 import { scale as scaleTable } from '#src/api/tables/autoscaling.ts';
-import {
-  readDeleteBody,
-  readObjectBody,
-  readPatchBody,
-  type Binding,
-  type Eviction,
-  type ExpectedBody,
-} from './body.ts';
+import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import type { ServedKinds } from '#src/server/registry/keys.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
 import type { Place, WriteAnswer } from '#src/server/registry/plan.ts';
 import { badRequest, methodNotAllowed } from '#src/server/registry/refusals.ts';
-import type { TokenRequest } from '#src/api/endpoints.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import { betweenStages } from '#src/server/registry/large-writes.ts';
+import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { Exchange } from './exchange.ts';
+import type { Binding, Eviction } from './intake.ts';
 import { joined, sendList, sendObjects } from './list-answer.ts';
 import { sendPodLogs } from './pod-logs.ts';
 import { includeObjectOf, partialStart, presentationOf, presentOne, type Presenter } from './present.ts';
@@ -39,9 +33,9 @@ import {
   writeOptions,
 } from './query.ts';
 import { proxyRequest } from './proxy.ts';
-import type { ResourceRoute } from './request-info.ts';
+import type { ResourceRoute } from './request-path.ts';
+import { markAge, whileFresh } from './state-age.ts';
 import { notFoundPath, successStatus } from './status.ts';
-import { markAge, whileFresh } from './health.ts';
 import { sendWatch, type FrameCache } from './watch-answer.ts';
 
 export interface ResourceContext {

@@ -2,23 +2,16 @@
  * apiregistration.k8s.io/v1 APIService: its validation, the status of those that this server serves, and the search for remote
  * ones.
  */
-import { isApiError, type StatusCause } from '#src/api/api-error.ts';
+import type { StatusCause } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
-import { formatTime, withCondition, type ConditionLike, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
+import { type ConditionLike, formatTime, type KubeObject, type ObjectMeta, withCondition } from '#src/api/object.ts';
 import { Causes } from '#src/api/validation/causes.ts';
-import { pemsIn } from '#src/base/pem.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { Value } from '#src/base/store/command.ts';
-import { decodeValue, utf8 } from './bytes.ts';
+import { decodeValue } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
 import { objectKey, objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
-import type { ConfigMap } from '#src/api/objects/namespace.ts';
-import type { Client, WriteOptions, Identity } from '#src/client/client.ts';
-import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { sha256, toHex } from '#src/base/sha256.ts';
-import { requireAllowed, type Rbac } from './authorize.ts';
-import { groupsOf } from './tokens/tokens.ts';
-import type { Clock } from '#src/base/ports/clock.ts';
 
 export interface ApiService extends KubeObject {
   metadata: ObjectMeta;
@@ -142,126 +135,4 @@ function servicesIn(values: readonly Value[]): readonly ApiService[] {
         (b.spec?.groupPriorityMinimum ?? 0) - (a.spec?.groupPriorityMinimum ?? 0) ||
         (b.spec?.versionPriority ?? 0) - (a.spec?.versionPriority ?? 0),
     );
-}
-
-// ConfigMap kube-system/extension-apiserver-authentication: by it an aggregated API server, or an adapter of metrics, knows the
-// clients of this one, and believes the names that it passes on. Source: Kubernetes 1.36 pkg/controlplane/controller/clusterauthenticationtrust.
-
-const PLACE = { namespace: 'kube-system', name: 'extension-apiserver-authentication' };
-
-export interface AuthenticationTrust {
-  /** Authority of clients' certificates, and of the certificate that the API server shows to aggregated ones. */
-  client: string;
-  frontProxy: string;
-  /** The names in that certificate. */
-  frontProxyNames: readonly string[];
-  /** SHA-256, in hex, of authorities that the cluster does not trust any more; absent: none. */
-  ended?: readonly string[];
-}
-
-function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationTrust): Record<string, string> {
-  return {
-    'client-ca-file': client,
-    'requestheader-allowed-names': JSON.stringify(frontProxyNames),
-    'requestheader-client-ca-file': frontProxy,
-    'requestheader-extra-headers-prefix': '["X-Remote-Extra-"]',
-    'requestheader-group-headers': '["X-Remote-Group"]',
-    'requestheader-uid-headers': '["X-Remote-Uid"]',
-    'requestheader-username-headers': '["X-Remote-User"]',
-  };
-}
-
-/** Authorities that somebody has added stay, and so does what they hold beside. */
-function merged(
-  before: Record<string, string>,
-  own: Record<string, string>,
-  ended: readonly string[] = [],
-): Record<string, string> {
-  const next = { ...before };
-  for (const [key, value] of Object.entries(own)) {
-    if (!key.endsWith('-ca-file')) {
-      next[key] = value;
-      continue;
-    }
-    let held = before[key] ?? '';
-    for (const pem of pemsIn(held))
-      if (ended.includes(toHex(sha256(utf8(`${pem.trim()}\n`))))) held = held.replace(pem, '');
-    const parts = pemsIn(value);
-    for (const pem of parts.length === 0 ? [value] : parts)
-      if (!held.includes(pem.trim())) held = held.trim() === '' ? pem : `${held.trimEnd()}\n${pem}`;
-    next[key] = held;
-  }
-  return next;
-}
-
-export async function publishAuthentication(
-  client: Client,
-  trust: AuthenticationTrust,
-  options: WriteOptions = {},
-): Promise<void> {
-  const own = dataOf(trust);
-  let stored: ConfigMap;
-  try {
-    stored = await client.get<ConfigMap>(CONFIG_MAPS, PLACE.name, { namespace: PLACE.namespace });
-  } catch (error) {
-    if (!isApiError(error, 'NotFound')) throw error;
-    await client.create<ConfigMap>(
-      CONFIG_MAPS,
-      { apiVersion: 'v1', kind: 'ConfigMap', metadata: PLACE, data: own },
-      options,
-    );
-    return;
-  }
-  const { data = {} } = stored;
-  const next = merged(data, own, trust.ended);
-  if (Object.entries(next).some(([key, value]) => data[key] !== value))
-    await client.update(CONFIG_MAPS, { ...stored, data: next }, options);
-}
-
-/** Impersonation (`kubectl --as`): each user name, group, uid and extra value needs the verb `impersonate`. */
-export interface Impersonated {
-  user: string;
-  groups: string[];
-  uid?: string | undefined;
-  extra?: Record<string, string[]> | undefined;
-}
-
-const ANONYMOUS = 'system:anonymous';
-const AUTHENTICATED = 'system:authenticated';
-const UNAUTHENTICATED = 'system:unauthenticated';
-const AUTHENTICATION = 'authentication.k8s.io';
-const SERVICE_ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
-
-/** @throws ApiError 403 for the first part that is not allowed. */
-export function impersonate(rbac: Rbac, identity: Identity, as: Impersonated): Identity {
-  const require = (resource: string, name: string, more: { group?: string; namespace?: string; key?: string } = {}) =>
-    requireAllowed({
-      identity,
-      verb: 'impersonate',
-      resource: { group: more.group ?? '', version: 'v1', resource },
-      namespace: more.namespace,
-      name,
-      subresource: more.key,
-      rbac,
-    });
-  const [, namespace, account] = SERVICE_ACCOUNT.exec(as.user) ?? [];
-  if (namespace !== undefined && account !== undefined) require('serviceaccounts', account, { namespace });
-  else require('users', as.user);
-  for (const group of as.groups) require('groups', group);
-  const extra = Object.entries(as.extra ?? {});
-  for (const [key, values] of extra)
-    for (const value of values) require('userextras', value, { group: AUTHENTICATION, key });
-  if (as.uid !== undefined) require('uids', as.uid, { group: AUTHENTICATION });
-
-  // A ServiceAccount has its default groups unless the request names others.
-  const named = as.groups.length === 0 && namespace !== undefined ? groupsOf(namespace) : as.groups;
-  const everybody = as.user === ANONYMOUS ? UNAUTHENTICATED : AUTHENTICATED;
-  const isPlaced = named.includes(AUTHENTICATED) || named.includes(UNAUTHENTICATED);
-  return {
-    user: as.user,
-    groups: isPlaced ? [...named] : [...named, everybody],
-    ...(as.uid === undefined ? {} : { uid: as.uid }),
-    ...(extra.length === 0 ? {} : { extra: Object.fromEntries(extra) }),
-    ...(identity.userAgent === undefined ? {} : { userAgent: identity.userAgent }),
-  };
 }

@@ -1,22 +1,20 @@
 /** POST pods/NAME/binding: gives a Pod to a node. */
 import type { Kind } from '#src/api/kinds.ts';
-import { formatTime, withCondition, type KubeObject } from '#src/api/object.ts';
+import { formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Write } from '#src/client/client.ts';
-import { after, asksOthers, optionsOf } from './admission/admission.ts';
-import type { BodyKind, AdmissionOperation, Attributes } from './admission/attributes.ts';
-import { mutateByPolicies } from './admission/mutating-policies.ts';
+import { after, asksOthers } from './admission/admission.ts';
+import type { BodyKind } from './admission/attributes.ts';
 import { topologyLabels } from './admission/pod-topology.ts';
-import { judgeByPolicies } from './admission/validating-policies.ts';
-import { callMutating, callValidating } from './admission/webhooks.ts';
 import { nodeNameOf } from './authorize.ts';
-import { judged, type RegistryCore } from './core.ts';
+import { admitBody, type AdmittedBody } from './body-admission.ts';
+import type { RegistryCore } from './core.ts';
 import { objectKey } from './keys.ts';
-import { writerOf } from './metadata.ts';
-import { planUpdate, type Change } from './patch.ts';
+import { writerOf } from './managers.ts';
+import { type Change, planUpdate } from './patch.ts';
 import type { Asked, Planner } from './plan.ts';
 import type { QuickBinding } from './quick-binding.ts';
 import type { NamedObject } from './raw.ts';
@@ -147,61 +145,4 @@ function bound(object: NamedObject, request: BindingRequest): NamedObject {
     spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeName: request.node },
     status: { ...status, conditions },
   } as NamedObject;
-}
-
-// Admission of a request whose body is not the object itself: a binding, an eviction, a Scale, a token request, the options of
-// exec, attach, port-forward and proxy. Only webhooks and policies are asked; the plugins judge whole objects.
-
-export interface AdmittedBody {
-  operation: AdmissionOperation;
-  body: BodyKind;
-  /** Webhooks change this object in place. */
-  object: KubeObject;
-  old?: KubeObject;
-  /** `CreateOptions` …; absent: the request has no options. */
-  optionsKind?: string;
-}
-
-/** @throws ApiError. */
-export function admitBody(
-  core: RegistryCore,
-  view: StoreView,
-  { asked, body: sent, warnings }: { asked: Asked; body: AdmittedBody; warnings: string[] },
-): void | Promise<void> {
-  const { kind, namespace, name, subresource = '', identity } = asked;
-  const { operation, body, object, old, optionsKind } = sent;
-  const { dryRun } = asked.options;
-  const attributes: Attributes = {
-    ...{ core, view, request: asked, kind, namespace, name, subresource, identity, operation, body },
-    object: object as NamedObject,
-    old: old as NamedObject | undefined,
-    dryRun: dryRun === true,
-    options: optionsKind === undefined ? {} : optionsOf(optionsKind, { dryRun }),
-    warnings,
-    annotations: core.annotations ?? {},
-  };
-  const policies = mutateByPolicies(attributes);
-  return after(callMutating(attributes, policies.changed, policies.again), () => {
-    judgeByPolicies(attributes);
-    return callValidating(attributes);
-  });
-}
-
-/** The result of admission for a connection. The connection uses these options, which webhooks may have changed. */
-export interface Connected {
-  options: KubeObject;
-  warnings: string[];
-}
-
-/** Admission of exec, attach, portforward and proxy, before anything is connected. @throws ApiError. */
-export async function admitConnect(core: RegistryCore, asked: Asked, options: KubeObject): Promise<Connected> {
-  let connected: Connected = { options, warnings: [] };
-  const body = { group: '', version: 'v1', kind: options.kind ?? '' };
-  await judged(core, (view) => {
-    // A second judgement starts with the options as they were sent.
-    connected = { options: { ...options }, warnings: [] };
-    const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };
-    return admitBody(core, view, { asked, body: sent, warnings: connected.warnings });
-  });
-  return connected;
 }

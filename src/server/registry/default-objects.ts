@@ -5,7 +5,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import { isDefaultClass } from '#src/api/default-class.ts';
 import { type Kind, kindOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';

@@ -4,10 +4,10 @@ import type { Kind } from '#src/api/kinds.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
 import { commitAll, DELETIONS_AT_ONCE } from './commit.ts';
+import { listConverted } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { planDelete } from './delete.ts';
 import type { NamedObject, RawObject } from './raw.ts';
-import { listConverted } from './webhook-client.ts';
 
 /** Objects that one proposal of a deletecollection deletes. */
 const DELETE_LOT_OBJECTS = 128;

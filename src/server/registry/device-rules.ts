@@ -3,7 +3,7 @@
  * namespace.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
-import { compileSelector, SELECTOR_LENGTH_MAX } from '#src/api/cel/cel.ts';
+import { compileSelector, SELECTOR_LENGTH_MAX } from '#src/api/cel/device-selector.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {

@@ -10,13 +10,13 @@ import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { NotPermitted } from './access-questions.ts';
 import { isAllowed } from './authorize.ts';
+import { watchConverted } from './conversion.ts';
 import { viewOf, type RegistryCore } from './core.ts';
 import { REDUCED } from './node-authorizer.ts';
 import { foundRaw, type RawObject } from './raw.ts';
 import { readList, readObject } from './read.ts';
 import type { Verbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
-import { watchConverted } from './webhook-client.ts';
 
 /** Pods as others may see them, by their stored version: all watches share them, and their frames. */
 const reduced = new WeakMap<Value, RawObject>();

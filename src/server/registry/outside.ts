@@ -2,12 +2,15 @@
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
-import { createIssuerKeys, createOidcJudge } from './tokens/oidc.ts';
-import { API_AUDIENCES, TOKEN_CHARACTERS_MAX, type TokenJudge, type Judgement } from './tokens/tokens.ts';
-import { createAccessWebhook, AnswerCache, askReview } from './webhook-authorizer.ts';
+import type { AccessWebhook } from './access-questions.ts';
+import { AnswerCache, askReview } from './review-server.ts';
+import { createIssuerKeys } from './tokens/issuer-keys.ts';
+import { TOKEN_CHARACTERS_MAX } from './tokens/jwt.ts';
+import { createOidcJudge } from './tokens/oidc.ts';
+import { API_AUDIENCES, type Judgement, type TokenJudge } from './tokens/tokens.ts';
+import { createAccessWebhook } from './webhook-authorizer.ts';
 import { INVALID_TOKEN, refusedToken } from './tokens/token-judge.ts';
 import type { TokenWebhookSettings, OutsideSettings } from './config.ts';
-import type { AccessWebhook } from './authorize.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { WebKeys } from '#src/base/ports/web-keys.ts';
 

@@ -1,11 +1,11 @@
 /** PUT and PATCH: the draft of a change, from the stored object and the wanted one. */
-import { writeAlways } from '#src/api/defaults.ts';
+import { writeAlways } from '#src/api/always-written.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
-import { resizedSpec } from '#src/api/validation/container.ts';
+import { resizedSpec } from '#src/api/validation/resize.ts';
 import type { Key } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';

@@ -4,12 +4,12 @@
  * policy/validating/typechecking.go.
  */
 import { compile, type CelType, type ObjectType } from '#src/api/cel/cel.ts';
-import { celName } from '#src/api/custom/rules.ts';
+import { celName } from '#src/api/custom/cel-types.ts';
 import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { ExpressionWarning, ValidatingAdmissionPolicy, Variable } from '#src/api/objects/admission.ts';
-import type { ServedKinds } from './keys.ts';
 import type { NamedObject } from './raw.ts';
+import type { ServedKinds } from './served-kinds.ts';
 
 /** Kinds that are checked for one policy, as in Kubernetes. */
 const KINDS_MAX = 10;

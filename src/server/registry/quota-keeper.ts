@@ -12,7 +12,7 @@ import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { concerns, countName, textOf, usageOf } from './admission/pod-resources.ts';
+import { concerns, countName, textOf, usageOf } from './admission/quota-usage.ts';
 import { splitAroundRevision } from './bytes.ts';
 import { viewOf, WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
 import { keyAfter, objectRange, QUOTA_RECOUNT, quotaCounterKey } from './keys.ts';

@@ -6,6 +6,7 @@ import { decodeObject } from '#src/api/decode.ts';
 import { hasNoOwnLabels } from '#src/api/defaults/workloads.ts';
 import { fieldsOf, findType } from '#src/api/facts/facts.ts';
 import type { Kind } from '#src/api/kinds.ts';
+import { mergeMatchLabelKeys } from '#src/api/match-label-keys.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '#src/api/objects/access.ts';
 import type {
@@ -19,8 +20,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { DaemonSet, StatefulSet } from '#src/api/objects/workloads.ts';
-import { mergeMatchLabelKeys } from '#src/api/pod-defaults.ts';
-import { qosClassOf } from '#src/api/pod-requests.ts';
+import { qosClassOf } from '#src/api/pod-qos.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '#src/api/well-known.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';

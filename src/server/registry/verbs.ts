@@ -10,9 +10,10 @@ import { parseFieldSelector } from '#src/api/selectors.ts';
 import type { TokenRequest } from '#src/api/token-request.ts';
 import type { DeleteOptions, Identity, ListOptions, WatchOptions, Write, WriteOptions } from '#src/client/client.ts';
 import { requireAllowed } from './authorize.ts';
-import { admitConnect, type Connected } from './binding.ts';
+import { admitConnect, type Connected } from './body-admission.ts';
 import { commit, commitAll, type Committed, DELETIONS_AT_ONCE } from './commit.ts';
 import { getComponentStatus, isComponentStatus, listComponentStatuses } from './component-statuses.ts';
+import { listConverted, readConverted, watchConverted } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { deleteCollection } from './delete-collection.ts';
 import { isNamespaceKind } from './namespaces.ts';
@@ -26,7 +27,6 @@ import { requireKind, requireVerb } from './served-kinds.ts';
 import { requestToken } from './tokens/token-request.ts';
 import { getMetrics, isMetrics, listMetrics } from './usage.ts';
 import type { RawWatch } from './watch.ts';
-import { listConverted, readConverted, watchConverted } from './webhook-client.ts';
 
 export interface Verbs {
   readonly identity: Identity;

@@ -10,11 +10,12 @@ import { invalid, validateCreate, validateFields, validateNewMetadata, validateU
 import { mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
 import { judgeApiService } from './api-services.ts';
-import { encode, isWritten } from './commit.ts';
 import { judgeDefinition } from './definitions.ts';
 import { judgeDevices } from './device-rules.ts';
+import { encode, isWritten } from './encode-draft.ts';
 import { betweenStages } from './large-writes.ts';
-import { compareFields, likenessOfNew, recordManagers, countGeneration } from './metadata.ts';
+import { compareFields, likenessOfNew, recordManagers } from './managers.ts';
+import { countGeneration } from './metadata.ts';
 import type { Plan } from './plan.ts';
 import { checkPolicyTypes } from './policy-types.ts';
 import { allocateAddresses, isServiceKind } from './services.ts';

@@ -1,5 +1,5 @@
 /** What a host does when an object is where its life cannot have led it. */
-import { type JobState, jobMachine, indexMachine } from '#actors/job/plan.ts';
+import { indexMachine, jobMachine, type JobState } from '#actors/job/life.ts';
 import test from 'ava';
 import type { Plan } from '#actors/plan.ts';
 import { lifeOf } from '#actors/life.ts';

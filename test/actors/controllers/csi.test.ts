@@ -1,6 +1,7 @@
 /** The controller's part of a CSI driver: done by the leader where no program in the cluster does it. In virtual time. */
 import test from 'ava';
-import { CONTROLLER_ANNOTATION, volumeInUse, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { CONTROLLER_ANNOTATION, volumeInUse } from '#src/api/csi-volumes.ts';
+import { SELECTED_NODE } from '#src/api/volume-binding.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';

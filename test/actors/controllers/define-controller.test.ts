@@ -1,10 +1,11 @@
 /** A trial controller: every PriorityClass has a ConfigMap that tells its value. */
 import test from 'ava';
+import { named, owned } from '#actors/controllers/wakes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { defineController, named, owned, type ControllerDefinition } from '#actors/controllers/define-controller.ts';
+import { type ControllerDefinition, defineController } from '#actors/controllers/define-controller.ts';
 import { CONFIG_MAPS, PODS, REPLICA_SETS } from '#src/api/resources.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 

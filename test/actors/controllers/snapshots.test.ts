@@ -1,7 +1,7 @@
 /** Snapshots of volumes: taken, shown, restored, deleted, as the programs that use this API expect it. In virtual time. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { CONTROLLER_ANNOTATION } from '#src/api/volume-binding.ts';
+import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';

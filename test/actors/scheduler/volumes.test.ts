@@ -1,12 +1,7 @@
 /** Pods with claims, placed by the real loops of scheduler and controllers over the real registry, in virtual time. */
 import test from 'ava';
-import {
-  CONTROLLER_ANNOTATION,
-  LOCAL_PATH,
-  NO_PROVISIONER,
-  REPLICATED,
-  SELECTED_NODE,
-} from '#src/api/volume-binding.ts';
+import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
+import { LOCAL_PATH, NO_PROVISIONER, REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

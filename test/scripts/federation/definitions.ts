@@ -4,9 +4,9 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PrinterColumn } from '#src/api/custom/definition.ts';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
 import { record } from '../gateway-api/parts.ts';
 import { OVERRIDE, PROPAGATION } from './policies.ts';
 import { BINDING, CLUSTER, EXPORT, IMPORT, PROPERTY } from './results.ts';

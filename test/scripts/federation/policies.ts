@@ -1,5 +1,5 @@
 /** The schemas of policies: the fields of Karmada 1.18, with a rule for each that is not acted on, so that it is refused by name. */
-import type { JsonSchema, ValidationRule } from '#src/api/custom/prune.ts';
+import type { JsonSchema, ValidationRule } from '#src/api/custom/schema.ts';
 import { by, int, oneOf, record } from '../gateway-api/parts.ts';
 
 export const TEXT: JsonSchema = { type: 'string' };

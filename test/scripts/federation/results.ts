@@ -1,5 +1,5 @@
 /** The schemas of what the federation tells: its clusters, bindings and imported Services. */
-import type { JsonSchema } from '#src/api/custom/prune.ts';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import { int, keyed, oneOf, record } from '../gateway-api/parts.ts';
 import { many, TEXT, TEXTS } from './policies.ts';
 

@@ -4,9 +4,9 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PrinterColumn } from '#src/api/custom/definition.ts';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
 import { CLASS, GATEWAY, GRANT, LISTENER_SET, TLS_POLICY } from './gateways.ts';
 import { GROUP, record } from './parts.ts';
 import { GRPC, HTTP, PLAIN, TLS } from './routes.ts';

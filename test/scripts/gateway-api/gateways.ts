@@ -1,5 +1,5 @@
 /** Schemas of GatewayClass, Gateway, ReferenceGrant and BackendTLSPolicy. */
-import type { JsonSchema } from '#src/api/custom/prune.ts';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import {
   ADDRESS_TYPE,
   apart,

@@ -1,5 +1,5 @@
 /** Schemas that several kinds of Gateway API share, and short forms to write them with. */
-import type { JsonSchema, ValidationRule } from '#src/api/custom/prune.ts';
+import type { JsonSchema, ValidationRule } from '#src/api/custom/schema.ts';
 
 export const GROUP = 'gateway.networking.k8s.io';
 const LABEL = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';

@@ -1,5 +1,5 @@
 /** Schemas of HTTPRoute, GRPCRoute and TLSRoute. */
-import type { JsonSchema, ValidationRule } from '#src/api/custom/prune.ts';
+import type { JsonSchema, ValidationRule } from '#src/api/custom/schema.ts';
 import {
   apart,
   by,

@@ -4,10 +4,10 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import type { JsonSchema } from '#src/api/custom/schema.ts';
 import { SNAPSHOT_GROUP as GROUP } from '#src/api/snapshots.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PrinterColumn } from '#src/api/custom/definition.ts';
-import type { JsonSchema } from '#src/api/custom/prune.ts';
 import { oneOf, record, rule } from '../gateway-api/parts.ts';
 
 export const FILE = fileURLToPath(new URL('../../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url));

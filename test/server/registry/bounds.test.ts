@@ -1,7 +1,7 @@
 /** What is kept to be quick is bounded: the oldest goes, and what went is made again. */
 import test from 'ava';
+import { Conversion, ConversionNeeded, CONVERTED_MAX } from '#src/api/custom/conversion.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
-import { CONVERTED_MAX, Conversion, ConversionNeeded } from '#src/api/custom/definition.ts';
 import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { Programs, PROGRAMS_CHARACTERS_MAX } from '#src/server/registry/programs.ts';

@@ -2,8 +2,9 @@
 import { isApiError } from '../../api-error.ts';
 import { compile } from '../../cel/cel.ts';
 import type { Definition, DefinitionVersion } from '../../custom/definition.ts';
-import { fillDefaults, isRecord, memberOf, type JsonSchema } from '../../custom/prune.ts';
+import { fillDefaults } from '../../custom/prune.ts';
 import { checkRules, compileRules } from '../../custom/rules.ts';
+import { isRecord, type JsonSchema, memberOf } from '../../custom/schema.ts';
 import { decodeObject } from '../../decode.ts';
 import { Causes } from '../causes.ts';
 import { must, oneOf, type RuleTable } from './checks.ts';

@@ -1,5 +1,5 @@
 /** Rules of the fields of workloads and their autoscalers, beside those of their Pods. */
-import { isTimeZone } from '../../cron.ts';
+import { isTimeZone } from '../../cron-times.ts';
 import { isDns1123Label } from '../../names.ts';
 import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.ts';
 import type { Job } from '../../objects/jobs.ts';

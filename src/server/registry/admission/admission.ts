@@ -20,7 +20,7 @@ import { limitRanger } from './limit-ranger.ts';
 import { mutateByPolicies } from './mutating-policies.ts';
 import { nodeRestriction } from './node-restriction.ts';
 import { ownSettings } from './own-settings.ts';
-import { podResize } from './pod-resources.ts';
+import { podResize } from './pod-resize.ts';
 import { podSecurity } from './pod-security.ts';
 import { podTopology } from './pod-topology.ts';
 import { priority } from './priority.ts';
@@ -61,7 +61,7 @@ const PLUGINS: readonly AdmissionPlugin[] = [
   validatingPolicies,
 ];
 
-export type { AdmissionEffect, Attributes } from './attributes.ts';
+export type { Attributes } from './attributes.ts';
 
 /** The options of the verb as webhooks and policies see them. */
 export function optionsOf(

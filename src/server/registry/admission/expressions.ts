@@ -11,9 +11,10 @@ import {
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { MatchCondition } from '#src/api/objects/admission.ts';
-import { isPathAllowed, isAllowed } from '../authorize.ts';
+import { isPathAllowed } from '../authorize-path.ts';
+import { isAllowed } from '../authorize.ts';
 import type { ResultType, Programs } from '../programs.ts';
-import { groupsOf, userNameOf } from '../tokens/tokens.ts';
+import { groupsOf, userNameOf } from '../tokens/claims.ts';
 import type { Attributes } from './attributes.ts';
 import { namespaceOf, shownAs } from './match.ts';
 import { describeRequest } from './webhook-call.ts';

@@ -15,14 +15,14 @@ import type {
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
 import { CelMap, fromJson, toJson, type CelValue } from '#src/api/cel/cel.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { applyPatch, bodyType } from '../plan.ts';
+import { applyPatch, bodyType } from '../apply-patch.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
 import type { Attributes } from './attributes.ts';
 import { bindingsOf, Budget, type Bindings, matchesConditions } from './expressions.ts';
 import { converted, shownAs } from './match.ts';
 import { boundPolicies, NO_PARAMS, variablesOf, type BoundPolicy } from './policies.ts';
-import { replaceBody, replaceContent } from './webhook-call.ts';
+import { replaceBody, replaceContent } from './replace-object.ts';
 import type { ResultType } from '../programs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -15,7 +15,8 @@ import { QUOTA_RECOUNT, quotaCounterKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
 import { isPodKind, fixedKind, type AdmissionEffect, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import { resourcesOf, concerns, isOverdue, textOf, unitsOf, usageOf } from './pod-resources.ts';
+import { resourcesOf } from './pod-resources.ts';
+import { concerns, isOverdue, textOf, unitsOf, usageOf } from './quota-usage.ts';
 
 const QUOTAS = fixedKind('', 'v1', 'resourcequotas');
 /** Events and reviews do not count, as in Kubernetes. */

@@ -15,7 +15,7 @@ import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { applyPatch, bodyType, type PatchedType } from '../apply-patch.ts';
-import { withConversions } from '../webhook-client.ts';
+import { withConversions } from '../conversion.ts';
 import { FinalRefusal, RefusalOfObject } from '../core.ts';
 import { objectKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';

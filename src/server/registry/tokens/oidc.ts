@@ -2,23 +2,14 @@
  * ID tokens of an OpenID issuer, as kube-apiserver takes them with its --oidc flags: who signed the token, for whom, and the user
  * and groups that its claims name. Source: Kubernetes 1.36 apiserver/plugin/pkg/authenticator/token/oidc.
  */
+import type { Clock } from '#src/base/ports/clock.ts';
 import type { WebAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
-import type { Http } from '#src/base/ports/http.ts';
+import type { OidcSettings } from '../config.ts';
+import type { IssuerKeys } from './issuer-keys.ts';
 import { decodeJwt } from './jwt.ts';
 import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
 import { API_AUDIENCES, type TokenJudge } from './tokens.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { OidcSettings } from '../config.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-
-const NO_KEYS: ExpiringProblemKind = {
-  part: 'authentication',
-  effect: 'Tokens that are signed with a new key of the issuer are refused.',
-  afterMs: 0,
-  expiresMs: 120_000,
-};
 
 type Claims = Record<string, unknown>;
 
@@ -78,102 +69,4 @@ function identityIn(settings: OidcSettings, claims: Claims): Identity | string {
   if (!groups.every((group) => typeof group === 'string')) return `the claim "${groupsClaim}" is no list of texts`;
   const named = groups.map((group) => groupsPrefix + group).filter((group) => !group.startsWith(RESERVED));
   return { user, groups: [...named, 'system:authenticated'] };
-}
-
-// The public keys of an OpenID issuer: fetched when first needed, kept while the issuer is away, and fetched again for a key that is
-// not known yet. OpenID Connect Discovery §4, RFC 7517 §5.
-
-/** Anybody can send a token with an invented key id: the issuer is not asked more often than this. */
-export const FETCH_PAUSE_MS = 10_000;
-/** Keys that are older are fetched again, so that one that the issuer has withdrawn ends here, too. */
-export const KEYS_FRESH_MS = 3_600_000;
-const KEYS_MAX = 100;
-const DOCUMENT_BYTES_MAX = 1024 * 1024;
-const FETCH_TIMEOUT_MS = 5_000;
-
-interface IssuerKeys {
-  /** The keys that may have signed it. Without an id these are all. */
-  find(keyId: string | undefined): Promise<readonly WebKey[]>;
-  /** The same, for a token that none of them has signed: the issuer may have other keys now, without an id or under the same one. */
-  findAgain(keyId: string | undefined): Promise<readonly WebKey[]>;
-}
-
-export function createIssuerKeys(options: {
-  issuerUrl: string;
-  /** Absent: the authorities of the system are trusted. */
-  authorityPem?: string | undefined;
-  http: Pick<Http, 'fetch'>;
-  clock: Clock;
-  log: Log;
-}): IssuerKeys {
-  const { issuerUrl, authorityPem, http, clock, log } = options;
-  let keys: readonly WebKey[] = [];
-  let fetchedMs = -Infinity;
-  let triedMs = -Infinity;
-  let fetching: Promise<void> | undefined;
-
-  async function documentAt(url: string): Promise<Record<string, unknown>> {
-    const answer = await http.fetch({
-      method: 'GET',
-      url,
-      headers: { accept: 'application/json' },
-      ...(authorityPem === undefined ? { systemAuthorities: true } : { authorityPem }),
-      timeoutMs: FETCH_TIMEOUT_MS,
-      bodyBytesMax: DOCUMENT_BYTES_MAX,
-    });
-    if (answer.status !== 200) throw new Error(`${url} answered with status ${answer.status}`);
-    const value: unknown = JSON.parse(new TextDecoder().decode(answer.body));
-    if (typeof value !== 'object' || value === null) throw new Error(`${url} answered with no JSON object`);
-    return value as Record<string, unknown>;
-  }
-
-  async function fetchKeys(): Promise<void> {
-    const { issuer, jwks_uri: at } = await documentAt(
-      `${issuerUrl.replace(/\/$/, '')}/.well-known/openid-configuration`,
-    );
-    if (issuer !== issuerUrl) throw new Error(`it calls itself ${JSON.stringify(issuer)}`);
-    if (typeof at !== 'string' || !at.startsWith('https://')) throw new Error('its jwks_uri is no https:// address');
-    const { keys: found } = await documentAt(at);
-    if (!Array.isArray(found)) throw new Error(`${at} has no list of keys`);
-    const isKey = (one: unknown): one is WebKey => typeof one === 'object' && one !== null;
-    // A key for encryption signs nothing.
-    keys = found.slice(0, KEYS_MAX).filter((one: unknown) => isKey(one) && one['use'] !== 'enc') as WebKey[];
-    fetchedMs = clock.monotonicMs();
-  }
-
-  /** Never rejects: the keys that are known stay good while the issuer is away. */
-  function refresh(): Promise<void> {
-    if (fetching !== undefined) return fetching;
-    if (clock.monotonicMs() - triedMs < FETCH_PAUSE_MS) return Promise.resolve();
-    triedMs = clock.monotonicMs();
-    fetching = fetchKeys()
-      .catch((error: unknown) => {
-        log.warn(
-          'the keys of the OpenID issuer cannot be fetched',
-          { issuer: issuerUrl, error: messageOf(error) },
-          NO_KEYS,
-        );
-      })
-      .finally(() => {
-        fetching = undefined;
-      });
-    return fetching;
-  }
-
-  const fitting = (keyId: string | undefined): readonly WebKey[] =>
-    keyId === undefined ? keys : keys.filter((key) => key['kid'] === keyId);
-
-  return {
-    async find(keyId) {
-      const known = fitting(keyId);
-      if (known.length === 0) await refresh();
-      else if (clock.monotonicMs() - fetchedMs > KEYS_FRESH_MS) void refresh();
-      else return known;
-      return fitting(keyId);
-    },
-    async findAgain(keyId) {
-      await refresh();
-      return fitting(keyId);
-    },
-  };
 }

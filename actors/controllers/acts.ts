@@ -1,0 +1,111 @@
+/**
+ * How a controller carries out its plan and writes the status of an object. The status of an object that a federation
+ * propagates goes into an annotation.
+ */
+import type { Note } from '#actors/plan.ts';
+import { isApiError } from '#src/api/api-error.ts';
+import { isAsHere } from '#src/api/local-share.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { STATUS_HERE_ANNOTATION } from '#src/api/well-known.ts';
+import type { Write } from '#src/client/client.ts';
+import type { ReconcileContext } from './actor-host.ts';
+import type { ControllerContext } from './context.ts';
+import type { Informers } from './informers.ts';
+
+/** Writes the status of an object that `asHere` has returned. */
+export function statusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
+  if (!isAsHere(object)) {
+    return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
+  }
+  const { namespace, name = '', uid } = object.metadata ?? {};
+  const body = { metadata: { uid, annotations: { [STATUS_HERE_ANNOTATION]: JSON.stringify(status) } } };
+  return {
+    verb: 'patch',
+    resource,
+    ...(namespace === undefined ? {} : { namespace }),
+    name,
+    patch: { type: 'merge', body },
+  };
+}
+
+/** The argument of each function that performs an intent. */
+export interface Act<T> {
+  readonly context: ControllerContext;
+  readonly object: T;
+  /** Attempts that failed since the last success. */
+  readonly failures: number;
+  /**
+   * Returns the written objects. Throws the first refusal after all writes were tried; a deleted object that is already gone is
+   * no refusal. Creates in a namespace that is being deleted are left out.
+   */
+  write: (writes: readonly Write[]) => Promise<KubeObject[]>;
+  /** Records an Event of the object. */
+  note: (note: Note) => void;
+  /** Plans the object again at once, for steps that change nothing that would wake its actor. */
+  lookAgain: () => void;
+}
+
+/** The kind of the objects, and the source of their Events as Kubernetes names it. */
+export interface Identity {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly component: string;
+}
+
+/** The means to carry out a controller's plan: writes under the leader's term, and Events of the object. */
+export function actOf<T extends KubeObject>(with_: {
+  identity: Identity;
+  context: ControllerContext;
+  object: T;
+  reconcile: ReconcileContext;
+  lookAgain: () => void;
+}): Act<T> {
+  const { identity, context, object, reconcile, lookAgain } = with_;
+  return {
+    context,
+    lookAgain,
+    object,
+    failures: reconcile.failures,
+    write: (writes) => writeAll(context, reconcile, writes),
+    note: (note) => recordNote(context, identity, object, note),
+  };
+}
+
+async function writeAll(
+  context: ControllerContext,
+  { term, expectations }: ReconcileContext,
+  asked: readonly Write[],
+): Promise<KubeObject[]> {
+  const writes = asked.filter((write) => !isTooLate(write, context.informers));
+  const results = await Promise.allSettled(writes.map((write) => context.write(term, write)));
+  const written: KubeObject[] = [];
+  let refusal: unknown;
+  results.forEach((result, at) => {
+    const write = writes[at]!;
+    if (result.status === 'fulfilled') {
+      written.push(result.value);
+      expectations.effectOf(write, result.value);
+    } else if (write.verb !== 'delete' || !isApiError(result.reason, 'NotFound')) refusal ??= result.reason;
+  });
+  if (refusal !== undefined) throw refusal;
+  return written;
+}
+
+/**
+ * Returns true for a create in a namespace that is being deleted: there Pods go first, and their controllers would make new
+ * ones.
+ */
+function isTooLate(write: Write, { namespaces }: Informers): boolean {
+  if (write.verb !== 'create' || write.namespace === undefined) return false;
+  return namespaces.get(undefined, write.namespace)?.metadata.deletionTimestamp !== undefined;
+}
+
+export function recordNote(
+  context: ControllerContext,
+  { apiVersion, kind, component }: Identity,
+  object: KubeObject,
+  note: Note,
+): void {
+  context.recorder(component).record({ ...object, apiVersion, kind }, note);
+}

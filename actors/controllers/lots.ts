@@ -1,0 +1,51 @@
+/** Writes that many keys ask for at the same time become one proposal, with an answer for each. */
+import type { KubeObject } from '#src/api/object.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Client, Write } from '#src/client/client.ts';
+import type { WriteInLots } from './context.ts';
+
+/** Writes in one proposal: to apply them and to tell all watches takes a few milliseconds of one turn. */
+export const LOT_WRITES_MAX = 128;
+
+interface Waiting {
+  write: Write;
+  resolve: (object: KubeObject) => void;
+  reject: (error: Error) => void;
+}
+
+export function writeInLots({ client, clock }: { client: Client; clock: Clock }): WriteInLots {
+  const waiting = new Map<number, Waiting[]>();
+
+  const send = async (term: number, lot: Waiting[]): Promise<void> => {
+    try {
+      const results = await client.batch(
+        lot.map(({ write }) => write),
+        { term },
+      );
+      lot.forEach(({ resolve, reject }, at) => {
+        const result = results[at];
+        if (result?.ok === true) resolve(result.object);
+        else reject(result?.error ?? new Error('a write of a lot had no answer'));
+      });
+    } catch (error) {
+      for (const { reject } of lot) reject(error as Error);
+    }
+  };
+
+  const flush = async (term: number): Promise<void> => {
+    const all = waiting.get(term) ?? [];
+    waiting.delete(term);
+    for (let at = 0; at < all.length; at += LOT_WRITES_MAX) await send(term, all.slice(at, at + LOT_WRITES_MAX));
+  };
+
+  return (term, write) =>
+    new Promise((resolve, reject) => {
+      const lot = waiting.get(term);
+      if (lot !== undefined) {
+        lot.push({ write, resolve, reject });
+        return;
+      }
+      waiting.set(term, [{ write, resolve, reject }]);
+      clock.soon(() => void flush(term));
+    });
+}

@@ -1,0 +1,48 @@
+/**
+ * Publishes the CA of the API in a ConfigMap of every namespace, for its Pods.
+ * After kubernetes/pkg/controller/certificates/rootcacertpublisher, 1.36.
+ */
+import { deepEqual } from '#src/api/object.ts';
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+
+const CA_MAP = 'kube-root-ca.crt';
+const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints.';
+
+/**
+ * Publishes the CA of the API in a ConfigMap of every namespace, for its Pods.
+ * After kubernetes/pkg/controller/certificates/rootcacertpublisher, 1.36.
+ */
+export function publishRootCa(context: ControllerContext): ControlLoop {
+  const { informers, client, config } = context;
+  const { namespaces, configMaps } = informers;
+  const loop = keyedLoop(context, {
+    name: 'root-ca-cert-publisher',
+    keys: () => namespaces.list().map(objectKey),
+    async handle(namespace, term) {
+      const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
+      const before = configMaps.get(namespace, CA_MAP);
+      const data = { 'ca.crt': config.rootCa };
+      if (isEnding || config.rootCa === '' || deepEqual(before?.data, data)) return;
+      if (before !== undefined) {
+        await client.update<ConfigMap>(CONFIG_MAPS, { ...before, data }, { term });
+        return;
+      }
+      const metadata = { name: CA_MAP, namespace, annotations: { 'kubernetes.io/description': NOTE } };
+      const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data };
+      await client.create(CONFIG_MAPS, map, { term, namespace });
+    },
+    // The ConfigMap was made or changed meanwhile, or the namespace is being deleted.
+    outdated: ['AlreadyExists', 'Conflict', 'NotFound', 'Forbidden'],
+  });
+  namespaces.onChange((type, namespace) => {
+    if (type !== 'DELETED') loop.look(objectKey(namespace));
+  });
+  configMaps.onChange((type, { metadata }) => {
+    if (type !== 'ADDED' && metadata.name === CA_MAP) loop.look(metadata.namespace ?? '');
+  });
+  return loop;
+}

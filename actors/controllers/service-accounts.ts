@@ -1,0 +1,34 @@
+/** Every namespace has a ServiceAccount `default`. After kubernetes/pkg/controller/serviceaccount, 1.36. */
+import type { ServiceAccount } from '#src/api/objects/namespace.ts';
+import { SERVICE_ACCOUNTS } from '#src/api/resources.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import type { ControllerContext } from './context.ts';
+import { type ControlLoop, keyedLoop } from './control-loop.ts';
+
+const NAME = 'default';
+
+/** Every namespace has a ServiceAccount `default`. After kubernetes/pkg/controller/serviceaccount, 1.36. */
+export function keepServiceAccounts(context: ControllerContext): ControlLoop {
+  const { informers, client } = context;
+  const { namespaces, serviceAccounts } = informers;
+  const loop = keyedLoop(context, {
+    name: 'serviceaccount',
+    keys: () => namespaces.list().map(objectKey),
+    async handle(namespace, term) {
+      const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
+      if (isEnding || serviceAccounts.get(namespace, NAME) !== undefined) return;
+      const metadata = { name: NAME, namespace };
+      const account: ServiceAccount = { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
+      await client.create(SERVICE_ACCOUNTS, account, { term, namespace });
+    },
+    // The account was made meanwhile, or the namespace is being deleted.
+    outdated: ['AlreadyExists', 'NotFound', 'Forbidden'],
+  });
+  namespaces.onChange((type, namespace) => {
+    if (type !== 'DELETED') loop.look(objectKey(namespace));
+  });
+  serviceAccounts.onChange((type, { metadata }) => {
+    if (type === 'DELETED' && metadata.name === NAME) loop.look(metadata.namespace ?? '');
+  });
+  return loop;
+}

@@ -1,0 +1,58 @@
+/** Finds the objects that a change of another object concerns. */
+import { deepEqual, type KubeObject } from '#src/api/object.ts';
+import type { LabelSelector } from '#src/api/objects/reference.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { type LabelMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import { type Informers, NAMESPACE } from './informers.ts';
+import type { Change } from './transitions.ts';
+
+/** Calls `wake` with the keys of the objects that a change concerns; with the change, people are told what it was. */
+export type Wake = (
+  informers: Informers,
+  wake: (key: string, change?: Change) => void,
+  kind: { kind: string; resource: ResourceRef },
+) => void;
+
+/**
+ * Wakes the owner of a changed object of this resource. An object without an owner wakes those that select it and may adopt it.
+ */
+export function owned(resource: ResourceRef): Wake {
+  return (informers, wake, { kind, resource: own }) => {
+    informers.whole(resource).onChange((type, object, previous) => {
+      const change: Change = { resource, type, object, previous };
+      const namespace = object.metadata?.namespace ?? '';
+      for (const version of [object, previous]) {
+        for (const owner of version?.metadata?.ownerReferences ?? [])
+          if (owner.kind === kind) wake(`${namespace}/${owner.name}`, change);
+      }
+      if ((object.metadata?.ownerReferences ?? []).length > 0) return;
+      // Its labels decide which object may adopt it; only its status changes often.
+      const { ownerReferences, labels } = previous?.metadata ?? {};
+      const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
+      if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
+      for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE, namespace))
+        if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectKey(other), change);
+    });
+  };
+}
+
+type Selecting = KubeObject & { spec?: { selector?: LabelSelector | Record<string, string> } };
+
+/** The selector of a ReplicationController is a map of labels. */
+function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
+  if (kind !== 'ReplicationController') return storedSelectorMatcher(spec?.selector);
+  return storedSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
+}
+
+/** A change of these wakes the object that has their key, or the key that `keyOf` answers. */
+export function named(resource: ResourceRef, keyOf: (object: KubeObject) => string | undefined = objectKey): Wake {
+  return (informers, wake) => {
+    informers.whole(resource).onChange((type, object, previous) => {
+      for (const version of [object, previous]) {
+        const key = version === undefined ? undefined : keyOf(version);
+        if (key !== undefined) wake(key, { resource, type, object, previous });
+      }
+    });
+  };
+}

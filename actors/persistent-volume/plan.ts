@@ -1,0 +1,114 @@
+/** Plans a PersistentVolume: its binding to a claim, and its fate when the claim is gone. Pure. */
+import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { DIRECTORY_FINALIZER, LOCAL_PATH, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
+import type { Note, Now, Plan } from '../plan.ts';
+import type { VolumeState } from './life.ts';
+
+export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
+/**
+ * The time from Released to the removal of the data: the copy of the claims may lag behind that of the volumes, and a claim
+ * that still exists takes its volume back.
+ */
+export const RECLAIM_AFTER_MS = 3_000;
+
+export interface VolumeFacts {
+  volume: PersistentVolume;
+  /** The claim that claimRef names. */
+  claim: PersistentVolumeClaim | undefined;
+  /** The node that holds its directory is no longer one of the cluster. */
+  isNodeGone: boolean;
+  /** The volume is or will be attached to a node: the attacher needs its data to detach it. */
+  isAttached?: boolean;
+  /** The node whose driver deletes it, where no program in the cluster does; it is attached to none. */
+  remover?: string | undefined;
+}
+
+export type VolumeIntent =
+  | { readonly kind: 'setFinalizers'; readonly finalizers: readonly string[] }
+  | { readonly kind: 'deleteVolume' }
+  /** Deletes the volume that the driver made. */
+  | { readonly kind: 'deleteData'; readonly node: string }
+  /** Makes the volume free for other claims; `keepName`: only for claims of this name. */
+  | { readonly kind: 'unbindVolume'; readonly keepName: boolean };
+
+export type VolumePlan = Plan<VolumeIntent, VolumeState>;
+
+export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
+  const { volume, claim } = facts;
+  const { metadata, spec = {} } = volume;
+  const { claimRef } = spec;
+  const isOwned = claimRef?.uid !== undefined && claimRef.uid !== '';
+  const owner = isOwned && claim?.metadata.uid === claimRef.uid ? claim : undefined;
+  const finalizers = metadata.finalizers ?? [];
+  if (metadata.deletionTimestamp !== undefined) {
+    // A claim that is bound to another volume does not need this one.
+    if (owner !== undefined && [undefined, '', metadata.name].includes(owner.spec?.volumeName))
+      return withStatus(volume, 'ending', 'Bound');
+    const kept = finalizers.filter((one) => {
+      if (one === VOLUME_PROTECTION) return facts.isAttached === true;
+      return one !== DIRECTORY_FINALIZER || !facts.isNodeGone;
+    });
+    const isSame = kept.length === finalizers.length;
+    if (isSame && finalizers.includes(CSI_FINALIZER)) return planRemoval(facts, finalizers);
+    return { state: 'ending', intents: isSame ? [] : [{ kind: 'setFinalizers', finalizers: kept }] };
+  }
+  if (!finalizers.includes(VOLUME_PROTECTION)) {
+    const intent: VolumeIntent = { kind: 'setFinalizers', finalizers: [...finalizers, VOLUME_PROTECTION] };
+    return { state: 'available', intents: [intent] };
+  }
+  if (!isOwned) return withStatus(volume, 'available', 'Available');
+  if (owner !== undefined) {
+    const taken = owner.spec?.volumeName ?? '';
+    // The claim is about to name it.
+    if (taken === '') return { state: 'available', intents: [] };
+    if (taken === metadata.name) return withStatus(volume, 'bound', 'Bound');
+    if (metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === undefined) {
+      const keepName = metadata.annotations?.[BOUND_BY_CONTROLLER] === undefined;
+      return { state: 'available', intents: [{ kind: 'unbindVolume', keepName }] };
+    }
+  }
+  return planReclaim(volume, nowMs);
+}
+
+/**
+ * Removes the finalizers of a volume that is being deleted. The finalizer of a CSI driver stays until the driver has deleted
+ * the data.
+ */
+function planRemoval({ volume, remover }: VolumeFacts, finalizers: readonly string[]): VolumePlan {
+  const others = finalizers.filter((one) => one !== CSI_FINALIZER);
+  if (volume.spec?.persistentVolumeReclaimPolicy !== 'Delete')
+    return { state: 'ending', intents: [{ kind: 'setFinalizers', finalizers: others }] };
+  return { state: 'ending', intents: remover === undefined ? [] : [{ kind: 'deleteData', node: remover }] };
+}
+
+function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
+  const { metadata, spec = {}, status = {} } = volume;
+  if (status.phase !== 'Released' && status.phase !== 'Failed') return withStatus(volume, 'released', 'Released');
+  if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
+  const maker = metadata.annotations?.[PROVISIONED_BY_ANNOTATION];
+  // A volume is removed by the provisioner that made it.
+  const isOurs = spec.csi?.driver === LOCAL_PATH || metadata.finalizers?.includes(CSI_FINALIZER) === true;
+  if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
+  if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
+    const leftMs = Date.parse(status.lastPhaseTransitionTime ?? '') + RECLAIM_AFTER_MS - nowMs;
+    if (leftMs > 0) return { state: 'released', intents: [], wakeAfterMs: leftMs };
+    return { state: 'released', intents: [{ kind: 'deleteVolume' }] };
+  }
+  const [reason, verb] =
+    spec.persistentVolumeReclaimPolicy === 'Recycle'
+      ? ['VolumeFailedRecycle', 'recycled']
+      : ['VolumeFailedDelete', 'deleted'];
+  const message = `a volume that was not made by the cluster is not ${verb} by it: remove what it holds, then the object`;
+  return withStatus(volume, 'released', 'Failed', { type: 'Warning', reason, message });
+}
+
+function withStatus(volume: PersistentVolume, state: VolumeState, stored: string, note?: Note): VolumePlan {
+  const { message: _message, reason: _reason, ...before } = volume.status ?? {};
+  const why = note === undefined ? {} : { message: note.message, reason: note.reason };
+  const status = { ...before, phase: stored, ...why };
+  const isSame = deepEqual(status, volume.status);
+  return { state, intents: [], status: isSame ? undefined : status, ...(note === undefined ? {} : { notes: [note] }) };
+}

@@ -1,0 +1,233 @@
+/**
+ * The consequences of the decisions about Pods: changes of the queue and the snapshot are made at once, writes are collected.
+ * Read next: pass.ts (writes the lists).
+ */
+import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
+import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
+import { observedGenerationOf } from '#src/api/pod-template.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Write } from '#src/client/client.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+import { type Binder, type Binding, type Eviction, PODS } from './binder.ts';
+import type { ClusterWatch } from './cluster-watch.ts';
+import type { Deciding, Decision, Refused } from './decide.ts';
+import { type ClaimWriter, releaseWrites } from './devices/claim-writes.ts';
+import type { CountAttempt } from './metrics.ts';
+import type { PlacedGroup, Placer } from './placer.ts';
+import { CLAIM_ELSEWHERE } from './plugins/dynamic-resources.ts';
+import { gangScheduling } from './pod-groups.ts';
+import { type PodInfo, podInfo } from './pod-info.ts';
+import type { SchedulingQueue, Waiter } from './queue.ts';
+import { volumeNeeds } from './volume-needs.ts';
+
+export interface PassSetup {
+  watch: ClusterWatch;
+  queue: SchedulingQueue;
+  binder: Binder;
+  claims: ClaimWriter;
+  placer: Placer;
+  deciding: Omit<Deciding, 'budgets'>;
+  clock: Clock;
+  log: Log;
+  isPending: (pod: Pod) => boolean;
+  count: CountAttempt;
+}
+
+/** The writes for one batch of Pods. */
+export interface Decisions {
+  bindings: Binding[];
+  evictions: Eviction[];
+  /** Reasons why Pods wait, and nodes that claims were given. */
+  notes: Write[];
+}
+
+const attemptsBy = (waiters: readonly Waiter[]): Map<string, number> =>
+  new Map(waiters.map(({ key, attempts }) => [key, attempts]));
+
+/** The effects of one batch. `isCurrent` returns true while this node leads in the term of the batch. */
+export class Outcomes {
+  readonly decisions: Decisions = { bindings: [], evictions: [], notes: [] };
+  readonly #setup: PassSetup;
+  readonly #attempts: ReadonlyMap<string, number>;
+  readonly #isCurrent: () => boolean;
+
+  constructor(setup: PassSetup, waiters: readonly Waiter[], isCurrent: () => boolean) {
+    this.#setup = setup;
+    this.#attempts = attemptsBy(waiters);
+    this.#isCurrent = isCurrent;
+  }
+
+  /** Takes the decisions about a group, one for each of its Pods. `seconds`: how long one took. */
+  take({ pods, profile, needed }: PlacedGroup, decided: readonly Decision[] | undefined, seconds: number): void {
+    const { queue, count } = this.#setup;
+    const isPlaced = (info: PodInfo, index: number): boolean =>
+      decided?.[index]?.node !== undefined && this.#isSame(info);
+    const isGang = pods.length > 1;
+    const isBroken =
+      isGang && pods.filter(isPlaced).length < needed && decided?.some(({ node }) => node !== undefined) === true;
+    const isBindable = (info: PodInfo, index: number): boolean =>
+      isPlaced(info, index) && this.#undecidedOf(info).length === 0;
+    // Pods that need not wait for volumes keep their places until there are enough of them; the others follow when their
+    // volumes are there.
+    const isHeld = isGang && pods.filter(isBindable).length < needed;
+    for (const [index, info] of pods.entries()) {
+      const { node, refused } = decided?.[index] ?? {};
+      if (node === undefined) count(profile.name, 'unschedulable', { seconds });
+      else {
+        // A Pod that waits for its volumes or its group is placed again, and its time is counted then.
+        const isBinding = this.#isCurrent() && !isBroken && !isHeld && isBindable(info, index);
+        count(profile.name, 'scheduled', { seconds, ...(isBinding && { sinceCreated: this.#ageOf(info) }) });
+      }
+      if (!this.#isCurrent() || !this.#isSame(info)) this.#drop(info, refused);
+      else if (isBroken) {
+        // Another Pod of the group has changed meanwhile, and the group is placed as a whole or not at all.
+        this.#drop(info, refused);
+        queue.add(info.key, info.priority, this.#attemptsOf(info.key));
+      } else if (node !== undefined) this.#place(info, node, isHeld);
+      else if (refused !== undefined) this.#refuse(info, refused, profile);
+    }
+  }
+
+  /** Seconds since the Pod was created. */
+  #ageOf({ pod }: PodInfo): number {
+    const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '');
+    return Math.max(0, (this.#setup.clock.wallMs() - createdMs) / 1000) || 0;
+  }
+
+  /** A mistake about one Pod must not lose the rest of its batch: what was decided is undone, and all wait for another try. */
+  undo(): void {
+    const { watch, queue, isPending } = this.#setup;
+    for (const { info } of this.decisions.bindings) watch.forgetAssumed(info.key);
+    releaseVictims(this.#setup, this.decisions.evictions);
+    for (const pod of watch.pods()) {
+      const key = objectKey(pod);
+      if (!isPending(pod) || watch.isAssumed(key) || queue.isParked(key)) continue;
+      watch.restore(key);
+      queue.backOff(podInfo(pod), this.#attemptsOf(key));
+    }
+  }
+
+  #attemptsOf(key: string): number {
+    return this.#attempts.get(key) ?? 0;
+  }
+
+  /** Returns true if the Pod is still the one that was decided about; one that has changed is in the queue again. */
+  #isSame({ key, uid, pod }: PodInfo): boolean {
+    const now = this.#setup.watch.pod(key);
+    return (
+      now?.metadata.uid === uid && now.metadata.generation === pod.metadata.generation && this.#setup.isPending(now)
+    );
+  }
+
+  /** The claims that get their volumes on the node that the Pod has found. */
+  #undecidedOf({ pod, claims }: PodInfo): ReturnType<typeof volumeNeeds>['undecided'] {
+    return claims.length === 0 ? [] : volumeNeeds(pod, this.#setup.watch.storage).undecided;
+  }
+
+  /** `isHeld`: too many Pods of the group wait for volumes. */
+  #place(info: PodInfo, node: string, isHeld: boolean): void {
+    const { watch, queue } = this.#setup;
+    const undecided = this.#undecidedOf(info);
+    if (undecided.length === 0 && !isHeld) {
+      watch.assume(info, node);
+      this.decisions.bindings.push({ info, node, attempts: this.#attemptsOf(info.key) });
+      return;
+    }
+    // The Pod's volumes come first; each volume that is bound brings the Pod back at once.
+    this.decisions.notes.push(...watch.storage.choose(undecided, node));
+    watch.snapshot.removePod(info.key);
+    watch.snapshot.nominate(info, node);
+    queue.backOff(info, this.#attemptsOf(info.key));
+  }
+
+  #refuse(info: PodInfo, refused: Refused, profile: PlacedGroup['profile']): void {
+    const { watch, queue, binder, clock } = this.#setup;
+    const { snapshot, storage } = watch;
+    const { evictions, notes } = this.decisions;
+    const { message, nominated } = refused;
+    const known = [...profile.filters, gangScheduling];
+    // A filter of a policy does not say which changes help, so any change may.
+    const plugins = refused.by.map((name) => known.find((one) => one.name === name) ?? { name });
+    queue.park(info, this.#attemptsOf(info.key), plugins);
+    storage.tryAgain(info.claims);
+    binder.record(info.pod, { type: 'Warning', reason: 'FailedScheduling', message });
+    if (message.includes(CLAIM_ELSEWHERE) && snapshot.devices) notes.push(...releaseWrites(info, snapshot.devices));
+    notes.push(...[waitingWrite(info.pod, message, nominated, clock.wallMs()) ?? []].flat());
+    for (const key of refused.victims ?? []) {
+      const victim = snapshot.podAt(key);
+      if (victim !== undefined) evictions.push({ victim: victim.info, by: info, node: victim.node });
+    }
+    if (nominated !== undefined && nominated !== '') {
+      snapshot.nominate(info, nominated);
+      this.#displaceNominated(info, nominated);
+    } else if (nominated !== undefined && snapshot.denominate(info.key) !== undefined)
+      queue.changed({ type: 'anything' });
+  }
+
+  /** Less important Pods lose their nomination for this node, and look for room again: it may no longer be enough for them. */
+  #displaceNominated(info: PodInfo, node: string): void {
+    const { watch, queue } = this.#setup;
+    for (const other of watch.snapshot.nominatedOn(node)) {
+      const pod = watch.pod(other.key);
+      const { nominatedNodeName, ...status } = pod?.status ?? {};
+      if (pod === undefined || other.priority >= info.priority || nominatedNodeName !== node) continue;
+      watch.snapshot.denominate(other.key);
+      const object: Pod = { ...pod, status };
+      this.decisions.notes.push({ verb: 'update', resource: PODS, subresource: 'status', object });
+      queue.backOff(other, 0);
+    }
+  }
+
+  /** Drops a Pod whose decision no longer holds: it is gone, or this node no longer leads. */
+  #drop(info: PodInfo, refused: Refused | undefined): void {
+    const { watch, queue, deciding } = this.#setup;
+    watch.restore(info.key);
+    watch.snapshot.denominate(info.key);
+    queue.changed({ type: 'anything' });
+    for (const key of refused?.victims ?? []) {
+      const victim = watch.snapshot.podAt(key);
+      if (victim === undefined) continue;
+      deciding.going.delete(victim.info.uid);
+      watch.snapshot.node(victim.node)?.changed();
+    }
+  }
+}
+
+/** After the evictions were written or given up: victims that are not ending may be chosen again. */
+export function releaseVictims({ watch, deciding }: PassSetup, evictions: readonly Eviction[]): void {
+  const { snapshot } = watch;
+  for (const { victim, node } of evictions) {
+    const info = snapshot.podAt(victim.key)?.info;
+    // The eviction counts here until the budget's status includes it.
+    if (info?.isEnding === true && info.uid === victim.uid)
+      deciding.going.set(victim.uid, { info, revision: Number(info.pod.metadata.resourceVersion) });
+    else deciding.going.delete(victim.uid);
+    snapshot.node(node)?.changed();
+  }
+}
+
+/**
+ * The scheduler's writes about Pods, as values. All writes of one kind in a pass go as one proposal.
+ * The write that tells why a Pod waits, and where room is made for it ('': nowhere any more); undefined if its status says so
+ * already.
+ */
+function waitingWrite(pod: Pod, message: string, nominated: string | undefined, nowMs: number): Write | undefined {
+  const before = findCondition(pod.status?.conditions, 'PodScheduled');
+  const { nominatedNodeName: nominatedBefore, ...others } = pod.status ?? {};
+  const node = nominated === '' ? undefined : (nominated ?? nominatedBefore);
+  const observed = observedGenerationOf(pod);
+  const isSame = before?.message === message && before.observedGeneration === observed.observedGeneration;
+  if (before?.status === 'False' && isSame && node === nominatedBefore) return undefined;
+  const condition: PodCondition = {
+    type: 'PodScheduled',
+    status: 'False',
+    reason: 'Unschedulable',
+    message,
+    ...observed,
+  };
+  const conditions = withCondition(pod.status?.conditions, condition, formatTime(nowMs));
+  const status = { ...others, conditions, ...(node === undefined ? {} : { nominatedNodeName: node }) };
+  const object: Pod = { ...pod, status };
+  // Conditional on what was seen: should the Pod change meanwhile, it is looked at again anyway.
+  return { verb: 'update', resource: PODS, subresource: 'status', object };
+}

@@ -1,0 +1,88 @@
+/** Devices that a Pod's ResourceClaims ask for. Names and reasons are kube-scheduler's (Kubernetes 1.36 dynamicresources). */
+import type { ResourceClaim } from '#src/api/objects/devices.ts';
+import type { NodeSelector } from '#src/api/objects/placement.ts';
+import { allocate } from '../devices/allocate.ts';
+import { type Devices, PODS_OF_CLAIM_MAX } from '../devices/devices.ts';
+import { isSelected } from '../devices/pools.ts';
+import type { Plugin, Refusal } from '../framework.ts';
+import type { PodInfo } from '../pod-info.ts';
+
+export const ELSEWHERE = { reasons: ['node(s) had no available volume zone'], unresolvable: true };
+
+/** Nodes with too many combinations that are tried for one Pod: each holds the event loop for a few milliseconds. */
+const GIVEN_UP_MAX = 3;
+const TOO_MANY: Refusal = { reasons: ['too many combinations of devices to try'], unresolvable: true };
+
+/** The reason for a claim whose devices are on another node. */
+export const CLAIM_ELSEWHERE = 'resourceclaim not available on the node';
+const DEVICES_ELSEWHERE: Refusal = { reasons: [CLAIM_ELSEWHERE], unresolvable: true };
+
+/** Devices that a Pod's ResourceClaims ask for. Names and reasons are kube-scheduler's (Kubernetes 1.36 dynamicresources). */
+export const dynamicResources: Plugin = {
+  name: 'DynamicResources',
+  filter(pod, { devices }) {
+    if (pod.devices.length === 0 || devices === undefined) return undefined;
+    const open: ResourceClaim[] = [];
+    const places: NodeSelector[] = [];
+    for (const { name, claim: key } of pod.devices) {
+      const claim = key === undefined ? undefined : devices.claim(key);
+      const obstacle = obstacleOf(pod, { name, key, claim }, devices);
+      if (obstacle !== undefined) return { obstacle };
+      const allocation = devices.allocationOf(key ?? '');
+      if (allocation?.nodeSelector !== undefined) places.push(allocation.nodeSelector);
+      if (allocation === undefined && claim !== undefined) open.push(claim);
+    }
+    const refusals = new Map<string, Refusal>();
+    let givenUp = 0;
+    return {
+      refuse({ node }) {
+        if (!places.every((place) => isSelected(place, node))) return DEVICES_ELSEWHERE;
+        if (givenUp >= GIVEN_UP_MAX) return TOO_MANY;
+        const allocated = open.length === 0 ? undefined : allocate(open, node, devices);
+        if (allocated === undefined || 'results' in allocated) return undefined;
+        if (allocated.isGivenUp) givenUp += 1;
+        const refusal = refusals.get(allocated.why) ?? { reasons: [allocated.why], unresolvable: true };
+        refusals.set(allocated.why, refusal);
+        return refusal;
+      },
+    };
+  },
+  mayHelp: (_pod, { type }) => type === 'devices' || type === 'node',
+  remedy: (pod, reason, { devices }) =>
+    reason === CLAIM_ELSEWHERE ? 'the node that has the devices of its claim' : devices && missing(pod, devices),
+};
+
+function obstacleOf(
+  { uid }: PodInfo,
+  { name, key, claim }: { name: string; key: string | undefined; claim: ResourceClaim | undefined },
+  devices: Devices,
+): string | undefined {
+  if (key === undefined) return `waiting for the ResourceClaim of pod claim "${name}" to be created`;
+  const shown = `resourceclaim "${key.slice(key.indexOf('/') + 1)}"`;
+  if (claim === undefined) return `${shown} not found`;
+  if (claim.metadata.deletionTimestamp !== undefined) return `${shown} is being deleted`;
+  const { reservedFor = [] } = claim.status ?? {};
+  if (reservedFor.length >= PODS_OF_CLAIM_MAX && !reservedFor.some((one) => one.uid === uid))
+    return `${shown} is in use by ${PODS_OF_CLAIM_MAX} pods`;
+  for (const { name: request, exactly, firstAvailable = [] } of claim.spec.devices?.requests ?? [])
+    for (const { deviceClassName } of exactly === undefined ? firstAvailable : [exactly])
+      if (devices.deviceClass(deviceClassName) === undefined)
+        return `request ${request}: device class ${deviceClassName} does not exist`;
+  return undefined;
+}
+
+/** Tells how many devices there are and how many are free, so that people know whether to wait or to correct the claim. */
+function missing(pod: PodInfo, devices: Devices): string {
+  const all = devices.pools.all();
+  const free = all.filter(({ id }) => !devices.isTaken(id)).length;
+  const wanted = pod.devices.flatMap(({ claim }) =>
+    (devices.claim(claim ?? '')?.spec.devices?.requests ?? []).flatMap(({ exactly, firstAvailable = [] }) =>
+      (exactly === undefined ? firstAvailable.slice(0, 1) : [exactly]).map(
+        ({ allocationMode, count = 1, deviceClassName }) =>
+          `${allocationMode === 'All' ? 'all' : count} of class ${deviceClassName}`,
+      ),
+    ),
+  );
+  const there = all.length === 0 ? 'no driver has published a device' : `${free} of ${all.length} devices are free`;
+  return `devices on one node that suit its claims (${wanted.join(', ')}): ${there}; \`kubectl get resourceslices\` lists them`;
+}

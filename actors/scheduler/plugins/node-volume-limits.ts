@@ -1,0 +1,95 @@
+/**
+ * Limits the volumes of each CSI driver on a node to the number in its CSINode.
+ * Source: Kubernetes 1.36 nodevolumelimits/csi.go.
+ */
+import type { PersistentVolume } from '#src/api/objects/storage.ts';
+import { classOf } from '#src/api/volume-binding.ts';
+import type { NodeFilter, Plugin } from '../framework.ts';
+import type { NodeInfo } from '../node-info.ts';
+import type { PodInfo } from '../pod-info.ts';
+import type { Storage } from '../volume-needs.ts';
+
+const FULL = { reasons: ['node(s) exceed max volume count'], unresolvable: false };
+/**
+ * The refusal of nodes without the volume's driver, as by kube-scheduler for drivers with `preventPodSchedulingIfMissing`. Here
+ * it applies to all drivers that some node has: no autoscaler simulates future nodes, and the Pod would only wait for its
+ * volume there.
+ */
+const NO_DRIVER = { reasons: ['node(s) did not have the CSI driver of a volume'], unresolvable: true };
+
+/** Volumes by a name of their own, with the driver that each is of. */
+type Volumes = Map<string, string>;
+
+/**
+ * Limits the volumes of each CSI driver on a node to the number in its CSINode.
+ * Source: Kubernetes 1.36 nodevolumelimits/csi.go.
+ */
+export const nodeVolumeLimits: Plugin = {
+  name: 'NodeVolumeLimits',
+  filter({ claims }, { storage }): NodeFilter | undefined {
+    if (claims.length === 0 || storage.csiNode === undefined) return undefined;
+    const wanted: Volumes = new Map();
+    for (const claim of claims) addVolume(wanted, claim, storage);
+    if (wanted.size === 0) return undefined;
+    const drivers = new Set(wanted.values());
+    const required = [...drivers].filter((name) => storage.hasDriver?.(name) === true);
+    return {
+      refuse(node) {
+        const own = storage.csiNode?.(node.name)?.spec.drivers ?? [];
+        if (!required.every((driver) => own.some(({ name }) => name === driver))) return NO_DRIVER;
+        const limits = own.filter(({ name, allocatable }) => allocatable?.count !== undefined && drivers.has(name));
+        if (limits.length === 0) return undefined;
+        const attached = volumesOn(node, storage);
+        const isFull = limits.some(({ name, allocatable }) => {
+          // A volume that is already attached for another Pod takes no more room.
+          const more = [...wanted].filter(([volume, driver]) => driver === name && !attached.has(volume)).length;
+          return more > 0 && countOf(attached, name) + more > (allocatable?.count ?? Infinity);
+        });
+        return isFull ? FULL : undefined;
+      },
+    };
+  },
+  mayHelp: (pod, change) =>
+    change.type === 'storage' || change.type === 'nodeGone' || (change.type === 'podGone' && hasClaims(change.pod)),
+  remedy: (_pod, reason) =>
+    reason === FULL.reasons[0]
+      ? 'the end of a Pod with a volume of that driver, or another node that has the driver'
+      : 'the driver of the volume on that node, too; `kubectl get csinodes` shows who has which, and `kontiki volume` what nodes lack for replicated ones',
+};
+
+const hasClaims = ({ claims }: PodInfo): boolean => claims.length > 0;
+
+function countOf(volumes: Volumes, driver: string): number {
+  let count = 0;
+  for (const one of volumes.values()) if (one === driver) count += 1;
+  return count;
+}
+
+/** The volumes of the Pods that are on the node or on their way, and attached volumes that no Pod uses any more. */
+function volumesOn({ name, pods }: NodeInfo, storage: Storage): Volumes {
+  const volumes: Volumes = new Map();
+  for (const { claims } of pods) for (const claim of claims) addVolume(volumes, claim, storage);
+  for (const { spec } of storage.attachments?.(name) ?? []) {
+    const volume = storage.volume(spec.source.persistentVolumeName ?? '');
+    if (volume !== undefined) addBound(volumes, volume);
+  }
+  return volumes;
+}
+
+function addVolume(volumes: Volumes, key: string, storage: Storage): void {
+  const slash = key.indexOf('/');
+  const claim = storage.claim(key.slice(0, slash), key.slice(slash + 1));
+  if (claim === undefined) return;
+  const volume = storage.volume(claim.spec?.volumeName ?? '');
+  if (volume !== undefined) {
+    addBound(volumes, volume);
+    return;
+  }
+  // The volume is made once the Pod has a node.
+  const provisioner = storage.storageClass(classOf(claim))?.provisioner;
+  if (provisioner !== undefined) volumes.set(`claim ${key}`, provisioner);
+}
+
+function addBound(volumes: Volumes, { spec }: PersistentVolume): void {
+  if (spec?.csi !== undefined) volumes.set(`${spec.csi.driver}/${spec.csi.volumeHandle}`, spec.csi.driver);
+}

@@ -1,0 +1,26 @@
+/** A claim with ReadWriteOncePod is for one Pod at a time, in the whole cluster. */
+import type { Plugin } from '../framework.ts';
+
+const TAKEN = {
+  reasons: [
+    'node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod',
+  ],
+  unresolvable: false,
+};
+
+/** A claim with ReadWriteOncePod is for one Pod at a time, in the whole cluster. */
+export const volumeRestrictions: Plugin = {
+  name: 'VolumeRestrictions',
+  filter({ claims }, snapshot) {
+    const exclusive = claims.filter((claim) => {
+      const slash = claim.indexOf('/');
+      const modes = snapshot.storage.claim(claim.slice(0, slash), claim.slice(slash + 1))?.spec?.accessModes;
+      return modes?.includes('ReadWriteOncePod') === true;
+    });
+    if (exclusive.length === 0) return undefined;
+    return { refuse: () => (exclusive.some((claim) => snapshot.usersOfClaim(claim) > 0) ? TAKEN : undefined) };
+  },
+  mayHelp: ({ claims }, change) =>
+    change.type === 'podGone' && change.pod.claims.some((claim) => claims.includes(claim)),
+  remedy: () => 'the end of the Pod that uses the claim, or the access mode ReadWriteOnce',
+};

@@ -1,0 +1,33 @@
+/** Volumes that carry labels of a zone or region are reached from there only. */
+import { BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
+import type { Plugin } from '../framework.ts';
+import { ELSEWHERE } from './dynamic-resources.ts';
+
+const KEYS = [ZONE_LABEL, REGION_LABEL, BETA_ZONE_LABEL, BETA_REGION_LABEL];
+/** The separator between the zones of a volume that several zones reach. */
+const SEPARATOR = '__';
+
+/** Volumes that carry labels of a zone or region are reached from there only. */
+export const volumeZone: Plugin = {
+  name: 'VolumeZone',
+  filter({ claims }, { storage }) {
+    const wanted: [string, string[]][] = [];
+    for (const claim of claims) {
+      const slash = claim.indexOf('/');
+      const name = storage.claim(claim.slice(0, slash), claim.slice(slash + 1))?.spec?.volumeName ?? '';
+      const labels = name === '' ? undefined : storage.volume(name)?.metadata.labels;
+      for (const key of KEYS) if (labels?.[key] !== undefined) wanted.push([key, labels[key].split(SEPARATOR)]);
+    }
+    if (wanted.length === 0) return undefined;
+    return {
+      refuse: ({ labels }) =>
+        // A node of a cluster without zones is in all of them.
+        KEYS.some((key) => labels[key] !== undefined) &&
+        !wanted.every(([key, values]) => values.includes(labels[key] ?? ''))
+          ? ELSEWHERE
+          : undefined,
+    };
+  },
+  mayHelp: (_pod, change) => change.type === 'node' || change.type === 'storage',
+  remedy: () => 'a node in the zone of the volume',
+};

@@ -1,0 +1,40 @@
+/** The facts that a StatefulSet's plan is made from, and the steps that it may contain. */
+import type { OwnerReference } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { StatefulSet } from '#src/api/objects/workloads.ts';
+import type { Plan } from '../plan.ts';
+import type { RevisionIntent, RevisionsInput } from '../revisions.ts';
+import type { StatefulSetState } from './life.ts';
+
+export interface StatefulSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+  readonly set: StatefulSet;
+  /** Owned by it, or without an owner in its namespace. */
+  readonly pods: readonly Pod[];
+  /** Finds a claim of the namespace by its name. */
+  readonly claimOf: (name: string) => PersistentVolumeClaim | undefined;
+}
+
+/** A new Pod, and those of its claims that there are not yet. */
+export interface NewPod {
+  readonly pod: Pod;
+  readonly claims: readonly PersistentVolumeClaim[];
+}
+
+export type StatefulSetIntent =
+  | RevisionIntent
+  | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
+  | { readonly kind: 'createPods'; readonly pods: readonly NewPod[] }
+  /** `ended`: they finished, and are made again. */
+  | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly ended: boolean }
+  | { readonly kind: 'labelPods'; readonly pods: readonly { pod: Pod; labels: Record<string, string> }[] }
+  | { readonly kind: 'createClaims'; readonly missing: readonly { pod: Pod; claim: PersistentVolumeClaim }[] }
+  | {
+      readonly kind: 'ownClaims';
+      readonly claims: readonly { claim: PersistentVolumeClaim; ownerReferences: readonly OwnerReference[] }[];
+    };
+
+export interface StatefulSetPlan extends Plan<StatefulSetIntent, StatefulSetState> {
+  /** Completes "waits for …". */
+  readonly waitsFor?: string | undefined;
+}

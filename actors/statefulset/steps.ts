@@ -1,0 +1,226 @@
+/**
+ * Chooses the Pods of a StatefulSet that come and go next: missing Pods from the lowest ordinal, then surplus Pods from the
+ * highest, then Pods of an older template. With OrderedReady it is one Pod at a time, and only while all Pods before it are
+ * available.
+ */
+import { resolvePercent } from '#src/api/int-or-string.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { ControllerRevision } from '#src/api/objects/workloads.ts';
+import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
+import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
+import { BURST_PODS } from '../replicaset/plan.ts';
+import { templateOf } from '../revisions.ts';
+import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from './facts.ts';
+import { claimNames, claimOwners, claimsAt, identityLabels, isLeaving, ordinalOf, podAt } from './identity.ts';
+
+export interface Scene extends Pick<StatefulSetFacts, 'set' | 'pods' | 'claimOf'> {
+  readonly current: ControllerRevision;
+  readonly newest: ControllerRevision;
+  readonly nowMs: number;
+}
+
+type Steps = Pick<StatefulSetPlan, 'state' | 'intents' | 'waitsFor'>;
+
+const IDLE: Steps = { state: 'idle', intents: [] };
+
+/** The Pods by ordinal; `kept` are those within the wanted range. */
+interface Ranks {
+  first: number;
+  end: number;
+  kept: ReadonlyMap<number, Pod>;
+  /** The highest first. */
+  surplus: readonly Pod[];
+}
+
+/**
+ * Chooses the Pods of a StatefulSet that come and go next: missing Pods from the lowest ordinal, then surplus Pods from the
+ * highest, then Pods of an older template. With OrderedReady it is one Pod at a time, and only while all Pods before it are
+ * available.
+ */
+export function nextSteps(scene: Scene): Steps {
+  const ranks = ranksOf(scene);
+  const mending = mend(scene, ranks);
+  if (mending.length > 0) return { state: 'scaling', intents: mending };
+  const steps = fill(scene, ranks);
+  if (steps !== IDLE) return steps;
+  const fewer = shrink(scene, ranks);
+  return fewer === IDLE ? update(scene, ranks) : fewer;
+}
+
+function ranksOf({ set, pods }: Scene): Ranks {
+  const first = set.spec?.ordinals?.start ?? 0;
+  const end = first + (set.spec?.replicas ?? 1);
+  const kept = new Map<number, Pod>();
+  const surplus: { ordinal: number; pod: Pod }[] = [];
+  for (const pod of pods) {
+    const ordinal = ordinalOf(set, pod) ?? -1;
+    if (ordinal >= first && ordinal < end) kept.set(ordinal, pod);
+    else surplus.push({ ordinal, pod });
+  }
+  surplus.sort((a, b) => b.ordinal - a.ordinal);
+  return { first, end, kept, surplus: surplus.map(({ pod }) => pod) };
+}
+
+/** Labels and claims as they should be, for the Pods that there are. */
+function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent[] {
+  const labelled: { pod: Pod; labels: Record<string, string> }[] = [];
+  const owners: Extract<StatefulSetIntent, { kind: 'ownClaims' }>['claims'][number][] = [];
+  const missing: Extract<StatefulSetIntent, { kind: 'createClaims' }>['missing'][number][] = [];
+  for (const pod of pods) {
+    const ordinal = ordinalOf(set, pod);
+    if (ordinal === undefined) continue;
+    const isSurplus = kept.get(ordinal) !== pod;
+    const isStaying = !isSurplus && !isEnding(pod);
+    const labels = identityLabels(set, ordinal);
+    if (isStaying && Object.entries(labels).some(([key, value]) => pod.metadata.labels?.[key] !== value))
+      labelled.push({ pod, labels });
+    let lacksClaim = false;
+    for (const name of claimNames(set, ordinal)) {
+      const claim = claimOf(name);
+      if (claim === undefined) {
+        lacksClaim = true;
+        continue;
+      }
+      // A surplus Pod that ends takes its claim along, even if its ordinal is wanted again by now.
+      const isItsOwn = claim.metadata.ownerReferences?.some(({ uid }) => uid === pod.metadata.uid) === true;
+      const ownerReferences = claimOwners(set, claim, { pod, isSurplus: isSurplus || (isEnding(pod) && isItsOwn) });
+      if (ownerReferences !== undefined) owners.push({ claim, ownerReferences });
+    }
+    if (!lacksClaim || !isStaying || pod.status?.phase !== 'Pending') continue;
+    for (const claim of claimsAt(set, ordinal))
+      if (claimOf(claim.metadata.name ?? '') === undefined) missing.push({ pod, claim });
+  }
+  return [
+    ...(labelled.length > 0 ? [{ kind: 'labelPods' as const, pods: labelled }] : []),
+    ...(owners.length > 0 ? [{ kind: 'ownClaims' as const, claims: owners }] : []),
+    ...(missing.length > 0 ? [{ kind: 'createClaims' as const, missing }] : []),
+  ];
+}
+
+function fill(scene: Scene, { first, end, kept }: Ranks): Steps {
+  const isOrdered = scene.set.spec?.podManagementPolicy !== 'Parallel';
+  const made: NewPod[] = [];
+  const ended: Pod[] = [];
+  let waitsFor: string | undefined;
+  for (let ordinal = first; ordinal < end && made.length < BURST_PODS; ordinal += 1) {
+    const pod = kept.get(ordinal);
+    if (pod === undefined) {
+      const one = newPod(scene, ordinal);
+      if (typeof one === 'string') waitsFor = one;
+      else made.push(one);
+    } else if (hasEnded(pod)) {
+      if (isEnding(pod)) waitsFor = `${pod.metadata.name ?? ''} to be gone`;
+      else ended.push(pod);
+    } else if (!isOrdered || isAvailable(scene, pod)) continue;
+    else waitsFor = `${pod.metadata.name ?? ''} to be ${isEnding(pod) ? 'gone' : healthOf(scene, pod)}`;
+    if (isOrdered) break;
+  }
+  const intents: StatefulSetIntent[] = [
+    ...(ended.length > 0 ? [{ kind: 'deletePods' as const, pods: ended, ended: true }] : []),
+    ...(made.length > 0 ? [{ kind: 'createPods' as const, pods: made }] : []),
+  ];
+  if (intents.length > 0) return { state: 'scaling', intents };
+  return waitsFor === undefined ? IDLE : { state: 'waiting', intents, waitsFor };
+}
+
+/** As in Kubernetes, a Pod of a bad template is not replaced by a better one until someone deletes it. */
+function healthOf({ newest }: Scene, { metadata }: Pod): string {
+  const isOld = metadata.labels?.[REVISION_HASH_LABEL] !== newest.metadata.name;
+  return isOld ? 'available, or deleted by you: its template is not the newest' : 'available';
+}
+
+/** A text that says what has to happen before the Pod can be made. */
+function newPod(scene: Scene, ordinal: number): NewPod | string {
+  const { set, claimOf, current, newest } = scene;
+  const revision = isBeforeRollout(scene, ordinal) ? current : newest;
+  const pod = podAt(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name ?? '' });
+  const claims = claimsAt(set, ordinal);
+  for (const { metadata } of claims) {
+    const claim = claimOf(metadata.name ?? '');
+    if (claim !== undefined && isLeaving(claim, pod.metadata.name ?? ''))
+      return `claim ${metadata.name ?? ''} to be gone`;
+  }
+  return { pod, claims: claims.filter(({ metadata }) => claimOf(metadata.name ?? '') === undefined) };
+}
+
+/**
+ * Whether a missing Pod comes back with the template from before the rollout. With a partition that alone decides. Without one the
+ * rollout has come down to the Pods that still have the old template, and a stuck rollout must not spread to a Pod that is lost.
+ */
+function isBeforeRollout(scene: Scene, ordinal: number): boolean {
+  const { set, pods, current, newest } = scene;
+  const { updateStrategy, ordinals } = set.spec ?? {};
+  const first = ordinals?.start ?? 0;
+  if (updateStrategy?.type === 'OnDelete' || current === newest) return false;
+  if (updateStrategy?.rollingUpdate !== undefined)
+    return ordinal < first + (updateStrategy.rollingUpdate.partition ?? 0);
+  const has = (pod: Pod, { metadata }: ControllerRevision): boolean =>
+    pod.metadata.labels?.[REVISION_HASH_LABEL] === metadata.name;
+  const above = pods.filter((pod) => (ordinalOf(set, pod) ?? -1) > ordinal);
+  if (pods.some((pod) => (ordinalOf(set, pod) ?? Infinity) < ordinal && has(pod, newest))) return false;
+  // In parallel a Pod that is not ready is replaced out of turn, as long as the new template works.
+  const isOrdered = set.spec?.podManagementPolicy !== 'Parallel';
+  return above.some((pod) => (has(pod, newest) ? !isAvailable(scene, pod) : isOrdered && has(pod, current)));
+}
+
+function shrink(scene: Scene, { surplus }: Ranks): Steps {
+  const [highest] = surplus;
+  if (highest === undefined) return IDLE;
+  if (scene.set.spec?.podManagementPolicy === 'Parallel') {
+    const pods = surplus.filter((pod) => !isEnding(pod)).slice(0, BURST_PODS);
+    return pods.length > 0 ? { state: 'scaling', intents: [{ kind: 'deletePods', pods, ended: false }] } : IDLE;
+  }
+  const wait = (pod: Pod, until: string): Steps => ({
+    state: 'waiting',
+    intents: [],
+    waitsFor: `${pod.metadata.name ?? ''} to be ${until}`,
+  });
+  if (isEnding(highest)) return wait(highest, 'gone');
+  // The Pods before it must become healthy first, unless it is the only unhealthy one.
+  const lowestUnavailable = surplus.findLast((pod) => !isAvailable(scene, pod));
+  if (!isAvailable(scene, highest) && lowestUnavailable !== undefined && lowestUnavailable !== highest)
+    return wait(lowestUnavailable, 'available');
+  return { state: 'scaling', intents: [{ kind: 'deletePods', pods: [highest], ended: false }] };
+}
+
+/**
+ * Updates Pods from the highest ordinal down to the partition. Pods that are not ready anyway do not count as a loss, but they too wait
+ * until the Pods that were replaced before them are available: the new template may be worse.
+ */
+function update(scene: Scene, { first, end, kept }: Ranks): Steps {
+  const { updateStrategy, replicas = 1 } = scene.set.spec ?? {};
+  if (updateStrategy?.type === 'OnDelete') return IDLE;
+  const { partition = 0, maxUnavailable = 1 } = updateStrategy?.rollingUpdate ?? {};
+  const most = Math.max(1, resolvePercent(maxUnavailable, replicas, 'down') ?? 1);
+  const unavailable = [...kept.values()].filter((pod) => !isAvailable(scene, pod));
+  let lost = unavailable.length;
+  const isUpdated = ({ metadata }: Pod) => metadata.labels?.[REVISION_HASH_LABEL] === scene.newest.metadata.name;
+  const underWay = unavailable.filter((pod) => isUpdated(pod) || isEnding(pod)).length;
+  const pods: Pod[] = [];
+  let isBehind = false;
+  for (let ordinal = end - 1; ordinal >= first + partition; ordinal -= 1) {
+    const pod = kept.get(ordinal);
+    // All Pods are there, or `fill` waits for a claim.
+    if (pod === undefined) break;
+    if (isUpdated(pod)) continue;
+    isBehind = true;
+    if (isEnding(pod)) continue;
+    if (isRunningAndReady(pod)) {
+      if (lost >= most) continue;
+      lost += 1;
+    } else if (underWay + pods.length >= most || isBeforeRollout(scene, ordinal)) continue;
+    pods.push(pod);
+  }
+  if (pods.length > 0) return { state: 'updating', intents: [{ kind: 'deletePods', pods, ended: false }] };
+  if (!isBehind) return IDLE;
+  const names = unavailable.map(({ metadata }) => metadata.name ?? '').slice(0, 3);
+  return { state: 'updating', intents: [], waitsFor: `${names.join(', ')} to be available` };
+}
+
+function isRunningAndReady(pod: Pod): boolean {
+  return pod.status?.phase === 'Running' && isReady(pod);
+}
+
+function isAvailable({ set, nowMs }: Scene, pod: Pod): boolean {
+  return !isEnding(pod) && isRunningAndReady(pod) && isAvailableFor(pod, set.spec?.minReadySeconds, nowMs);
+}

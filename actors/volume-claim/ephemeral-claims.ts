@@ -1,0 +1,88 @@
+/** Volumes that a Pod describes whole, with the claim (`ephemeral`): each gets a claim that is the Pod's and goes with it. */
+import type { ControllerContext } from '#actors/controllers/context.ts';
+import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
+import { NAMESPACE } from '#actors/controllers/informers.ts';
+import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { controllerReference } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import type { Volume } from '#src/api/objects/volume.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { split, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { ephemeralClaimName, strangerTo } from '#src/api/volume-binding.ts';
+import { objectKey } from '#src/client/object-copy.ts';
+
+/** Volumes that a Pod describes whole, with the claim (`ephemeral`): each gets a claim that is the Pod's and goes with it. */
+export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
+  const { informers, write } = context;
+  const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
+
+  const claimOf = (pod: Pod, volume: Volume): PersistentVolumeClaim | undefined =>
+    claims.get(pod.metadata.namespace, ephemeralClaimName(pod, volume));
+
+  /** The Pod's volumes that have no claim, or one that is not the Pod's. */
+  const lackingOf = (pod: Pod): Volume[] => {
+    if (pod.metadata.deletionTimestamp !== undefined || hasEnded(pod)) return [];
+    return (pod.spec?.volumes ?? []).filter((volume) => {
+      if (volume.ephemeral?.volumeClaimTemplate === undefined) return false;
+      const claim = claimOf(pod, volume);
+      return claim === undefined || strangerTo(pod, claim) !== undefined;
+    });
+  };
+
+  const handle = async (key: string, term: number): Promise<void> => {
+    const pod = informers.pods.get(...split(key));
+    if (pod === undefined) return;
+    for (const volume of lackingOf(pod)) {
+      const there = claimOf(pod, volume);
+      const message = there && strangerTo(pod, there);
+      if (message === undefined) {
+        const object = claimFor(pod, volume);
+        const namespace = pod.metadata.namespace ?? '';
+        await write(term, { verb: 'create', resource: VOLUME_CLAIMS, namespace, object });
+      } else {
+        const note = { type: 'Warning' as const, reason: 'FailedBinding', message };
+        context.recorder('ephemeral-volume').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
+      }
+    }
+  };
+
+  const loop = keyedLoop(context, {
+    name: 'ephemeral-claims',
+    workers: LOT_WRITES_MAX,
+    keys: () =>
+      informers.pods
+        .list()
+        .filter((pod) => lackingOf(pod).length > 0)
+        .map(objectKey),
+    handle,
+    // A claim that is there already will be seen in a moment.
+    outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
+  });
+  informers.pods.onChange((type, pod) => {
+    if (type !== 'DELETED' && lackingOf(pod).length > 0) loop.look(objectKey(pod));
+  });
+  claims.onChange((type, { metadata }) => {
+    if (type !== 'DELETED') return;
+    // The deleted claim may have taken the name that a Pod's claim needs.
+    for (const pod of informers.pods.byIndex(NAMESPACE, metadata.namespace ?? ''))
+      if (lackingOf(pod).length > 0) loop.look(objectKey(pod));
+  });
+  return loop;
+}
+
+function claimFor(pod: Pod, volume: Volume): PersistentVolumeClaim {
+  const { metadata, spec } = volume.ephemeral?.volumeClaimTemplate ?? {};
+  return {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: {
+      name: ephemeralClaimName(pod, volume),
+      namespace: pod.metadata.namespace ?? '',
+      ...(metadata?.labels === undefined ? {} : { labels: metadata.labels }),
+      ...(metadata?.annotations === undefined ? {} : { annotations: metadata.annotations }),
+      ownerReferences: [controllerReference({ ...pod, apiVersion: 'v1', kind: 'Pod' })],
+    },
+    ...(spec === undefined ? {} : { spec }),
+  };
+}

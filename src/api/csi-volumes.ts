@@ -1,0 +1,97 @@
+/** Names and rules for CSI drivers that controllers and kubelets share, and the description of a volume for a driver. */
+import { sha256, toHex } from '#src/base/sha256.ts';
+import type { CSINode, PersistentVolume } from './objects/storage.ts';
+
+/** An annotation of a CSINode: the controller capabilities of the node's drivers, as JSON by driver. */
+export const CONTROLLER_ANNOTATION = 'csi.kontiki/controller';
+/** This finalizer keeps a volume until its driver has deleted it. */
+export const CSI_FINALIZER = 'csi.kontiki/volume';
+
+/** Condition of a claim whose volume has grown, while its file system has not. */
+export const RESIZE_PENDING = 'FileSystemResizePending';
+
+export type ControllerAbility =
+  | 'create'
+  | 'attach'
+  | 'expand'
+  | 'topology'
+  | 'snapshot'
+  | 'listSnapshots'
+  | 'clone'
+  /** Tells a volume for one Pod from one for the Pods of a node. */
+  | 'onePod';
+
+export function abilitiesOf({ metadata }: CSINode, driver: string): readonly ControllerAbility[] {
+  try {
+    const all = JSON.parse(metadata.annotations?.[CONTROLLER_ANNOTATION] ?? '{}') as Record<
+      string,
+      ControllerAbility[]
+    >;
+    return Array.isArray(all[driver]) ? all[driver] : [];
+  } catch {
+    return []; // Somebody has overwritten the annotation; the node will write it again.
+  }
+}
+
+/** The name of a volume in `status.volumesInUse` of its node. */
+export const volumeInUse = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
+
+/** The name of the VolumeAttachment, computed as in Kubernetes. */
+export function attachmentName(of: { driver: string; handle: string; node: string }): string {
+  return `csi-${toHex(sha256(new TextEncoder().encode(`${of.handle}${of.driver}${of.node}`)))}`;
+}
+
+export const isAttachmentName = (name: string): boolean => /^csi-[0-9a-f]{64}$/.test(name);
+
+/** csi.v1.VolumeCapability.AccessMode.Mode. */
+const MODE = { oneNode: 1, readers: 3, oneWriterAndReaders: 4, writers: 5, onePod: 6, podsOfOneNode: 7 };
+const MODES: Record<string, number> = {
+  ReadWriteOnce: MODE.podsOfOneNode,
+  ReadWriteOncePod: MODE.onePod,
+  ReadOnlyMany: MODE.readers,
+  ReadWriteMany: MODE.writers,
+};
+
+export interface VolumeCapability {
+  block?: object;
+  mount?: { fsType: string; mountFlags: string[]; volumeMountGroup?: string };
+  accessMode: { mode: number };
+}
+
+/** One capability for each access mode that a claim may combine. */
+export function capabilitiesOf(of: {
+  accessModes?: string[] | undefined;
+  volumeMode?: string | undefined;
+  fsType?: string | undefined;
+  mountOptions?: string[] | undefined;
+}): VolumeCapability[] {
+  const { accessModes = ['ReadWriteOnce'], volumeMode, fsType = '', mountOptions = [] } = of;
+  const access = volumeMode === 'Block' ? { block: {} } : { mount: { fsType, mountFlags: mountOptions } };
+  return accessModes.map((mode) => ({ ...access, accessMode: { mode: MODES[mode] ?? MODE.podsOfOneNode } }));
+}
+
+/** The same for a driver: one that does not tell a volume for one Pod from one for the Pods of a node hears only of the node. */
+export function toldTo(capability: VolumeCapability, tellsOnePod: boolean): VolumeCapability {
+  const isForOneNode = [MODE.onePod, MODE.podsOfOneNode].includes(capability.accessMode.mode);
+  return isForOneNode && !tellsOnePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
+}
+
+export const isForOnePod = ({ accessMode }: VolumeCapability): boolean => accessMode.mode === MODE.onePod;
+
+/** A volume is mounted with the widest of its modes, and read-only only if no mode allows writes. */
+export function capabilityOf({ spec }: PersistentVolume): VolumeCapability {
+  const all = capabilitiesOf({ ...spec, fsType: spec?.csi?.fsType });
+  const found = [MODE.writers, MODE.podsOfOneNode, MODE.onePod, MODE.readers].flatMap((mode) =>
+    all.filter(({ accessMode }) => accessMode.mode === mode),
+  );
+  const [widest] = found;
+  return widest ?? { mount: { fsType: '', mountFlags: [] }, accessMode: { mode: MODE.podsOfOneNode } };
+}
+
+/** What a volume is attached for: one node may write to it while others read. */
+export function attachedFor(volume: PersistentVolume): VolumeCapability {
+  const capability = capabilityOf(volume);
+  const isRead = volume.spec?.accessModes?.includes('ReadOnlyMany') === true;
+  const isShared = isRead && capability.accessMode.mode === MODE.podsOfOneNode;
+  return isShared ? { ...capability, accessMode: { mode: MODE.oneWriterAndReaders } } : capability;
+}

@@ -1,0 +1,153 @@
+/** Conversion of custom resources by a webhook: the question, the checks of its answer, and the results that are kept. */
+import type { KubeObject } from '#src/api/object.ts';
+import type { ReviewVersion } from '#src/api/review-versions.ts';
+import type { WebhookConversion } from './definition.ts';
+
+/** An object has another version and is not converted yet. The registry catches this and calls the webhook. */
+export class ConversionNeeded extends Error {
+  override readonly name = 'ConversionNeeded';
+  readonly stored: KubeObject;
+  readonly conversion: Conversion;
+  /** The key under which the result will be looked up. */
+  readonly key: string;
+
+  constructor(stored: KubeObject, conversion: Conversion, key: string) {
+    super(`${stored.metadata?.name ?? ''} is stored as ${stored.apiVersion ?? ''}, wanted as ${conversion.apiVersion}`);
+    this.stored = stored;
+    this.conversion = conversion;
+    this.key = key;
+  }
+}
+
+/** Conversions that are kept for writes that are planned again. Each may be large, and one write may need a few. */
+export const CONVERTED_MAX = 64;
+
+/** The results of the webhook for one version of one definition. */
+export class Conversion {
+  readonly webhook: WebhookConversion;
+  /** The target version of the conversion. */
+  readonly apiVersion: string;
+  readonly storedVersion: string;
+  readonly #converted = new Map<string, KubeObject>();
+
+  constructor(of: { webhook: WebhookConversion; apiVersion: string; storedVersion: string }) {
+    this.webhook = of.webhook;
+    this.apiVersion = of.apiVersion;
+    this.storedVersion = of.storedVersion;
+  }
+
+  /** @throws ConversionNeeded */
+  of(stored: KubeObject): KubeObject {
+    if (stored.apiVersion === this.apiVersion) return stored;
+    return this.#known(stored, keyOf(stored));
+  }
+
+  /** For an object that will be written: only its content identifies it. @throws ConversionNeeded */
+  ofWritten(object: KubeObject): KubeObject {
+    if (object.apiVersion === this.apiVersion) return object;
+    const { labels, annotations } = object.metadata ?? {};
+    const known = this.#known(object, JSON.stringify({ ...object, metadata: { labels, annotations } }));
+    // A write that is planned again has another uid, and maybe another name.
+    const { labels: _labels, annotations: _annotations, ...own } = object.metadata ?? {};
+    const { labels: newLabels, annotations: newAnnotations } = known.metadata ?? {};
+    const metadata = {
+      ...own,
+      ...(newLabels === undefined ? {} : { labels: newLabels }),
+      ...(newAnnotations === undefined ? {} : { annotations: newAnnotations }),
+    };
+    return { ...known, metadata };
+  }
+
+  #known(object: KubeObject, key: string): KubeObject {
+    const known = this.#converted.get(key);
+    if (known === undefined) throw new ConversionNeeded(object, this, key);
+    return known;
+  }
+
+  note(asked: KubeObject, converted: KubeObject, key = keyOf(asked)): void {
+    this.#converted.set(key, converted);
+    if (this.#converted.size > CONVERTED_MAX) this.#converted.delete(this.#converted.keys().next().value ?? '');
+  }
+}
+
+function keyOf({ metadata }: KubeObject): string {
+  return `${metadata?.uid ?? ''}/${metadata?.resourceVersion ?? ''}`;
+}
+
+/** A ConversionReview, the question. */
+export function conversionReview(asked: Question): unknown {
+  const { uid, apiVersion: desiredAPIVersion, objects } = asked;
+  const head = { apiVersion: `apiextensions.k8s.io/${asked.version}`, kind: 'ConversionReview' };
+  return { ...head, request: { uid, desiredAPIVersion, objects } };
+}
+
+export interface Question {
+  /** The uid of the review. */
+  version: ReviewVersion;
+  uid: string;
+  /** The version that the objects are to have. */
+  apiVersion: string;
+  objects: readonly KubeObject[];
+}
+
+interface Review {
+  apiVersion?: unknown;
+  kind?: unknown;
+  response?: { uid?: unknown; convertedObjects?: unknown; result?: { status?: unknown; message?: unknown } };
+}
+
+/** The converted objects of an answer, or the problem with it. */
+export function readConversionReview(
+  answer: unknown,
+  asked: Question,
+): { objects: KubeObject[] } | { problem: string } {
+  const review = (typeof answer === 'object' && answer !== null ? answer : {}) as Review;
+  const { response } = review;
+  // An answer in v1beta1 never had to contain these fields, and some leave them out.
+  const isStrict = asked.version !== 'v1beta1';
+  if (isStrict && (review.kind !== 'ConversionReview' || review.apiVersion !== 'apiextensions.k8s.io/v1')) {
+    return { problem: `expected webhook response of apiextensions.k8s.io/v1, Kind=ConversionReview` };
+  }
+  if (response === undefined) return { problem: 'no response provided' };
+  if (isStrict && response.uid !== asked.uid) return { problem: `expected response.uid="${asked.uid}"` };
+  if (response.result?.status !== 'Success') {
+    const message = response.result?.message;
+    return {
+      problem: typeof message === 'string' && message !== '' ? message : 'response.result.status is no Success',
+    };
+  }
+  const given = Array.isArray(response.convertedObjects) ? (response.convertedObjects as unknown[]) : [];
+  if (given.length !== asked.objects.length) {
+    return { problem: `returned ${given.length} objects, expected ${asked.objects.length}` };
+  }
+  const objects: KubeObject[] = [];
+  for (const [i, one] of given.entries()) {
+    const before = asked.objects[i] as KubeObject;
+    const judged = judgeConverted(one, before, asked.apiVersion);
+    if ('problem' in judged) return { problem: `invalid converted object at index ${i}: ${judged.problem}` };
+    objects.push(judged.object);
+  }
+  return { objects };
+}
+
+/** A webhook may change only the labels and annotations of the metadata. */
+function judgeConverted(
+  given: unknown,
+  before: KubeObject,
+  apiVersion: string,
+): { object: KubeObject } | { problem: string } {
+  const object = (typeof given === 'object' && given !== null ? given : {}) as KubeObject;
+  if (object.apiVersion !== apiVersion) return { problem: `expected apiVersion ${apiVersion}` };
+  if (object.kind !== before.kind) return { problem: `expected kind ${before.kind ?? ''}` };
+  const [was, is] = [before.metadata ?? {}, object.metadata ?? {}];
+  for (const field of ['name', 'namespace', 'uid'] as const) {
+    if ((is[field] ?? was[field]) !== was[field]) return { problem: `metadata.${field} was changed` };
+  }
+  const { labels: _labels, annotations: _annotations, ...kept } = was;
+  const metadata = {
+    ...kept,
+    ...(is.labels === undefined ? {} : { labels: is.labels }),
+    ...(is.annotations === undefined ? {} : { annotations: is.annotations }),
+  };
+  return { object: { ...object, metadata } };
+}

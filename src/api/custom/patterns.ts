@@ -1,0 +1,18 @@
+/** The `pattern` of a schema: a Go regular expression, which may match anywhere in the text unless it has anchors. */
+import { type Regexp, RegexpProblem, tryRegexp } from '#src/base/re2.ts';
+
+/** Each pattern of a schema is compiled once. */
+export class Patterns {
+  readonly #compiled = new Map<string, Regexp | undefined>();
+
+  /** A search that would take too long counts as no match. */
+  matches(pattern: string, text: string): boolean {
+    if (!this.#compiled.has(pattern)) this.#compiled.set(pattern, tryRegexp(pattern));
+    try {
+      return this.#compiled.get(pattern)?.test(text) ?? false;
+    } catch (error) {
+      if (error instanceof RegexpProblem) return false;
+      throw error;
+    }
+  }
+}

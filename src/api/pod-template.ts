@@ -1,0 +1,28 @@
+/** Creates a Pod from a template, in the same way for all workloads. */
+import { controllerReference, deepCopy, type KubeObject } from './object.ts';
+import type { Pod, PodTemplateSpec } from './objects/pod.ts';
+
+const NAME_LENGTH_MAX = 253;
+
+/** The name starts with that of the owner; the registry adds a suffix. */
+export function podFromTemplate(
+  owner: KubeObject & { apiVersion: string; kind: string },
+  template: PodTemplateSpec | undefined,
+  prefix = `${owner.metadata?.name ?? ''}-`,
+): Pod {
+  const { labels, annotations, finalizers } = template?.metadata ?? {};
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: {
+      // With its dash the prefix may be longer than a name can be.
+      generateName: prefix.slice(0, NAME_LENGTH_MAX),
+      namespace: owner.metadata?.namespace ?? '',
+      ...(labels === undefined ? {} : { labels: { ...labels } }),
+      ...(annotations === undefined ? {} : { annotations: { ...annotations } }),
+      ...(finalizers === undefined ? {} : { finalizers: [...finalizers] }),
+      ownerReferences: [controllerReference(owner)],
+    },
+    ...(template?.spec === undefined ? {} : { spec: deepCopy(template.spec) }),
+  };
+}

@@ -1,0 +1,74 @@
+/** Rules of references from a Pod to its own fields. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
+import { isQualifiedName } from '../names.ts';
+import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
+import type { Causes } from './causes.ts';
+
+/** Fields that variables may have. */
+export const ENV_FIELDS = [
+  ...['metadata.name', 'metadata.namespace', 'metadata.uid', 'spec.nodeName', 'spec.serviceAccountName'],
+  ...['status.hostIP', 'status.hostIPs', 'status.podIP', 'status.podIPs'],
+];
+/** Fields that files may have. */
+export const FILE_FIELDS = [
+  ...['metadata.annotations', 'metadata.labels', 'metadata.name', 'metadata.namespace', 'metadata.uid'],
+];
+/** All that the API converts, whether it can be used or not. */
+const KNOWN = new Set([...ENV_FIELDS, ...FILE_FIELDS, 'spec.restartPolicy', 'spec.schedulerName', 'status.phase']);
+/** The name of a field in old manifests. */
+const OLD_NAMES: Readonly<Record<string, string>> = { 'spec.host': 'spec.nodeName' };
+const WITH_KEYS = ['metadata.annotations', 'metadata.labels'];
+
+const AMOUNTS = ['cpu', 'ephemeral-storage', 'memory'];
+const RESOURCES = ['limits', 'requests'].flatMap((kind) => AMOUNTS.map((name) => `${kind}.${name}`));
+const HUGE_PAGES = /^(?:limits|requests)\.hugepages-./;
+const BYTE_UNITS = [
+  '1',
+  ...['k', 'M', 'G', 'T', 'P', 'E', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi', 'Ei'].map((unit) => `1${unit}`),
+];
+
+export function validateFieldRef(
+  causes: Causes,
+  field: string,
+  { apiVersion = 'v1', fieldPath }: ObjectFieldSelector,
+  usable: readonly string[],
+): void {
+  if (!fieldPath) {
+    causes.required(`${field}.fieldPath`);
+    return;
+  }
+  const wrong = (why: string): void =>
+    causes.invalid(`${field}.fieldPath`, fieldPath, `error converting fieldPath: ${why}`);
+  const [, path = fieldPath, key] = /^(.+?)\['(.+)'\]$/.exec(fieldPath) ?? [];
+  if (apiVersion !== 'v1') wrong(`unsupported pod version: ${apiVersion}`);
+  else if (key !== undefined) {
+    if (!WITH_KEYS.includes(path)) wrong(`field label does not support subscript: ${fieldPath}`);
+    else causes.invalidEach(field, key, isQualifiedName(path === 'metadata.annotations' ? key.toLowerCase() : key));
+  } else {
+    const name = OLD_NAMES[path] ?? path;
+    if (!KNOWN.has(name)) wrong(`field label not supported: ${fieldPath}`);
+    else if (!usable.includes(name)) causes.notSupported(`${field}.fieldPath`, name, usable);
+  }
+}
+
+/** `isFile`: a volume belongs to no container, so the reference must name one. */
+export function validateResourceFieldRef(
+  causes: Causes,
+  field: string,
+  { containerName, resource, divisor }: ResourceFieldSelector,
+  isFile: boolean,
+): void {
+  if (isFile && !containerName) causes.required(`${field}.containerName`);
+  else if (!resource) causes.required(`${field}.resource`);
+  else if (!RESOURCES.includes(resource) && !HUGE_PAGES.test(resource))
+    causes.notSupported(`${field}.resource`, resource, RESOURCES);
+  if (!resource || divisor === undefined || divisor === '0') return;
+  const name = resource.replace(/^\w+\./, '').replace(/^hugepages-.*/, 'hugepages');
+  const units = name === 'cpu' ? ['1m', '1'] : BYTE_UNITS;
+  if (units.includes(divisor)) return;
+  const list = name === 'cpu' ? '1m and 1' : units.join(', ');
+  causes.invalid(
+    `${field}.divisor`,
+    resource,
+    `only divisor's values ${list} are supported with the ${name === 'ephemeral-storage' ? 'local ephemeral storage' : name} resource`,
+  );
+}

@@ -1,0 +1,73 @@
+/** Rules of pods/resize: cpu and memory of containers may change, nothing else. Source: Kubernetes 1.36 validation.go, ValidatePodResize. */
+import { deepEqual } from '../object.ts';
+import type { Container } from '../objects/container.ts';
+import type { Pod } from '../objects/pod.ts';
+import { qosClassOf } from '../pod-qos.ts';
+import { MIRROR_ANNOTATION } from '../well-known.ts';
+import type { Causes } from './causes.ts';
+
+const GROUPS = ['containers', 'initContainers'] as const;
+const RESIZABLE = ['cpu', 'memory'];
+
+/** Rules of pods/resize: cpu and memory of containers may change, nothing else. Source: Kubernetes 1.36 validation.go, ValidatePodResize. */
+export function validateResize(causes: Causes, updated: Pod, current: Pod): void {
+  if (current.metadata?.annotations?.[MIRROR_ANNOTATION] !== undefined)
+    causes.forbidden('', 'static pods cannot be resized');
+  if (current.spec?.os?.name === 'windows') causes.forbidden('', 'windows pods cannot be resized');
+  const before = current.status?.qosClass ?? qosClassOf(current);
+  if (qosClassOf(updated) !== before)
+    causes.invalid('spec', before, 'Pod QOS Class may not change as a result of resizing');
+  if (!isSupported(current)) causes.forbidden('spec', 'Pod running on node without support for resize');
+  for (const group of GROUPS) {
+    for (const [index, container] of (updated.spec?.[group] ?? []).entries()) {
+      const old = current.spec?.[group]?.[index];
+      if (old !== undefined) judgeContainer(causes, `spec.${group}[${index}]`, { container, old, group });
+    }
+  }
+}
+
+function judgeContainer(
+  causes: Causes,
+  at: string,
+  { container, old, group }: { container: Container; old: Container; group: (typeof GROUPS)[number] },
+): void {
+  if (deepEqual(container.resources ?? {}, old.resources ?? {})) return;
+  if (group === 'initContainers' && old.restartPolicy !== 'Always') {
+    causes.forbidden(at, 'resources for non-sidecar init containers are immutable');
+  }
+  for (const sort of ['limits', 'requests'] as const) {
+    const [was, is] = [old.resources?.[sort] ?? {}, container.resources?.[sort] ?? {}];
+    if (Object.keys(was).some((name) => RESIZABLE.includes(name) && is[name] === undefined))
+      causes.forbidden(`${at}.resources.${sort}`, `resource ${sort} cannot be removed`);
+    const others = new Set([...Object.keys(was), ...Object.keys(is)].filter((name) => !RESIZABLE.includes(name)));
+    if ([...others].some((name) => was[name] !== is[name]))
+      causes.forbidden('spec', 'only cpu and memory resources are mutable');
+  }
+}
+
+/** A kubelet that supports resizing reports the resources of its running containers. */
+function isSupported({ status }: Pod): boolean {
+  const running = (status?.containerStatuses ?? []).find(({ state }) => state?.running !== undefined);
+  return running === undefined || running.resources !== undefined;
+}
+
+/** The stored spec with only the resources and resize policies of the sent one, container by container. */
+export function resizedSpec(current: Pod['spec'], wanted: Pod['spec']): Pod['spec'] {
+  const spec = { containers: [], ...current };
+  for (const group of GROUPS) {
+    const list = spec[group];
+    if (list === undefined) continue;
+    spec[group] = list.map((container) => {
+      const sent = wanted?.[group]?.find(({ name }) => name === container.name);
+      if (sent === undefined) return container;
+      const { resources: _resources, resizePolicy: _policy, ...rest } = container;
+      const { resources, resizePolicy } = sent;
+      return {
+        ...rest,
+        ...(resources === undefined ? {} : { resources }),
+        ...(resizePolicy === undefined ? {} : { resizePolicy }),
+      };
+    });
+  }
+  return spec;
+}

@@ -1,0 +1,187 @@
+/** `kontiki net why https://NAME/PATH`: reads what the table of the proxies is made of, and has it explained. */
+import { X509Certificate } from 'node:crypto';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
+import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { isFault } from '#src/base/fault.ts';
+import { secretsOf } from '#src/network/ingress/annotations.ts';
+import { classNameOf, isOurs } from '#src/network/ingress/classes.ts';
+import { GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { joined } from '#src/network/ingress/route.ts';
+import { tableOf } from '#src/network/ingress/table.ts';
+import { type GatewayObjects, gatewayPart, leftOut, routeProblems, servedGateways, type Surroundings, waysOf } from '#src/network/ingress/ways.ts';
+import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
+import { type Described, explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
+import { UsageError } from '../usage.ts';
+import type { Get } from './net-clusterset.ts';
+
+const NETWORKING = '/apis/networking.k8s.io/v1';
+/** Stands for a Secret that the user may not read: it has what certificates and a login need, and says nothing. */
+const HIDDEN: Secret = {
+  metadata: {},
+  data: {
+    ...{ 'tls.crt': btoa('hidden'), 'tls.key': btoa('hidden'), 'ca.crt': btoa('-----BEGIN CERTIFICATE-----') },
+    auth: btoa(`hidden:{SHA}${'A'.repeat(27)}=`),
+  },
+};
+
+/** `kontiki net why https://NAME/PATH`: reads what the table of the proxies is made of, and has it explained. */
+export const isUrl = (text: string): boolean => /^https?:\/\//i.test(text);
+
+const list = async <T extends KubeObject>(get: Get, path: string): Promise<T[]> =>
+  ((await get(path)) as { items: T[] }).items;
+
+export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict> {
+  if (!URL.canParse(text)) throw new UsageError(`'${text}' is no URL: https://shop.example/cart`);
+  const url = new URL(text);
+  const [ingresses, classes, services, slices, pods, nodes, objects] = await Promise.all([
+    list<Ingress>(get, `${NETWORKING}/ingresses`),
+    list<IngressClass>(get, `${NETWORKING}/ingressclasses`),
+    list<Service>(get, '/api/v1/services'),
+    list<EndpointSlice>(get, '/apis/discovery.k8s.io/v1/endpointslices'),
+    list<Pod>(get, '/api/v1/pods'),
+    list<Node>(get, '/api/v1/nodes'),
+    readGateways(get),
+  ]);
+  const ours = ingresses.filter((one) => isOurs(one, classes));
+  const secrets = await secretsFor(url.hostname, ours, get);
+  const around: Surroundings = {
+    ...{ services, nodes },
+    service: (namespace, name) =>
+      services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
+    slices: (namespace, name) =>
+      slices.filter(
+        ({ metadata }) => metadata.namespace === namespace && metadata.labels?.[SERVICE_NAME_LABEL] === name,
+      ),
+  };
+  const { table, told } = tableOf({
+    ...{ ...around, ingresses, classes },
+    secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
+  });
+  const made = gatewayPart(objects, around);
+  const problems = told.map(({ ingress: { metadata }, problems: all }) => [
+    `Ingress ${metadata.namespace}/${metadata.name}`,
+    all.map(({ message }) => message),
+  ]);
+  const elsewhere = ingresses
+    .filter((one) => !ours.includes(one) && one.spec?.rules?.some(({ host }) => host === url.hostname) === true)
+    .map(
+      ({ metadata, ...one }) =>
+        `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${classNameOf({ metadata, ...one }) ?? 'none'}`,
+    );
+  const verdict = explainUrl(url, {
+    ...{ services, pods, describe, nowMs: Date.now(), table: joined(table, made.part), ways: waysOf(made, around) },
+    leftOut: [...elsewhere, ...leftOut(url.hostname, made, objects)],
+    problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...routeProblems(made) },
+  });
+  // Another node may serve it, so no problem of one decides.
+  return { ...verdict, steps: [...verdict.steps, ...problemLines(problemsConcerning('Ingress', nodes))] };
+}
+
+/** Of Ingresses that may have a say about the host: a login or a certificate that is missing changes what happens. */
+async function secretsFor(host: string, ingresses: readonly Ingress[], get: Get): Promise<Map<string, Secret>> {
+  const concerns = ({ spec }: Ingress): boolean => {
+    const hosts = [
+      ...(spec?.rules ?? []).map((rule) => rule.host ?? ''),
+      ...(spec?.tls ?? []).flatMap((entry) => entry.hosts ?? []),
+    ];
+    return spec?.defaultBackend !== undefined || hosts.some((one) => one === '' || one === host || one.startsWith('*'));
+  };
+  return await readNamed<Secret>(get, 'secrets', new Set(ingresses.filter(concerns).flatMap(secretsOf)), HIDDEN);
+}
+
+function describe(pem: string): Described | undefined {
+  if (pem === 'hidden' || pem === HIDDEN_PEM) return undefined;
+  try {
+    const { subjectAltName = '', validFromDate, validToDate } = new X509Certificate(pem);
+    const dnsNames = [...subjectAltName.matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
+    return { dnsNames, notBeforeMs: validFromDate.getTime(), notAfterMs: validToDate.getTime() };
+  } catch {
+    // The proxy cannot show it either.
+    return { dnsNames: [], notBeforeMs: 0, notAfterMs: 0 };
+  }
+}
+
+/** The certificate and the key of a Secret that the user may not read; its bytes say nothing. */
+export const HIDDEN_PEM = '-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n';
+const HIDDEN_KINDS: Secret = {
+  metadata: {},
+  data: { 'tls.crt': btoa(HIDDEN_PEM), 'tls.key': btoa(HIDDEN_PEM.replaceAll('CERTIFICATE', 'PRIVATE KEY')) },
+};
+const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': HIDDEN_PEM } };
+
+/** Reads the objects of Gateway API for `kontiki net why URL`. What the cluster does not have, or the user may not read, is left out. */
+export async function readGateways(get: Get): Promise<GatewayObjects> {
+  const list = async <T extends KubeObject>(resource: string, kind: string, version = 'v1'): Promise<T[]> => {
+    const items = await listOrNone<T>(get, `/apis/${GROUP}/${version}/${resource}`);
+    // The items of a list do not name their kind, by which routes are told apart.
+    return items.map((one) => ({ ...one, kind }));
+  };
+  const [classes, gateways] = await Promise.all([
+    list<GatewayObjects['classes'][number]>('gatewayclasses', 'GatewayClass'),
+    list<GatewayObjects['gateways'][number]>('gateways', 'Gateway'),
+  ]);
+  const served = servedGateways({ classes, gateways });
+  const [httpRoutes, grpcRoutes, tlsRoutes, policies, newGrants, oldGrants, namespaces] = await Promise.all([
+    list<GatewayObjects['httpRoutes'][number]>('httproutes', 'HTTPRoute'),
+    list<GatewayObjects['grpcRoutes'][number]>('grpcroutes', 'GRPCRoute'),
+    list<GatewayObjects['tlsRoutes'][number]>('tlsroutes', 'TLSRoute'),
+    list<GatewayObjects['policies'][number]>('backendtlspolicies', 'BackendTLSPolicy'),
+    list<GatewayObjects['grants'][number]>('referencegrants', 'ReferenceGrant'),
+    list<GatewayObjects['grants'][number]>('referencegrants', 'ReferenceGrant', 'v1beta1'),
+    listOrNone<Namespace>(get, '/api/v1/namespaces'),
+  ]);
+  const secretNames = served.flatMap(({ metadata, spec }) =>
+    spec.listeners
+      .flatMap(({ tls }) => tls?.certificateRefs ?? [])
+      .map(({ namespace = metadata.namespace, name }) => `${namespace}/${name}`),
+  );
+  const mapNames = policies.flatMap(({ metadata, spec }) =>
+    (spec.validation.caCertificateRefs ?? []).map(({ name }) => `${metadata.namespace}/${name}`),
+  );
+  const secrets = await readNamed(get, 'secrets', new Set(secretNames), HIDDEN_KINDS);
+  const configMaps = await readNamed(get, 'configmaps', new Set(mapNames), HIDDEN_MAP);
+  return {
+    ...{ classes, gateways, httpRoutes, grpcRoutes, tlsRoutes, policies, namespaces },
+    grants: newGrants.length > 0 ? newGrants : oldGrants,
+    secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
+    configMap: (namespace, name) => configMaps.get(`${namespace}/${name}`),
+  };
+}
+
+async function listOrNone<T extends KubeObject>(get: Get, path: string): Promise<T[]> {
+  try {
+    return ((await get(path)) as { items: T[] }).items;
+  } catch (error) {
+    if (isFault(error, 'CLI_REFUSED')) return [];
+    throw error;
+  }
+}
+
+/** Reads objects by `NAMESPACE/NAME`. `hidden` stands for those that the user may not read; missing ones are left out. */
+export async function readNamed<T extends KubeObject>(
+  get: Get,
+  resource: string,
+  keys: ReadonlySet<string>,
+  hidden: T,
+): Promise<Map<string, T>> {
+  const found = new Map<string, T>();
+  for (const key of keys) {
+    const [namespace = '', name = ''] = key.split('/');
+    const selector = encodeURIComponent(`metadata.name=${name}`);
+    try {
+      // A list is empty where a single one would be an error that looks like any other.
+      const path = `/api/v1/namespaces/${namespace}/${resource}?fieldSelector=${selector}`;
+      const [object] = ((await get(path)) as { items: T[] }).items;
+      if (object !== undefined) found.set(key, object);
+    } catch (error) {
+      if (!isFault(error, 'CLI_REFUSED')) throw error;
+      found.set(key, hidden);
+    }
+  }
+  return found;
+}

@@ -1,0 +1,102 @@
+/** Reads the objects that every cluster starts with from cluster-config/manifests. */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parse } from 'yaml';
+import type { KubeObject } from '#src/api/object.ts';
+import { ROOT } from './dashboard-files.ts';
+
+const FEDERATION = fileURLToPath(new URL('../../cluster-config/federation.jsonl', import.meta.url));
+const DIRECTORY = fileURLToPath(new URL('../../cluster-config/manifests/', import.meta.url));
+/** Finds type and name of an object in its first lines. */
+const HEAD =
+  /^apiVersion: (?<apiVersion>\S+)\nkind: (?<kind>\S+)\nmetadata:(?: \{ |\n {2})name: '?(?<name>[^\s',}]+)'?(?:\n {2}namespace: (?<namespace>\S+))?/m;
+
+const DOCUMENT_END = /^---$/m;
+
+/** The same of an object that is one line of JSON. */
+const LINE_HEAD =
+  /^\{"apiVersion":"(?<apiVersion>[^"]+)","kind":"(?<kind>[^"]+)","metadata":\{"name":"(?<name>[^"]+)"(?:,"namespace":"(?<namespace>[^"]+)")?/;
+
+interface File {
+  text: string;
+  /** Definitions of custom resources are long, and JSON is read a hundred times as fast as YAML. */
+  isJson: boolean;
+}
+
+function files(): File[] {
+  return readdirSync(DIRECTORY)
+    .toSorted()
+    .flatMap((file) => {
+      const isJson = file.endsWith('.jsonl');
+      return isJson || file.endsWith('.yaml') ? [{ text: readFileSync(DIRECTORY + file, 'utf8'), isJson }] : [];
+    });
+}
+
+/**
+ * The same objects as lines of JSON. A package has its manifests in this form, and a checkout keeps them beside the joined program:
+ * reading YAML is a tenth of the first start of a cluster.
+ */
+export function linesOf(yaml: string): string {
+  const objects = yaml.split(DOCUMENT_END).map((text) => parse(text) as KubeObject | null);
+  return objects.flatMap((object) => (object === null ? [] : [`${JSON.stringify(object)}\n`])).join('');
+}
+
+/** Here .ci/join.ts keeps the lines of a manifest. The content gives the name, so lines of an older manifest are never read. */
+export const linesFileOf = (yaml: string): string =>
+  join(ROOT, '.cache/manifests', `${createHash('sha256').update(yaml).digest('hex').slice(0, 16)}.jsonl`);
+
+function asLines(file: File): File {
+  const path = file.isJson ? undefined : linesFileOf(file.text);
+  if (path === undefined || !existsSync(path)) return file;
+  const text = readFileSync(path, 'utf8');
+  // A power cut leaves a new file empty.
+  return text.endsWith('\n') ? { text, isJson: true } : file;
+}
+
+/** The kinds that a cluster gets by being in a federation, a line for each. */
+export async function readFederationKinds(): Promise<KubeObject[]> {
+  const text = await readFile(FEDERATION, 'utf8');
+  return text
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as KubeObject);
+}
+
+/** A hash of all manifests. */
+export function manifestsVersion(): string {
+  return createHash('sha256')
+    .update(
+      files()
+        .map(({ text }) => text)
+        .join('---'),
+    )
+    .digest('hex')
+    .slice(0, 16);
+}
+
+/**
+ * Every new leader asks for the objects while clients write, and parsing all of them would delay the clients. So objects that
+ * exist are not parsed, and each other object is parsed in a turn of its own.
+ */
+export async function readManifests(isThere?: (head: KubeObject) => Promise<boolean>): Promise<KubeObject[]> {
+  const objects: KubeObject[] = [];
+  for (const { text: all, isJson } of files().map(asLines)) {
+    for (const text of isJson ? all.trim().split('\n') : all.split(DOCUMENT_END)) {
+      const { apiVersion, kind, name, namespace } = (isJson ? LINE_HEAD : HEAD).exec(text)?.groups ?? {};
+      const isKnown = apiVersion !== undefined && kind !== undefined && name !== undefined;
+      if (
+        !isKnown ||
+        !(await isThere?.({ apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } }))
+      ) {
+        const object = (isJson ? JSON.parse(text) : parse(text)) as KubeObject | null;
+        if (object !== null) objects.push(object);
+      }
+      await nextTurn();
+    }
+  }
+  return objects;
+}

@@ -1,0 +1,126 @@
+/**
+ * Refuses withdrawn client certificates at every HTTP server of this node, and cuts their connections with the watches and shells
+ * that run on them, also those of sessions at the dashboard. Notes when the certificate of each kubeconfig is used.
+ * Read next: open-sessions.ts.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
+import { type Access, ACCESS_GROUP } from '#src/cluster/access.ts';
+import type { Person } from '#src/server/registry/tokens/person.ts';
+import { createOpenSessions } from './open-sessions.ts';
+
+/** Uses are noted again after this time, and the record is as exact. */
+const USE_NOTE_MS = 86_400_000;
+const MASTERS = 'system:masters';
+const MESSAGE = "this kubeconfig was withdrawn; an administrator makes another with 'kontiki access create NAME'";
+const HEADERS = { 'content-type': 'application/json' };
+
+const REFUSAL = new TextEncoder().encode(
+  JSON.stringify({
+    kind: 'Status',
+    apiVersion: 'v1',
+    metadata: {},
+    status: 'Failure',
+    message: MESSAGE,
+    reason: 'Unauthorized',
+    code: 401,
+  }),
+);
+
+export interface AccessGuard {
+  /** The same port, whose servers refuse. */
+  http: Http;
+  /** Gives all servers other certificates. */
+  renew(identity: HttpServerIdentity): void;
+  /** Cuts the connections of certificates that were withdrawn since the last call, and what runs for sessions that are over. */
+  look(): void;
+}
+
+/**
+ * Refuses withdrawn client certificates at every HTTP server of this node, and cuts their connections with the watches and shells
+ * that run on them, also those of sessions at the dashboard. Notes when the certificate of each kubeconfig is used.
+ */
+export function createAccessGuard(options: {
+  http: Http;
+  clock: Clock;
+  log: Log;
+  access: Pick<Access, 'isWithdrawn' | 'withdrawn' | 'used'>;
+  /** Whether somebody has signed out. */
+  isSignedOut: (person: Person) => boolean;
+}): AccessGuard {
+  const { http, clock, access } = options;
+  const log = options.log.scope('access');
+  const servers: HttpServer[] = [];
+  const sessions = createOpenSessions({
+    isOver: (person) =>
+      clock.wallMs() >= person.expiresMs ||
+      (person.via !== undefined && access.isWithdrawn(person.via)) ||
+      options.isSignedOut(person),
+  });
+  let identity: HttpServerIdentity | undefined;
+  const cut = new Set<string>();
+  /** When a certificate was seen last; as many as there are administrators. */
+  const seen = new Map<string, number>();
+
+  function note({ commonName: name, fingerprint = '', expiresMs }: HttpClientIdentity): void {
+    const nowMs = clock.wallMs();
+    const lastMs = seen.get(fingerprint);
+    if (lastMs !== undefined && nowMs - lastMs < USE_NOTE_MS) return;
+    seen.set(fingerprint, nowMs);
+    access.used(fingerprint, { name, expiresMs }, nowMs).catch((error: unknown) => {
+      seen.delete(fingerprint);
+      log.debug('the use of a kubeconfig was not noted', { name, why: messageOf(error) });
+    });
+  }
+
+  /** Whether the request may go on. */
+  function admits(client: HttpClientIdentity | undefined): boolean {
+    if (client?.fingerprint === undefined) return true;
+    if (access.isWithdrawn(client.fingerprint)) return false;
+    if (client.organizations.some((one) => one === MASTERS || one.startsWith(ACCESS_GROUP))) note(client);
+    return true;
+  }
+
+  async function serve(given: Parameters<Http['serve']>[0]): Promise<HttpServer> {
+    const { handle, upgrade } = given;
+    const server = await http.serve({
+      ...given,
+      handle(request, response) {
+        if (admits(request.client)) {
+          sessions.follow(request, response);
+          handle(request, response);
+        } else {
+          response.head(401, HEADERS);
+          response.end(REFUSAL);
+        }
+      },
+      ...(upgrade && {
+        upgrade(asked) {
+          if (admits(asked.request.client)) upgrade(sessions.followed(asked));
+          else asked.refuse(401, HEADERS, REFUSAL);
+        },
+      }),
+    });
+    // The certificates may have been renewed while the server began to listen.
+    if (identity !== undefined) server.renew(identity);
+    servers.push(server);
+    return server;
+  }
+
+  return {
+    http: { serve, fetch: async (asked) => await http.fetch(asked), open: async (asked) => await http.open(asked) },
+    renew(next) {
+      identity = next;
+      for (const server of servers) server.renew(next);
+    },
+    look() {
+      for (const fingerprint of access.withdrawn()) {
+        if (cut.has(fingerprint)) continue;
+        cut.add(fingerprint);
+        for (const server of servers) server.cut(fingerprint);
+      }
+      sessions.look();
+    },
+  };
+}

@@ -1,0 +1,77 @@
+/**
+ * The requests that run for sessions at the dashboard: watches, logs, shells. A session is checked when a request begins; these go on for
+ * hours, so they are cut when their session is over.
+ */
+import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
+import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
+import { type Person, sessionIn } from '#src/server/registry/tokens/person.ts';
+
+const WHY = 'the session at the dashboard is over';
+/** RFC 6455 §7.4.1: the server's rules forbid to go on. */
+const POLICY_VIOLATION = 1008;
+const BEARER = /^bearer +/i;
+
+interface OpenSessions {
+  /** Follows a request until it has been answered. */
+  follow(request: HttpRequest, response: HttpResponse): void;
+  /** The same upgrade, whose connection is followed. */
+  followed(upgrade: HttpUpgrade): HttpUpgrade;
+  /** Cuts everything whose session is over. */
+  look(): void;
+}
+
+interface Running {
+  person: Person;
+  cut: () => void;
+}
+
+/**
+ * The requests that run for sessions at the dashboard: watches, logs, shells. A session is checked when a request begins; these go on for
+ * hours, so they are cut when their session is over.
+ */
+export function createOpenSessions({ isOver }: { isOver: (person: Person) => boolean }): OpenSessions {
+  const running = new Set<Running>();
+
+  const personOf = ({ headers }: HttpRequest): Person | undefined => {
+    const given = headers['authorization'];
+    return given === undefined ? undefined : sessionIn(given.replace(BEARER, '').trim());
+  };
+
+  function add(person: Person, cut: () => void): () => void {
+    const one = { person, cut };
+    running.add(one);
+    return () => void running.delete(one);
+  }
+
+  return {
+    follow(request, response) {
+      const person = personOf(request);
+      if (person !== undefined) response.onClose(add(person, () => response.abort(WHY)));
+    },
+    followed(upgrade) {
+      const person = personOf(withBearerInHeader(upgrade).request);
+      if (person === undefined) return upgrade;
+      return {
+        request: upgrade.request,
+        async acceptWebSocket(protocol) {
+          const socket = await upgrade.acceptWebSocket(protocol);
+          socket.onClose(add(person, () => socket.close(POLICY_VIOLATION, WHY)));
+          return socket;
+        },
+        acceptRaw(headers) {
+          const stream = upgrade.acceptRaw(headers);
+          stream.onClose(add(person, () => stream.end()));
+          return stream;
+        },
+        refuse: (status, headers, body) => upgrade.refuse(status, headers, body),
+      };
+    },
+    look() {
+      for (const one of [...running]) {
+        if (!isOver(one.person)) continue;
+        running.delete(one);
+        one.cut();
+      }
+    },
+  };
+}

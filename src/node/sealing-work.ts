@@ -1,0 +1,84 @@
+/**
+ * The work around encrypted objects (registry/sealing): the leader gives them their form, and each node removes logs and snapshots
+ * that have an older one.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Disk } from '#src/base/ports/disk.ts';
+import { writeWhole } from '#src/base/ports/whole-file.ts';
+import type { Replica } from '#src/consensus/replica/replica.ts';
+import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
+
+const LOOK_MS = 2000;
+/** A file with the index up to which this disk was cleaned, so that a node that was away or stopped in the middle does it later. */
+const CLEANED = 'cleaned';
+const CLEANED_BYTES_MAX = 32;
+
+export interface SealingWork {
+  start(): void;
+  stop(): void;
+}
+
+/**
+ * The work around encrypted objects (registry/sealing): the leader gives them their form, and each node removes logs and snapshots
+ * that have an older one.
+ */
+export function createSealingWork(options: {
+  sealing: Pick<Sealing, 'keeper' | 'cleanIndex'>;
+  replica: Replica;
+  disk: Disk;
+  clock: Clock;
+  log: Log;
+}): SealingWork {
+  const { sealing, replica, disk, clock } = options;
+  const log = options.log.scope('sealing');
+  let unsubscribe: (() => void) | undefined;
+  let cleaned: number | undefined;
+
+  async function look(): Promise<void> {
+    const wanted = sealing.cleanIndex();
+    cleaned ??= await readCleaned(disk);
+    if (wanted <= cleaned || !(await replica.state.purge())) return;
+    await writeWhole(disk, CLEANED, `${wanted}\n`);
+    cleaned = wanted;
+    log.info('older logs and snapshots are removed from this disk', { index: wanted });
+  }
+
+  const loop = createLoop({
+    ...{ clock, look, pauseMs: LOOK_MS },
+    failed: (error) => log.warn('older logs are not removed yet', { why: messageOf(error) }),
+    log,
+    problem: {
+      part: 'encryption',
+      effect: 'Old logs and snapshots with unencrypted Secrets stay on this disk.',
+      remedy: 'Check the free space and the permissions of the data directory.',
+    },
+  });
+  return {
+    start() {
+      unsubscribe = replica.members.onLeadership((term) => {
+        if (term === undefined) sealing.keeper.stop();
+        else sealing.keeper.start(term);
+      });
+      loop.start();
+    },
+    stop() {
+      loop.stop();
+      unsubscribe?.();
+      sealing.keeper.stop();
+    },
+  };
+}
+
+async function readCleaned(disk: Disk): Promise<number> {
+  if (!(await disk.exists(CLEANED))) return 0;
+  const file = await disk.open(CLEANED);
+  try {
+    const index = Number(new TextDecoder().decode(await file.read(0, CLEANED_BYTES_MAX)));
+    // To clean once more costs a snapshot.
+    return Number.isSafeInteger(index) ? index : 0;
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The causes tell a VerticalPodAutoscaler the reason.
+ */
+import { findKind } from '#src/api/kinds.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
+import { compareQuantity, parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { decodeValue } from '../bytes.ts';
+import { objectKey } from '../keys.ts';
+import { forbidden } from '../refusals.ts';
+import { type AdmissionPlugin, type Attributes, isPodKind } from './attributes.ts';
+import { podResources } from './pod-resources.ts';
+
+const NONE = parseQuantity('0');
+
+/**
+ * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The causes tell a VerticalPodAutoscaler the reason.
+ */
+export const podResize: AdmissionPlugin = {
+  name: 'PodResizeValidator',
+  validate(attributes) {
+    const { operation, kind, subresource, name, object, old } = attributes;
+    if (operation !== 'UPDATE' || subresource !== 'resize' || !isPodKind(kind)) return undefined;
+    const { spec } = object as Pod;
+    const nodeName = spec?.nodeName ?? '';
+    if (spec === undefined || nodeName === '' || deepEqual(spec, (old as Pod).spec)) return undefined;
+    const node = nodeNamed(attributes, nodeName);
+    if (node === undefined) throw forbidden(kind, name, `node ${JSON.stringify(nodeName)} not found`);
+    const lacking = lackingOn(node, spec);
+    if (lacking.length === 0) return undefined;
+    const why = `node didn't have enough allocatable resources: ${lacking.join('; ')}`;
+    throw forbidden(kind, name, why, [{ reason: 'NodeCapacity', message: why }]);
+  },
+};
+
+function lackingOn({ status }: Node, spec: PodSpec): string[] {
+  const requests = podResources(spec, 'requests');
+  return (['cpu', 'memory'] as const).flatMap((name) => {
+    const requested = requests.get(name) ?? NONE;
+    const allocatable = parseQuantity((status?.allocatable ?? status?.capacity)?.[name] ?? '0');
+    if (compareQuantity(requested, allocatable) <= 0) return [];
+    const unitsOf = name === 'cpu' ? quantityMilliValue : quantityValue;
+    return [`${name}, requested: ${unitsOf(requested)}, allocatable: ${unitsOf(allocatable)}`];
+  });
+}
+
+function nodeNamed({ view }: Attributes, name: string): Node | undefined {
+  const kind = findKind({ group: '', version: 'v1', resource: 'nodes' });
+  const stored = kind === undefined ? undefined : view.get(objectKey(kind, undefined, name));
+  return stored === undefined ? undefined : (decodeValue(stored) as unknown as Node);
+}

@@ -1,0 +1,180 @@
+/**
+ * How much of a quota's resources one object uses, and whether a quota applies to it. Units are whole numbers; CPU is in
+ * thousandths.
+ */
+import type { Kind } from '#src/api/kinds.ts';
+import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
+import type { ResourceQuota, ScopedResourceSelectorRequirement } from '#src/api/objects/policy.ts';
+import type { Service } from '#src/api/objects/service.ts';
+import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { formatQuantity, parseQuantity, type Quantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
+import type { NamedObject } from '../raw.ts';
+import { isPodKind } from './attributes.ts';
+import { podResources } from './pod-resources.ts';
+
+/** Resource name → units. */
+export type Usage = Map<string, number>;
+
+/** Kinds that quotas may also count by their bare names, as they always could. */
+const BARE_NAMES = [
+  'configmaps',
+  'persistentvolumeclaims',
+  'replicationcontrollers',
+  'resourcequotas',
+  'secrets',
+  'services',
+];
+/**
+ * A Pod that should have ended this long ago is on a node that does not answer. It no longer counts, since its successor needs
+ * the quota.
+ */
+const OVERDUE_MS = 60_000;
+/** Requests that a quota may name without the prefix `requests.`. */
+const PLAIN_REQUESTS = /^(cpu|memory|ephemeral-storage|hugepages-.+)$/;
+const LIMITS = /^(cpu|memory|ephemeral-storage|hugepages-.+)$/;
+
+function isCpu(resource: string): boolean {
+  return resource === 'cpu' || resource.endsWith('.cpu');
+}
+
+export function unitsOf(resource: string, quantity: Quantity): number {
+  const units = isCpu(resource) ? quantityMilliValue(quantity) : quantityValue(quantity);
+  return Math.max(0, Math.min(units, Number.MAX_SAFE_INTEGER));
+}
+
+/** A quantity as people write it in a quota: `500m`, `1Gi`. */
+export function textOf(resource: string, units: number, like: string): string {
+  const { format } = parseQuantity(like);
+  const nano = BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n);
+  const text = formatQuantity({ nano, format });
+  if (!/memory|storage|hugepages-/.test(resource) || resource.endsWith('claims')) return text;
+  // Pods may ask for `1G` under a limit of `4Gi`, or the other way round.
+  const other = formatQuantity({ nano, format: format === 'BinarySI' ? 'DecimalSI' : 'BinarySI' });
+  return other.length < text.length - 1 ? other : text;
+}
+
+export function countName({ group, resource }: Pick<Kind, 'group' | 'resource'>): string {
+  return `count/${resource}${group === '' ? '' : `.${group}`}`;
+}
+
+/** The usage at the wall time `nowMs`. */
+export function usageOf(kind: Kind, object: NamedObject, nowMs: number): Usage {
+  const usage: Usage = new Map([[countName(kind), 1]]);
+  if (kind.group !== '') return usage;
+  if (BARE_NAMES.includes(kind.resource)) usage.set(kind.resource, 1);
+  if (isPodKind(kind)) addPod(usage, object as NamedObject & Pod, nowMs);
+  else if (kind.resource === 'services') addService(usage, object as NamedObject & Service);
+  else if (kind.resource === 'persistentvolumeclaims') addClaim(usage, object as Claim);
+  return usage;
+}
+
+export function isOverdue({ metadata: { deletionTimestamp } }: Pick<NamedObject, 'metadata'>, nowMs: number): boolean {
+  return deletionTimestamp !== undefined && nowMs - Date.parse(deletionTimestamp) >= OVERDUE_MS;
+}
+
+function addPod(usage: Usage, pod: Pod, nowMs: number): void {
+  // A Pod that has ended counts only as a stored object.
+  if (hasEnded(pod) || pod.spec === undefined) return;
+  if (isOverdue(pod, nowMs)) return;
+  usage.set('pods', 1);
+  for (const [name, quantity] of podResources(pod.spec, 'requests')) {
+    usage.set(`requests.${name}`, unitsOf(name, quantity));
+    if (PLAIN_REQUESTS.test(name)) usage.set(name, unitsOf(name, quantity));
+  }
+  for (const [name, quantity] of podResources(pod.spec, 'limits')) {
+    if (LIMITS.test(name)) usage.set(`limits.${name}`, unitsOf(name, quantity));
+  }
+}
+
+function addService(usage: Usage, { spec }: Service): void {
+  const ports = spec?.ports ?? [];
+  const allocates = (spec as { allocateLoadBalancerNodePorts?: boolean } | undefined)?.allocateLoadBalancerNodePorts;
+  if (spec?.type === 'NodePort') usage.set('services.nodeports', ports.length);
+  if (spec?.type !== 'LoadBalancer') return;
+  usage.set('services.loadbalancers', 1);
+  const held = allocates === false ? ports.filter((port) => (port.nodePort ?? 0) !== 0) : ports;
+  usage.set('services.nodeports', held.length);
+}
+
+type Claim = NamedObject & PersistentVolumeClaim;
+
+function addClaim(usage: Usage, { spec, metadata }: Claim): void {
+  const asked = spec?.resources?.requests?.['storage'];
+  const units = asked === undefined ? 0 : unitsOf('requests.storage', parseQuantity(asked));
+  usage.set('requests.storage', units);
+  const className = metadata.annotations?.[BETA_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
+  if (className === '') return;
+  usage.set(`${className}.storageclass.storage.k8s.io/requests.storage`, units);
+  usage.set(`${className}.storageclass.storage.k8s.io/persistentvolumeclaims`, 1);
+}
+
+/** Most scopes are about Pods, and one is about claims: a quota with a scope applies to no other kind. */
+export function concerns(quota: ResourceQuota, kind: Kind, object: NamedObject): boolean {
+  const scopes: ScopedResourceSelectorRequirement[] = [
+    ...(quota.spec?.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
+    ...(quota.spec?.scopeSelector?.matchExpressions ?? []),
+  ];
+  if (scopes.length === 0) return true;
+  if (kind.group === '' && kind.resource === 'persistentvolumeclaims')
+    return scopes.every((scope) => scope.scopeName === 'VolumeAttributesClass' && hasClass(scope, object as Claim));
+  const { spec } = object as Pod;
+  return isPodKind(kind) && spec !== undefined && scopes.every((scope) => inScope(scope, spec));
+}
+
+function inScope({ scopeName, operator, values }: ScopedResourceSelectorRequirement, spec: PodSpec): boolean {
+  switch (scopeName) {
+    case 'Terminating':
+      return spec.activeDeadlineSeconds !== undefined;
+    case 'NotTerminating':
+      return spec.activeDeadlineSeconds === undefined;
+    case 'BestEffort':
+      return isBestEffort(spec);
+    case 'NotBestEffort':
+      return !isBestEffort(spec);
+    case 'CrossNamespacePodAffinity':
+      return crossesNamespaces(spec);
+    case 'PriorityClass':
+      return matchesClass(operator, values ?? [], spec.priorityClassName ?? '');
+    default:
+      return false;
+  }
+}
+
+/** A claim may have a present, a former and a future class; it is enough that one of them matches. */
+function hasClass(
+  { operator, values }: ScopedResourceSelectorRequirement,
+  { spec, status }: PersistentVolumeClaim,
+): boolean {
+  const names = [
+    spec?.volumeAttributesClassName,
+    status?.currentVolumeAttributesClassName,
+    status?.modifyVolumeStatus?.targetVolumeAttributesClassName,
+  ].filter((name) => name !== undefined && name !== '');
+  return (names.length === 0 ? [''] : names).some((name) => matchesClass(operator, values ?? [], name ?? ''));
+}
+
+function isBestEffort(spec: PodSpec): boolean {
+  const named = [...podResources(spec, 'requests'), ...podResources(spec, 'limits')];
+  return !named.some(([name, quantity]) => (name === 'cpu' || name === 'memory') && quantity.nano > 0n);
+}
+
+function matchesClass(operator: string, values: readonly string[], name: string): boolean {
+  if (operator === 'Exists') return name !== '';
+  if (operator === 'DoesNotExist') return name === '';
+  return operator === 'In' ? values.includes(name) : !values.includes(name);
+}
+
+interface AffinityTerm {
+  namespaces?: string[];
+  namespaceSelector?: unknown;
+}
+
+function crossesNamespaces({ affinity }: PodSpec): boolean {
+  const terms = [affinity?.podAffinity, affinity?.podAntiAffinity].flatMap((one) => [
+    ...(one?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
+    ...(one?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map((weighted) => weighted.podAffinityTerm),
+  ]) as AffinityTerm[];
+  return terms.some((term) => (term.namespaces ?? []).length > 0 || term.namespaceSelector !== undefined);
+}

@@ -1,0 +1,82 @@
+/**
+ * ConfigMap kube-system/extension-apiserver-authentication: by it an aggregated API server, or an adapter of metrics, knows the
+ * clients of this one, and believes the names that it passes on. Source: Kubernetes 1.36 pkg/controlplane/controller/clusterauthenticationtrust.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import type { ConfigMap } from '#src/api/objects/namespace.ts';
+import { CONFIG_MAPS } from '#src/api/resources.ts';
+import { pemsIn } from '#src/base/pem.ts';
+import { sha256, toHex } from '#src/base/sha256.ts';
+import type { Client, WriteOptions } from '#src/client/client.ts';
+import { utf8 } from './bytes.ts';
+
+const PLACE = { namespace: 'kube-system', name: 'extension-apiserver-authentication' };
+
+export interface AuthenticationTrust {
+  /** Authority of clients' certificates, and of the certificate that the API server shows to aggregated ones. */
+  client: string;
+  frontProxy: string;
+  /** The names in that certificate. */
+  frontProxyNames: readonly string[];
+  /** SHA-256, in hex, of authorities that the cluster does not trust any more; absent: none. */
+  ended?: readonly string[];
+}
+
+function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationTrust): Record<string, string> {
+  return {
+    'client-ca-file': client,
+    'requestheader-allowed-names': JSON.stringify(frontProxyNames),
+    'requestheader-client-ca-file': frontProxy,
+    'requestheader-extra-headers-prefix': '["X-Remote-Extra-"]',
+    'requestheader-group-headers': '["X-Remote-Group"]',
+    'requestheader-uid-headers': '["X-Remote-Uid"]',
+    'requestheader-username-headers': '["X-Remote-User"]',
+  };
+}
+
+/** Authorities that somebody has added stay, and so does what they hold beside. */
+function merged(
+  before: Record<string, string>,
+  own: Record<string, string>,
+  ended: readonly string[] = [],
+): Record<string, string> {
+  const next = { ...before };
+  for (const [key, value] of Object.entries(own)) {
+    if (!key.endsWith('-ca-file')) {
+      next[key] = value;
+      continue;
+    }
+    let held = before[key] ?? '';
+    for (const pem of pemsIn(held))
+      if (ended.includes(toHex(sha256(utf8(`${pem.trim()}\n`))))) held = held.replace(pem, '');
+    const parts = pemsIn(value);
+    for (const pem of parts.length === 0 ? [value] : parts)
+      if (!held.includes(pem.trim())) held = held.trim() === '' ? pem : `${held.trimEnd()}\n${pem}`;
+    next[key] = held;
+  }
+  return next;
+}
+
+export async function publishAuthentication(
+  client: Client,
+  trust: AuthenticationTrust,
+  options: WriteOptions = {},
+): Promise<void> {
+  const own = dataOf(trust);
+  let stored: ConfigMap;
+  try {
+    stored = await client.get<ConfigMap>(CONFIG_MAPS, PLACE.name, { namespace: PLACE.namespace });
+  } catch (error) {
+    if (!isApiError(error, 'NotFound')) throw error;
+    await client.create<ConfigMap>(
+      CONFIG_MAPS,
+      { apiVersion: 'v1', kind: 'ConfigMap', metadata: PLACE, data: own },
+      options,
+    );
+    return;
+  }
+  const { data = {} } = stored;
+  const next = merged(data, own, trust.ended);
+  if (Object.entries(next).some(([key, value]) => data[key] !== value))
+    await client.update(CONFIG_MAPS, { ...stored, data: next }, options);
+}

@@ -1,0 +1,68 @@
+/**
+ * Admission of a request whose body is not the object itself: a binding, an eviction, a Scale, a token request, the options of
+ * exec, attach, port-forward and proxy. Only webhooks and policies are asked; the plugins judge whole objects.
+ */
+import type { KubeObject } from '#src/api/object.ts';
+import type { StoreView } from '#src/base/store/view.ts';
+import { after, optionsOf } from './admission/admission.ts';
+import type { AdmissionOperation, Attributes, BodyKind } from './admission/attributes.ts';
+import { mutateByPolicies } from './admission/mutating-policies.ts';
+import { judgeByPolicies } from './admission/validating-policies.ts';
+import { callMutating, callValidating } from './admission/webhooks.ts';
+import { judged, type RegistryCore } from './core.ts';
+import type { Asked } from './plan.ts';
+import type { NamedObject } from './raw.ts';
+
+export interface AdmittedBody {
+  operation: AdmissionOperation;
+  body: BodyKind;
+  /** Webhooks change this object in place. */
+  object: KubeObject;
+  old?: KubeObject;
+  /** `CreateOptions` …; absent: the request has no options. */
+  optionsKind?: string;
+}
+
+/** @throws ApiError. */
+export function admitBody(
+  core: RegistryCore,
+  view: StoreView,
+  { asked, body: sent, warnings }: { asked: Asked; body: AdmittedBody; warnings: string[] },
+): void | Promise<void> {
+  const { kind, namespace, name, subresource = '', identity } = asked;
+  const { operation, body, object, old, optionsKind } = sent;
+  const { dryRun } = asked.options;
+  const attributes: Attributes = {
+    ...{ core, view, request: asked, kind, namespace, name, subresource, identity, operation, body },
+    object: object as NamedObject,
+    old: old as NamedObject | undefined,
+    dryRun: dryRun === true,
+    options: optionsKind === undefined ? {} : optionsOf(optionsKind, { dryRun }),
+    warnings,
+    annotations: core.annotations ?? {},
+  };
+  const policies = mutateByPolicies(attributes);
+  return after(callMutating(attributes, policies.changed, policies.again), () => {
+    judgeByPolicies(attributes);
+    return callValidating(attributes);
+  });
+}
+
+/** The result of admission for a connection. The connection uses these options, which webhooks may have changed. */
+export interface Connected {
+  options: KubeObject;
+  warnings: string[];
+}
+
+/** Admission of exec, attach, portforward and proxy, before anything is connected. @throws ApiError. */
+export async function admitConnect(core: RegistryCore, asked: Asked, options: KubeObject): Promise<Connected> {
+  let connected: Connected = { options, warnings: [] };
+  const body = { group: '', version: 'v1', kind: options.kind ?? '' };
+  await judged(core, (view) => {
+    // A second judgement starts with the options as they were sent.
+    connected = { options: { ...options }, warnings: [] };
+    const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };
+    return admitBody(core, view, { asked, body: sent, warnings: connected.warnings });
+  });
+  return connected;
+}

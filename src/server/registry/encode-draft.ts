@@ -1,0 +1,114 @@
+/** The last step of a write: a draft becomes the conditions and operations of a transaction. */
+import { convertToStored } from '#src/api/convert.ts';
+import { type Kind, unattendedWarnings } from '#src/api/kinds.ts';
+import { deepEqual } from '#src/api/object.ts';
+import type { Namespace } from '#src/api/objects/namespace.ts';
+import { warningsOf } from '#src/api/warnings.ts';
+import type { Operation } from '#src/base/store/command.ts';
+import { type Draft, isPodKind } from './admission/attributes.ts';
+import { releaseQuota } from './admission/resource-quota.ts';
+import { decodeValue, splitAroundRevision } from './bytes.ts';
+import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
+import type { Plan } from './plan.ts';
+import type { NamedObject } from './raw.ts';
+import { alreadyExists, generatedNameTaken } from './refusals.ts';
+import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
+
+export function encode(draft: Draft): Plan {
+  return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
+}
+
+/** The plan of a write that finds the object as it should be. */
+export function planUnchanged(kind: Kind, object: NamedObject, warnings: string[]): Plan {
+  const name = object.metadata.name ?? '';
+  return { resource: kind, name, outcome: 'unchanged', object, conditions: [], operations: [], warnings };
+}
+
+/** @throws ApiError 409 when the name is taken. */
+function planNew(draft: Draft): Plan {
+  const { core, view, kind, key, name, result } = draft;
+  const taken = view.get(key);
+  if (taken !== undefined) {
+    const isGoing = decodeValue(taken).metadata.deletionTimestamp !== undefined;
+    throw draft.isGenerated === true ? generatedNameTaken(kind, name) : alreadyExists(kind, name, isGoing);
+  }
+  const allocation = isServiceKind(kind) ? allocateAddresses({ core, view, kind }, result, undefined) : undefined;
+  const stored = convertToStored(kind, result);
+  // The JSON that the likeness holds is that of the stored object, unless a conversion or new addresses changed it since.
+  const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
+  const put: Operation = { type: 'put', key, ...splitAroundRevision(stored, content) };
+  const marker = isNamespaceKind(kind) ? [openMarker(name)] : [];
+  return {
+    resource: kind,
+    name,
+    outcome: 'created',
+    object: asRead(kind, result),
+    conditions: [{ type: 'absent', key }, ...draft.conditions, ...(allocation?.conditions ?? [])],
+    operations: [put, ...marker, ...(allocation?.operations ?? []), ...draft.operations],
+    warnings: [...draft.sentWarnings, ...unattendedWarnings(kind), ...warningsOf(kind, result), ...draft.warnings],
+  };
+}
+
+/** A custom resource is stored without a status; a reader finds the defaults of its schema there. */
+function asRead(kind: Kind, object: NamedObject): NamedObject {
+  if (kind.custom === undefined) return object;
+  const read = { ...object };
+  kind.custom.applyDefaults(read);
+  return read;
+}
+
+/** False for an update that leaves the object as it is. */
+export function isWritten({ allocation, isSame, result, old }: Draft): boolean {
+  if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
+  return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
+}
+
+function planChanged(draft: Draft, old: NamedObject): Plan {
+  const { kind, key, name, result, allocation = { conditions: [], operations: [] } } = draft;
+  const unchanged = planUnchanged(kind, old, warningsOfChange(draft, old));
+  if (!isWritten(draft)) return unchanged;
+  const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
+  if (isFinished(kind, result)) {
+    // An update answers with what it has made of the object, a delete with the object as it was, or a Pod with its marks.
+    return {
+      ...unchanged,
+      outcome: 'removed',
+      object: draft.object ?? (isPodKind(kind) ? result : old),
+      conditions,
+      operations: removalOf(draft, old),
+    };
+  }
+  const put: Operation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };
+  const { deletionTimestamp } = old.metadata;
+  const isMarked = deletionTimestamp === undefined && result.metadata.deletionTimestamp !== undefined;
+  const marker = isMarked && isNamespaceKind(kind) ? [closeMarker(name)] : [];
+  return {
+    ...unchanged,
+    outcome: 'updated',
+    object: result,
+    conditions: [...conditions, ...allocation.conditions, ...draft.conditions],
+    operations: [put, ...marker, ...allocation.operations, ...draft.operations],
+  };
+}
+
+function warningsOfChange({ kind, operation, result, ...draft }: Draft, old: NamedObject): string[] {
+  const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
+  const own = isWritersOwn ? [...unattendedWarnings(kind), ...warningsOf(kind, result)] : [];
+  return [...draft.sentWarnings, ...own, ...draft.warnings];
+}
+
+/** Frees what the object holds as it is stored, not as this write would have left it. Its own delete comes first. */
+function removalOf({ core, view, kind, key, name }: Draft, old: NamedObject): Operation[] {
+  const operations: Operation[] = [{ type: 'delete', key }];
+  if (isServiceKind(kind)) operations.push(...releaseAddresses(view, old));
+  if (isNamespaceKind(kind)) operations.push(closeMarker(name));
+  return [...operations, ...releaseQuota({ core, view }, kind, old, core.clock.wallMs())];
+}
+
+/** The object is deleted, has no finalizer and no grace left: the write that leaves it so removes it. */
+export function isFinished(kind: Kind, object: NamedObject): boolean {
+  const { metadata } = object;
+  if (metadata.deletionTimestamp === undefined) return false;
+  if ((metadata.finalizers ?? []).length > 0 || (metadata.deletionGracePeriodSeconds ?? 0) > 0) return false;
+  return !isNamespaceKind(kind) || ((object as NamedObject & Namespace).spec?.finalizers ?? []).length === 0;
+}

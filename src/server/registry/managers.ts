@@ -1,0 +1,85 @@
+/** managedFields: under which name a write is recorded there, and which fields it takes over. */
+import { managedAsSent, MANAGER_LENGTH_MAX, startManaged, type Writer } from '#src/api/managed-fields/managed-fields.ts';
+import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Identity } from '#src/client/client.ts';
+import type { Draft } from './admission/attributes.ts';
+import type { Likeness } from './alike.ts';
+import { LARGE_BYTES } from './large-writes.ts';
+import { withManagedFields } from './metadata.ts';
+import type { NamedObject } from './raw.ts';
+
+/** The name given in the request, else the program in the user agent, else the last part of the user's name. */
+export function managerOf(identity: Identity, fieldManager: string | undefined): string {
+  if (fieldManager !== undefined && fieldManager !== '') return fieldManager;
+  const program = identity.userAgent?.split('/')[0] ?? '';
+  if (program !== '') return program.slice(0, MANAGER_LENGTH_MAX);
+  if (identity.user.startsWith('system:node:')) return 'kubelet';
+  return identity.user.slice(identity.user.lastIndexOf(':') + 1).slice(0, MANAGER_LENGTH_MAX);
+}
+
+export function writerOf(
+  core: { clock: Clock },
+  identity: Identity,
+  { fieldManager, subresource = '' }: { fieldManager?: string | undefined; subresource?: string },
+): Writer {
+  // A Scale is a view of the object, and a binding or resize writes into the object: the entry names the subresource.
+  return { manager: managerOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
+}
+
+/** Undefined for a custom resource, and for an object so large that its JSON takes long. */
+export function likenessOfNew({ kind, result, bytes }: Draft): Likeness | undefined {
+  return kind.custom === undefined && bytes < LARGE_BYTES ? likenessOf(result) : undefined;
+}
+
+/** Finds out which fields the write changes. */
+export function compareFields(draft: Draft): void {
+  draft.managersOf = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
+}
+
+/** Writes down who manages them. */
+export function recordManagers({ result, managersOf }: Draft): void {
+  result.metadata = withManagedFields(result.metadata, managersOf?.());
+}
+
+function managersOfNew(draft: Draft): Draft['managersOf'] {
+  const { core, kind, result, sentManagers } = draft;
+  if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
+  const writer = writerOf(core, draft.identity, draft);
+  draft.likeness ??= likenessOfNew(draft);
+  const { likeness } = draft;
+  const known = likeness && core.alike.managedFields(kind, likeness, writer);
+  if (known !== undefined) return () => known;
+  const entries = startManaged(kind, undefined, result, writer);
+  return () => {
+    const managedFields = entries();
+    if (likeness !== undefined) core.alike.note(kind, likeness, writer, managedFields);
+    return managedFields;
+  };
+}
+
+function managersOfChanged(draft: Draft, old: NamedObject): Draft['managersOf'] {
+  const { core, kind, result, sentManagers } = draft;
+  draft.isSame = saysTheSame(old, result);
+  if (draft.isApply) return () => sentManagers;
+  const before = old.metadata.managedFields;
+  // A client may edit the entries themselves, or clear them.
+  const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);
+  const managedFields = (isEdited ? managedAsSent(sentManagers) : undefined) ?? before;
+  if (draft.isSame) return () => managedFields;
+  const live = { ...old, metadata: withManagedFields(old.metadata, managedFields) };
+  return startManaged(kind, live, result, writerOf(core, draft.identity, draft));
+}
+
+const METADATA: ReadonlySet<string> = new Set(['metadata']);
+const UNCOMPARED: ReadonlySet<string> = new Set(['resourceVersion', 'managedFields']);
+
+/** managedFields are left out: a write that changes nothing changes nobody's fields either. */
+function saysTheSame(old: NamedObject, result: NamedObject): boolean {
+  return equalBut(old, result, METADATA) && equalBut(old.metadata, result.metadata, UNCOMPARED);
+}
+
+function likenessOf({ apiVersion: _version, kind: _kind, metadata, ...content }: NamedObject): Likeness {
+  const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata;
+  return { content: JSON.stringify(content), metadata: JSON.stringify(others) };
+}

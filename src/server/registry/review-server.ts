@@ -1,0 +1,67 @@
+/** A server outside of the cluster that answers reviews, as a kubeconfig names it: of permissions, or of tokens. */
+import { messageOf } from '#src/base/fault.ts';
+import type { Http } from '#src/base/ports/http.ts';
+import { utf8 } from './bytes.ts';
+import type { ReviewServer } from './config.ts';
+import { withCleanPath } from './webhook-client.ts';
+
+const TIMEOUT_MS = 10_000;
+const ANSWER_BYTES_MAX = 1024 * 1024;
+
+/** The `status` of the answer. @throws Error with the reason why there is none. */
+export async function askReview(
+  http: Pick<Http, 'fetch'>,
+  { url, token, authorityPem, certificatePem, privateKeyPem }: ReviewServer,
+  review: { apiVersion: string; kind: string; spec: object },
+): Promise<Record<string, unknown>> {
+  const answer = await http.fetch({
+    method: 'POST',
+    url: withCleanPath(url),
+    headers: {
+      'content-type': 'application/json',
+      accept: 'application/json',
+      ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+    },
+    body: utf8(JSON.stringify({ ...review, metadata: {} })),
+    ...(authorityPem === undefined ? { systemAuthorities: true } : { authorityPem }),
+    ...(certificatePem === undefined || privateKeyPem === undefined ? {} : { certificatePem, privateKeyPem }),
+    timeoutMs: TIMEOUT_MS,
+    bodyBytesMax: ANSWER_BYTES_MAX,
+  });
+  if (answer.status < 200 || answer.status > 299) throw new Error(`it answered with status ${answer.status}`);
+  let said: { kind?: unknown; status?: unknown } | null;
+  try {
+    said = JSON.parse(new TextDecoder().decode(answer.body)) as typeof said;
+  } catch (error) {
+    throw new Error(`its answer is no JSON: ${messageOf(error)}`, { cause: error });
+  }
+  const status = said?.status;
+  if (said?.kind !== review.kind || typeof status !== 'object' || status === null)
+    throw new Error(`its answer is no ${review.kind} with a status`);
+  return status as Record<string, unknown>;
+}
+
+/** Answers by their question, each until its time. The oldest one leaves when there are too many. */
+export class AnswerCache<Answer> {
+  readonly #known = new Map<string, { answer: Answer; endMs: number }>();
+  readonly #most: number;
+
+  constructor(most: number) {
+    this.#most = most;
+  }
+
+  get(question: string, nowMs: number): Answer | undefined {
+    const known = this.#known.get(question);
+    if (known !== undefined && nowMs < known.endMs) return known.answer;
+    this.#known.delete(question);
+    return undefined;
+  }
+
+  set(question: string, answer: Answer, endMs: number): void {
+    this.#known.delete(question);
+    this.#known.set(question, { answer, endMs });
+    if (this.#known.size <= this.#most) return;
+    const [oldest] = this.#known.keys();
+    if (oldest !== undefined) this.#known.delete(oldest);
+  }
+}
