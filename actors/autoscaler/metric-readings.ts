@@ -36,7 +36,10 @@ interface Selected {
 }
 
 /** The same list serves all metrics of one look. */
-export function createReadings(context: Pick<ControllerContext, 'client' | 'readApi'>, { namespace, selector }: Selected) {
+export function createReadings(
+  context: Pick<ControllerContext, 'client' | 'readApi'>,
+  { namespace, selector }: Selected,
+) {
   let usage: Promise<readonly PodMetrics[]> | undefined;
 
   async function ofResource(resource: string, container: string | undefined): Promise<Reading> {

@@ -4,7 +4,16 @@
  * Read next: sizes.ts (the numbers), history.ts (templates and revisions).
  */
 import { type AnnotateStep, annotations, makeReplicaSet, newReplicaSet, prunable } from '#actors/deployment/history.ts';
-import { isScalingEvent, proportionalScale, scaleDownOld, type ScaleStep, scaleUpNew, sizedForOther, step, wanted } from '#actors/deployment/sizes.ts';
+import {
+  isScalingEvent,
+  proportionalScale,
+  scaleDownOld,
+  type ScaleStep,
+  scaleUpNew,
+  sizedForOther,
+  step,
+  wanted,
+} from '#actors/deployment/sizes.ts';
 import { controllerOf, isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';

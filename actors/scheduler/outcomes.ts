@@ -4,7 +4,7 @@
  */
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
-import { observedGenerationOf } from '#src/api/pod-template.ts';
+import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';

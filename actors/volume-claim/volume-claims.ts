@@ -6,7 +6,20 @@ import { refusalOf, volumeOf } from '#actors/volume-claim/local-path.ts';
 import { capabilityOf, RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { CLAIM_PROTECTION, claimsOf, classOf, findVolume, isBound, isFor, isKeptFor, LOCAL_PATH, mismatch, NO_PROVISIONER, SELECTED_NODE, waitsForPod } from '#src/api/volume-binding.ts';
+import {
+  CLAIM_PROTECTION,
+  claimsOf,
+  classOf,
+  findVolume,
+  isBound,
+  isFor,
+  isKeptFor,
+  LOCAL_PATH,
+  mismatch,
+  NO_PROVISIONER,
+  SELECTED_NODE,
+  waitsForPod,
+} from '#src/api/volume-binding.ts';
 import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
 import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity.ts';
 import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';

@@ -1,6 +1,5 @@
 /** Values that are a number or a text: ports by name, percentages. */
 
-
 export type IntOrString = number | string;
 
 const PERCENT = /^(\d{1,9})%$/;

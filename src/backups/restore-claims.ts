@@ -5,7 +5,15 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { compareQuantity, formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { claimSourceOf } from '#src/api/snapshots.ts';
-import { classOf, DIRECTORY_FINALIZER, DIRECTORY_USED, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  classOf,
+  DIRECTORY_FINALIZER,
+  DIRECTORY_USED,
+  LOCAL_PATH,
+  NODE_ATTRIBUTE,
+  REPLICATED,
+  VOLUME_PROTECTION,
+} from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { isCovered, whyNotCovered } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';

@@ -26,35 +26,34 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { Random } from '#src/base/ports/clock.ts';
+import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
+import type { Identity } from '#src/client/client.ts';
+import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
+import { consulting } from '#src/server/apiserver/exchange.ts';
 import {
-  sendReply,
-  thePath,
   type Call,
   type Need,
   type Permissions,
   type Reply,
   type Route,
+  sendReply,
+  thePath,
 } from '#src/server/apiserver/route.ts';
-import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
-import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import type { Random } from '#src/base/ports/clock.ts';
-import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { listsFor } from './lists.ts';
-import { type Found, type MembersNow, type MomentsNow, type Along } from './answers.ts';
+import { inNamespace, owned } from './along.ts';
+import type { Found, MembersNow, MomentsNow } from './answers.ts';
 import type { Charts } from './charts.ts';
 import type { Clusters } from './clusters.ts';
 import type { Doors } from './doors.ts';
 import type { Network } from './network/network.ts';
-import type { Objects } from './overview.ts';
 import type { OpenId } from './openid.ts';
+import type { Objects } from './overview.ts';
 import type { Past } from './past/past.ts';
 import { bearerOf, type Sessions } from './sessions.ts';
 import type { StorageView } from './storage/storage.ts';
-import type { Kind } from '#src/api/kinds.ts';
-import type { KubeObject } from '#src/api/object.ts';
+import { UserTurns } from './user-turns.ts';
 
 export interface PageFile {
   bytes: Uint8Array;
@@ -270,107 +269,4 @@ function pageHeaders(nonce: string): Record<string, string> {
     'cross-origin-opener-policy': 'same-origin',
     'cross-origin-resource-policy': 'same-origin',
   };
-}
-
-/** The limit for one user, who may have several pages open. */
-export const ANSWERS_PER_USER_MAX = 16;
-/** The limit for all users together. */
-const ANSWERS_MAX = 256;
-
-/** Limits how many requests to the dashboard are answered at the same time: each takes one seat, and reads many objects. */
-export class UserTurns {
-  readonly #running = new Map<string, number>();
-  #all = 0;
-
-  /** @throws ApiError 429 if a limit is reached. */
-  async take<T>(user: string, answer: () => Promise<T>): Promise<T> {
-    const own = this.#running.get(user) ?? 0;
-    if (own >= ANSWERS_PER_USER_MAX || this.#all >= ANSWERS_MAX)
-      throw new ApiError(429, 'TooManyRequests', 'too many dashboard requests; try again');
-    this.#running.set(user, own + 1);
-    this.#all += 1;
-    try {
-      return await answer();
-    } finally {
-      this.#all -= 1;
-      const left = (this.#running.get(user) ?? 1) - 1;
-      if (left === 0) this.#running.delete(user);
-      else this.#running.set(user, left);
-    }
-  }
-}
-
-/** GET /ui/api/along?uid=…&uid=…&in=…|namespace=…: what is deleted together with objects. */
-
-const NAMES_MAX = 5;
-/** The longest chain of owners that is followed; the usual one is CronJob, Job, Pod. */
-const DEPTH_MAX = 5;
-
-/**
- * Counts the objects of every kind that these own, directly or through others. `namespace` is that of the owners: they own nothing
- * elsewhere. Without one they may own objects in all namespaces.
- */
-export async function owned(
-  registry: Registry,
-  identity: Identity,
-  { uids, namespace }: { uids: readonly string[]; namespace: string },
-): Promise<Along> {
-  const lists = listsFor(registry, identity, namespace);
-  const objects: KubeObject[] = [];
-  for (const kind of ownedKinds(registry)) {
-    if (namespace !== '' && !kind.namespaced) continue;
-    const found = await lists.read(kind);
-    // Most objects belong to nobody. Objects in lists do not tell their kind.
-    for (const object of found)
-      if (object.metadata?.ownerReferences?.length) objects.push({ kind: kind.kind, metadata: object.metadata });
-  }
-  return { ...ownedBy(uids, objects), ...(lists.hidden.length === 0 ? {} : { isInPart: true }) };
-}
-
-/** Each kind once, although some have several versions or groups. */
-function ownedKinds(registry: Registry): Kind[] {
-  const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
-  return [...kinds.values()].filter(
-    ({ verbs, resource }) => verbs.includes('list') && verbs.includes('delete') && resource !== 'events',
-  );
-}
-
-/** An object with several owners stays as long as one of them does. */
-export function ownedBy(uids: readonly string[], objects: readonly KubeObject[]): Along {
-  const chosen = new Set(uids);
-  const gone = new Set(uids);
-  const owned = new Map<string, KubeObject>();
-  for (let depth = 0, before = -1; depth < DEPTH_MAX && owned.size > before; depth += 1) {
-    before = owned.size;
-    for (const object of objects) {
-      const { uid: own = '', ownerReferences = [] } = object.metadata ?? {};
-      if (owned.has(own) || chosen.has(own) || ownerReferences.length === 0) continue;
-      if (ownerReferences.every((owner) => gone.has(owner.uid))) owned.set(own, object);
-    }
-    for (const own of owned.keys()) gone.add(own);
-  }
-  const byKind = Map.groupBy(owned.values(), ({ kind = '' }) => kind);
-  return {
-    kinds: [...byKind].map(([kind, all]) => ({
-      kind,
-      count: all.length,
-      names: all.slice(0, NAMES_MAX).map(({ metadata }) => metadata?.name ?? ''),
-    })),
-  };
-}
-
-/** Counts the objects in a namespace by kind, for those kinds that the user may list there. */
-function inNamespace(registry: Registry, identity: Identity, namespace: string): Along {
-  const verbs = registry.verbsFor(identity);
-  const counted = ownedKinds(registry).flatMap((kind) => {
-    if (!kind.namespaced) return [];
-    try {
-      verbs.require(kind, 'list', { namespace });
-    } catch {
-      return [];
-    }
-    const count = registry.countOf(kind, namespace);
-    return count === 0 ? [] : [{ kind: kind.kind, count, names: [] }];
-  });
-  return { kinds: counted.toSorted((a, b) => b.count - a.count) };
 }

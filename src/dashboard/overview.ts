@@ -27,10 +27,10 @@ import { GROUP, type Gateway } from '#src/network/ingress/gateway/objects.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
+import { CERTIFICATE_EVENTS, certificateChanges, createCertificateReader, type Served } from './certificates.ts';
 import { askedListingOf } from './listing.ts';
 import { OWN_IDENTITY, ownLists } from './lists.ts';
 import { type ObjectsNow, type NodeRoom, type Change } from './answers.ts';
-import { CERTIFICATE_EVENTS, createCertificateReader, certificateChanges, type Served } from './sessions.ts';
 import { CORDONED, troublesIn, untakenBy, type Seen } from './troubles.ts';
 import { add, allocatable, podRequests, type Amounts } from '#src/api/pod-requests.ts';
 

@@ -7,9 +7,9 @@ import type { ReplicaSet, DaemonSet, StatefulSet, Deployment } from '#src/api/ob
 import type { Node } from '#src/api/objects/node.ts';
 import { findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
+import { certificateTroubles, type Served } from './certificates.ts';
 import { workloadFinder } from './workloads.ts';
 import { type Trouble } from './answers.ts';
-import { certificateTroubles, type Served } from './sessions.ts';
 import { OWN_NETWORK_REASONS, problemsOf } from '#src/api/node-problems.ts';
 import { problemText } from '#src/base/problems.ts';
 

@@ -9,6 +9,7 @@ import type { Coordinator } from '#src/federation/coordinator.ts';
 import { RELAY, SUFFIX } from '#src/federation/links/names.ts';
 import type { RelayHeader } from '#src/federation/links/relay.ts';
 import type { Capacity, ClusterName, Room } from '#src/federation/shared-records.ts';
+import type { Explanation } from '#src/node/health/why/look.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -28,7 +29,6 @@ import type { Ground } from './ground.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 import { versionOf } from './version.ts';
 import type { Asked, Why } from './why.ts';
-import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';

@@ -15,7 +15,13 @@ import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
 import { giveManifests, isThere, type Manifests } from '#src/server/registry/default-objects.ts';
-import { applyFirstObjects, claimHealthCheckPorts, createDnsService, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
+import {
+  applyFirstObjects,
+  claimHealthCheckPorts,
+  createDnsService,
+  firstNamespaces,
+  kubernetesService,
+} from '#src/server/registry/first-objects.ts';
 import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
@@ -72,7 +78,11 @@ export interface FirstObjects {
 }
 
 /** `leading` returns the term in which this node leads. */
-export function createFirstObjects(options: DutiesOptions, admin: Client, leading: () => number | undefined): FirstObjects {
+export function createFirstObjects(
+  options: DutiesOptions,
+  admin: Client,
+  leading: () => number | undefined,
+): FirstObjects {
   const { clock, own } = options;
   const log = options.log.scope('duties');
   let isBootstrapped = own.newCluster === undefined;

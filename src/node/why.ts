@@ -4,6 +4,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
+import type { Explanation } from '#src/node/health/why/look.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
@@ -11,7 +12,6 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { explain, type ActorSaid, type Placement, type Sources } from '#src/node/health/why/why.ts';
-import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const TIMEOUT_MS = 1000;
 /** Answered by the kubelet that has the Pod; all others by the leader. */

@@ -10,7 +10,15 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { claimsOf, classOf, DIRECTORY_FINALIZER, isBound, REPLICATED, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  claimsOf,
+  classOf,
+  DIRECTORY_FINALIZER,
+  isBound,
+  REPLICATED,
+  SELECTED_NODE,
+  VOLUME_PROTECTION,
+} from '#src/api/volume-binding.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';

@@ -1,7 +1,7 @@
 /** What is deleted together with an object, as the page tells it before the deletion. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { owned, ownedBy } from '#src/dashboard/dashboard.ts';
+import { owned, ownedBy } from '#src/dashboard/along.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 const ownedOf = (name: string, ...owners: string[]): KubeObject => ({

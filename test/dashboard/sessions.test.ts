@@ -1,9 +1,10 @@
 /** Signing in at the dashboard, and requests that other sites make a browser send. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
+import { ANSWERS_PER_USER_MAX, UserTurns } from '#src/dashboard/user-turns.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
-import { createDashboard, ANSWERS_PER_USER_MAX, UserTurns } from '#src/dashboard/dashboard.ts';
+import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { namespacesOf } from '#src/dashboard/find.ts';
 import { createSessions, SESSION_MS } from '#src/dashboard/sessions.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';

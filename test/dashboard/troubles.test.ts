@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Served } from '#src/dashboard/sessions.ts';
+import type { Served } from '#src/dashboard/certificates.ts';
 import { changesOf } from '#src/dashboard/overview.ts';
 import { type Seen, troublesIn } from '#src/dashboard/troubles.ts';
 

@@ -3,12 +3,12 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { LEADERLESS_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
 import type { Examination } from '#src/node/examination.ts';
+import type { Explanation } from '#src/node/health/why/look.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Stage } from '../cluster/stage.ts';
-import type { Explanation } from '#src/node/health/why/finding.ts';
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });

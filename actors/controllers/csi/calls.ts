@@ -3,7 +3,13 @@
  * csi-resizer, csi-snapshotter). If none of them runs, the leader has a node with the driver do it. docs/volumes.md.
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
-import { abilitiesOf, type ControllerAbility, isAttachmentName, toldTo, type VolumeCapability } from '#src/api/csi-volumes.ts';
+import {
+  abilitiesOf,
+  type ControllerAbility,
+  isAttachmentName,
+  toldTo,
+  type VolumeCapability,
+} from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';

@@ -7,7 +7,17 @@ import { Causes } from '#src/api/validation/causes.ts';
 import { isApiError } from '../api-error.ts';
 import { decodeObject } from '../decode.ts';
 import type { Patterns } from './patterns.ts';
-import { additionalOf, childPath, isEmbedded, isRecord, itemKey, type Json, type JsonSchema, memberOf, OBJECT_FIELDS } from './schema.ts';
+import {
+  additionalOf,
+  childPath,
+  isEmbedded,
+  isRecord,
+  itemKey,
+  type Json,
+  type JsonSchema,
+  memberOf,
+  OBJECT_FIELDS,
+} from './schema.ts';
 import { formatProblem } from './string-formats.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';

@@ -9,7 +9,6 @@ import type { Column } from '../kind.ts';
 import { customTypeOf, printerColumns } from './custom-type.ts';
 import { type Definition, type DefinitionVersion, isEstablished, storageVersionOf } from './definition.ts';
 
-
 const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
 const SCALE: Subresource = {
   name: 'scale',

@@ -1,7 +1,16 @@
 /** Removes fields that the schema does not name, and fills in its defaults. Both change the value in place. */
 import { typeOf } from '#src/api/facts/facts.ts';
 import { deepCopy } from '#src/api/object.ts';
-import { additionalOf, childPath, isEmbedded, isRecord, type JsonSchema, keepsUnknown, memberOf, OBJECT_FIELDS } from './schema.ts';
+import {
+  additionalOf,
+  childPath,
+  isEmbedded,
+  isRecord,
+  type JsonSchema,
+  keepsUnknown,
+  memberOf,
+  OBJECT_FIELDS,
+} from './schema.ts';
 
 /** Paths of removed fields that are remembered. */
 const UNKNOWN_MAX = 100;

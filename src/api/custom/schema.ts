@@ -1,6 +1,5 @@
 /** The schema of a custom resource as its definition has it, and common questions about it. */
 
-
 export interface ValidationRule {
   rule: string;
   message?: string;

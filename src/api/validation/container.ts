@@ -1,6 +1,15 @@
 /** Rules of a container. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
 import { isDns1123Label, isEnvVarName, isPortName, isPortNumber, isQualifiedName } from '../names.ts';
-import type { Container, ContainerPort, EnvVar, EphemeralContainer, LifecycleHandler, Probe, ResourceRequirements, VolumeMount } from '../objects/container.ts';
+import type {
+  Container,
+  ContainerPort,
+  EnvVar,
+  EphemeralContainer,
+  LifecycleHandler,
+  Probe,
+  ResourceRequirements,
+  VolumeMount,
+} from '../objects/container.ts';
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import type { Causes } from './causes.ts';
 import { ENV_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';

@@ -4,7 +4,8 @@
  * Source: text/template/parse of Go 1.25.
  */
 import type { Functions } from './go.ts';
-import { TemplateProblem, unquote, type Value } from './values.ts';
+import { unquote } from './quoted.ts';
+import { TemplateProblem, type Value } from './values.ts';
 
 export type Node =
   | { type: 'text'; text: string }

@@ -1,5 +1,5 @@
 /** `kontiki actors`: the live actors of every node, with their state and last transitions. */
-import { stepText } from '#src/node/health/why/finding.ts';
+import { stepText } from '#src/node/health/why/print.ts';
 import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';

@@ -13,9 +13,18 @@ import { classNameOf, isOurs } from '#src/network/ingress/classes.ts';
 import { GROUP } from '#src/network/ingress/gateway/objects.ts';
 import { joined } from '#src/network/ingress/route.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
-import { type GatewayObjects, gatewayPart, leftOut, routeProblems, servedGateways, type Surroundings, waysOf } from '#src/network/ingress/ways.ts';
+import {
+  type GatewayObjects,
+  gatewayPart,
+  leftOut,
+  routeProblems,
+  servedGateways,
+  type Surroundings,
+  waysOf,
+} from '#src/network/ingress/ways.ts';
+import type { Described } from '#src/node/health/why/certificates.ts';
 import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
-import { type Described, explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
+import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import { UsageError } from '../usage.ts';
 import type { Get } from './net-clusterset.ts';
 

@@ -6,7 +6,8 @@ import type { OpenBackup } from '#src/backups/backup.ts';
 import { storeFrom } from '#src/backups/read-store.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
-import { explanationText, type Explanation } from '#src/node/health/why/finding.ts';
+import type { Explanation } from '#src/node/health/why/look.ts';
+import { explanationText } from '#src/node/health/why/print.ts';
 import { tableOf } from '../help.ts';
 
 /** Three nodes hold the state, their logs and decoded objects. */

@@ -1,5 +1,6 @@
 /** `kontiki why pod/web`: follows what an object waits for back to the cause. Any node that answers can tell. */
-import { explanationText, type Explanation } from '#src/node/health/why/finding.ts';
+import type { Explanation } from '#src/node/health/why/look.ts';
+import { explanationText } from '#src/node/health/why/print.ts';
 import { askAny } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, readFlags, textFlag, UsageError, type FlagTable } from '../usage.ts';

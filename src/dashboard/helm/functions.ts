@@ -4,6 +4,7 @@
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */
 import { GO, type Call, type Functions } from '#src/base/go-template/go.ts';
+import { timeOf } from '#src/base/go-template/times.ts';
 import {
   contentOf,
   isList,
@@ -12,7 +13,6 @@ import {
   printed,
   Struct,
   TemplateProblem,
-  timeOf,
   type Value,
 } from '#src/base/go-template/values.ts';
 import { readYaml, yamlText } from './chart.ts';

@@ -8,7 +8,18 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { CLAIM_DIRECTORY, CLAIM_HANDLE, claimNameOf, DIRECTORY_FINALIZER, DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, strangerTo, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  CLAIM_DIRECTORY,
+  CLAIM_HANDLE,
+  claimNameOf,
+  DIRECTORY_FINALIZER,
+  DIRECTORY_USED,
+  isBound,
+  LOCAL_PATH,
+  NODE_ATTRIBUTE,
+  strangerTo,
+  VOLUME_PROTECTION,
+} from '#src/api/volume-binding.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

@@ -1,7 +1,7 @@
 /** The lines of YAML in which two versions of an object differ. */
 import type { JSX } from 'preact';
 import type { KubeObject } from '../cluster/live-object.ts';
-import { bytesText } from '../parts/words.ts';
+import { bytesText } from '../parts/amounts.ts';
 import { textIn } from './entries.ts';
 import { changedLines, type Line } from './lines.ts';
 import { isFields } from './merge.ts';

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { ask } from '../cluster/request.ts';
-import { bytesText } from '../parts/words.ts';
+import { bytesText } from '../parts/amounts.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { at } from './facts.tsx';

@@ -5,7 +5,7 @@ import { kindOf, pathOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { pause } from '../cluster/live-table.ts';
 import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { countText } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { State } from '../parts/state.tsx';

@@ -4,9 +4,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
+import { reachable } from '../parts/reachable.ts';
 import { Age } from '../parts/time.tsx';
 import { useWhy, type Step } from './why.tsx';
-import { reachable } from '../parts/keys.ts';
 
 /** A custom resource may have the same kind name as a resource of Kubernetes, so the group is checked, too. */
 export const hasLife = ({ kind, group }: Kind): boolean =>

@@ -6,7 +6,9 @@ import type { KubeObject } from '../cluster/live-object.ts';
 import { tableOf } from '../cluster/live-table.ts';
 import { wordsOf } from '../cluster/request.ts';
 import { searchesLogs } from '../logs/question.ts';
-import { countText, save } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
+import { useAtEnd } from '../parts/at-end.ts';
+import { save } from '../parts/save.ts';
 import { Notice } from '../parts/notice.tsx';
 import { useRedraw, useStore } from '../parts/store.ts';
 import { viewHref } from '../route.ts';
@@ -15,7 +17,6 @@ import { fileOf, openFeed, type Feed, type OpenFeed, type Source, type Line } fr
 import { type Level, fieldsOf } from './log-text.ts';
 import { containersOf } from './pod-panel.tsx';
 import { podSelectorOf } from './pods-of.ts';
-import { useAtEnd } from '../parts/keys.ts';
 import { Dialog } from '../parts/dialog.tsx';
 
 /** A browser opens about a hundred streams to a node. */

@@ -3,7 +3,7 @@ import uPlot from 'uplot';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { KubeObject } from '../cluster/live-object.ts';
-import { bytesText } from '../parts/words.ts';
+import { bytesText } from '../parts/amounts.ts';
 import { useUsage } from './usage.ts';
 
 const HEIGHT = 76;

@@ -1,7 +1,7 @@
 /** A command to run elsewhere, in one line, and ready to copy. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { reachable } from './keys.ts';
+import { reachable } from './reachable.ts';
 
 const SAID_MS = 2_000;
 

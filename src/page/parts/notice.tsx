@@ -1,7 +1,7 @@
 /** A message about a problem, with what helps. */
 import type { ComponentChildren, JSX } from 'preact';
+import { countText } from './amounts.ts';
 import { Sign, type Tone } from './state.tsx';
-import { countText } from './words.ts';
 
 export function Notice({ tone = 'bad', children }: { tone?: Tone; children: ComponentChildren }): JSX.Element {
   return (

@@ -4,7 +4,8 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
-import { reachable, useAtEnd } from './keys.ts';
+import { useAtEnd } from './at-end.ts';
+import { reachable } from './reachable.ts';
 
 export interface Column<T> {
   title: string;

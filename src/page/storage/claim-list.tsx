@@ -1,7 +1,8 @@
 /** Each claim with its volume, the Pods that use it, and how full it is. */
 import type { JSX } from 'preact';
 import type { ClaimNow, VolumeNow } from '#src/dashboard/storage/answer.ts';
-import { bytesText, plainWords } from '../parts/words.ts';
+import { bytesText } from '../parts/amounts.ts';
+import { plainWords } from '../parts/words.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { State } from '../parts/state.tsx';

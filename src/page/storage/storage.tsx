@@ -1,6 +1,7 @@
 /** Storage: claims with the Pods that use them, how full their volumes are, and what a claim without a volume waits for. */
 import type { JSX } from 'preact';
 import type { CopiesNow, StorageNow, ClassNow, VolumeNow } from '#src/dashboard/storage/answer.ts';
+import { bytesText } from '../parts/amounts.ts';
 import { Missing, Notice } from '../parts/notice.tsx';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
@@ -8,7 +9,6 @@ import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
 import { route, viewHref } from '../route.ts';
 import { ClaimList } from './claim-list.tsx';
-import { bytesText } from '../parts/words.ts';
 import { State } from '../parts/state.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 

@@ -6,7 +6,7 @@ import { kindOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import type { Outcome, Step } from '../edit/steps.ts';
-import { countText } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
 import { Later } from '../parts/later.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';

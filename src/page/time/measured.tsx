@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';
 import { isClosed, samplesOf, type Sample } from '../cluster/metrics.ts';
 import { wordsOf } from '../cluster/request.ts';
-import { countText } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
 import { Notice } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { State } from '../parts/state.tsx';

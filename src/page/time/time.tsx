@@ -4,6 +4,7 @@
  */
 import type { JSX } from 'preact';
 import type { MomentsNow } from '#src/dashboard/answers.ts';
+import { countText } from '../parts/amounts.ts';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
@@ -30,7 +31,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { State } from '../parts/state.tsx';
-import { plainWords, countText } from '../parts/words.ts';
+import { plainWords } from '../parts/words.ts';
 
 const EVERY_MS = 5_000;
 /** The time for which the slider must rest before the cluster is asked. */

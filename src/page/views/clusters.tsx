@@ -7,7 +7,7 @@ import { may, rightsStore } from '../cluster/rights.ts';
 import { pause } from '../cluster/live-table.ts';
 import { ask, request, wordsOf } from '../cluster/request.ts';
 import type { Step } from '../edit/steps.ts';
-import { countText } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
 import { FileButton } from '../parts/file-button.tsx';
 import { Later } from '../parts/later.tsx';
 import { Notice } from '../parts/notice.tsx';

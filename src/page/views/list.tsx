@@ -1,21 +1,22 @@
 /** The live list of a kind's objects, in the columns that the server defines, with a filter. */
 import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { kinds, pathOf, type Kind } from '../cluster/kinds.ts';
-import { tableOf, type LiveTable, type Row } from '../cluster/live-table.ts';
-import { bytesText, plural } from '../parts/words.ts';
+import { type Kind, kinds, pathOf } from '../cluster/kinds.ts';
+import { type LiveTable, type Row, tableOf } from '../cluster/live-table.ts';
+import { TakeBack } from '../object/take-back.tsx';
+import { amountOf, TOP, type Top } from '../object/usage.ts';
+import { bytesText } from '../parts/amounts.ts';
 import { Cell, isState, LAST_SEEN, sinceMsOf, textIn } from '../parts/cell.tsx';
 import { useKeys } from '../parts/keys.ts';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { Notice } from '../parts/notice.tsx';
+import { usePolled } from '../parts/polled.ts';
 import { useRedraw, useStore } from '../parts/store.ts';
-import { LongTable, type Column } from '../parts/table.tsx';
+import { type Column, LongTable } from '../parts/table.tsx';
+import { plural } from '../parts/words.ts';
 import { go, listHref, objectHref, route, viewHref } from '../route.ts';
-import { TakeBack } from '../object/take-back.tsx';
 import { Chosen, ChosenBar, chosenColumn, keyOf } from './chosen.tsx';
 import { Refused } from './refused.tsx';
-import { amountOf, TOP, type Top } from '../object/usage.ts';
-import { usePolled } from '../parts/polled.ts';
 
 /** Nobody writes these by hand. */
 const MADE_BY_THE_CLUSTER = ['Event', 'Node', 'EndpointSlice', 'Endpoints', 'Lease', 'ControllerRevision'];
@@ -234,8 +235,6 @@ function widthOf(title: string, rows: readonly Row[], value: (row: Row) => strin
   return Math.min(Math.max(width, WIDTH.min), WIDTH.max);
 }
 
-/** What each Pod or node of a list uses now, as `kubectl top` has it. */
-
 const EVERY_MS = 15_000;
 /** Beyond this many rows the answer is megabytes each time. */
 const ROWS_MAX = 2_000;
@@ -245,7 +244,10 @@ interface Used {
   bytes: number;
 }
 
-/** By namespace/name. Returns undefined if nobody measures, or if the list is too long. */
+/**
+ * What each Pod or node of a list uses now, as `kubectl top` has it.
+ * By namespace/name. Returns undefined if nobody measures, or if the list is too long.
+ */
 function useListUsage(kind: Kind, namespace: string, rows: number): ReadonlyMap<string, Used> | undefined {
   const isMeasured = kind.group === '' && ['pods', 'nodes'].includes(kind.resource) && rows > 0 && rows <= ROWS_MAX;
   const place = namespace === '' ? '' : `namespaces/${encodeURIComponent(namespace)}/`;

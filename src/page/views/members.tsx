@@ -1,7 +1,7 @@
 /** The state of consensus: the leader, the voters, the progress of each member, and what would happen if one of them died. */
 import type { ComponentChildren, JSX } from 'preact';
 import type { MembersNow, MemberStatus, NodeRoom, ObjectsNow } from '#src/dashboard/answers.ts';
-import { countText } from '../parts/words.ts';
+import { countText } from '../parts/amounts.ts';
 import { Notice } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { State } from '../parts/state.tsx';

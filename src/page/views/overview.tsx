@@ -1,7 +1,8 @@
 /** The first page: troubles, recent changes, free room, and which failures the cluster survives. */
 import type { JSX } from 'preact';
 import type { Change, MembersNow, NodeRoom, ObjectsNow, Room, Trouble } from '#src/dashboard/answers.ts';
-import { bytesText, coresText, countText, plainWords } from '../parts/words.ts';
+import { bytesText, coresText, countText } from '../parts/amounts.ts';
+import { plainWords } from '../parts/words.ts';
 import { Notice } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';

@@ -1,5 +1,10 @@
 /** managedFields: under which name a write is recorded there, and which fields it takes over. */
-import { managedAsSent, MANAGER_LENGTH_MAX, startManaged, type Writer } from '#src/api/managed-fields/managed-fields.ts';
+import {
+  managedAsSent,
+  MANAGER_LENGTH_MAX,
+  startManaged,
+  type Writer,
+} from '#src/api/managed-fields/managed-fields.ts';
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';

@@ -9,11 +9,11 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Log } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Routing } from '#src/telemetry/notify/routing.ts';
-import type { RuleSource } from '#src/telemetry/rules/alerts.ts';
 import type { TellMistake } from './mistakes.ts';
 import { listCustom, OPERATOR, type ClusterReader, type NodeView } from './reader.ts';
 import type { GivenGroup } from '../settings-object.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import type { RuleSource } from '#src/telemetry/rules/groups.ts';
 
 const STALE_TARGETS: ExpiringProblemKind = {
   part: 'scrape-targets',

@@ -8,7 +8,8 @@ import { FUNCTIONS } from '../rules/template/functions.ts';
 import type { Functions } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
 import { runTemplate } from '#src/base/go-template/run.ts';
-import { timeOf, contentOf, isList, isMap, printed, Struct, type Value } from '#src/base/go-template/values.ts';
+import { timeOf } from '#src/base/go-template/times.ts';
+import { contentOf, isList, isMap, printed, Struct, type Value } from '#src/base/go-template/values.ts';
 import type { Labels } from '../series/series.ts';
 import { common, type Notice } from './forms.ts';
 

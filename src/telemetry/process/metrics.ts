@@ -14,7 +14,7 @@ import { createNotifier } from '../notify/notify.ts';
 import { createRouter } from '../notify/router.ts';
 import { readExpression } from '../promql/promql.ts';
 import { createEvaluator, type Evaluator } from '../rules/evaluator.ts';
-import { groupsOf, RULES_MAX, type RuleSource } from '../rules/alerts.ts';
+import { groupsOf, RULES_MAX, type RuleSource } from '../rules/groups.ts';
 import { createRequester } from '../scrape/request.ts';
 import { startCollecting } from './collecting.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';

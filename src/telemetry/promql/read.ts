@@ -5,14 +5,16 @@
  */
 import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
+import { unquote } from '#src/base/go-template/quoted.ts';
 import { compileMatcher, SelectorProblem } from '../series/matchers.ts';
 import type { Matcher } from '../series/series.ts';
 import { check } from './check.ts';
 import { numberOf } from './literals.ts';
-import { MISSING, SIGNATURES } from './signatures.ts';
-import type { Expression, Matching, Operator, Selector, Shift, Subquery } from './tree.ts';
-import { unquote } from '#src/base/go-template/values.ts';
 import { ExpressionProblem } from './problems.ts';
+import { parts, positiveMs, refuseExperiment, secondsIn } from './read-parts.ts';
+import { MISSING } from './signatures.ts';
+import { syntaxMessage } from './syntax-message.ts';
+import type { Expression, Matching, Operator, Selector, Shift, Subquery } from './tree.ts';
 
 /** The longest expression, in UTF-16 units. The longest rules in use have a few thousand. */
 const LENGTH_MAX = 200_000;
@@ -270,111 +272,5 @@ class Reader {
       many: grouping === undefined ? undefined : grouping.name === 'GroupLeft' ? 'left' : 'right',
       include: this.#labelNames(include),
     };
-  }
-}
-
-/** Explains in words why a text cannot be read: the grammar only marks where it stopped. */
-
-const PAIRS: Record<string, string> = { ')': '(', ']': '[', '}': '{' };
-
-/** Returns the message and `at`, the place where it points, which can be before the mark. */
-function syntaxMessage(text: string, mark: number): { at: number; message: string } {
-  const open = unclosed(text);
-  const rest = text.slice(mark);
-  const skipped = /^(?:\s|#[^\n]*)*/.exec(rest)?.[0].length ?? 0;
-  const at = mark + skipped;
-  if (at >= text.length) {
-    if (open !== undefined) return { at: open.at, message: `unclosed ${open.what}` };
-    return { at, message: text.trim() === '' ? 'no expression found in input' : 'unexpected end of input' };
-  }
-  const call = /([A-Za-z_:][\w:]*)\s*$/.exec(text.slice(0, at));
-  const name = call?.[1];
-  if (text[at] === '(' && name !== undefined && !SIGNATURES.has(name)) {
-    const reason = MISSING.get(name);
-    return { at: call?.index ?? at, message: reason ? `${name}() ${reason}` : `unknown function with name "${name}"` };
-  }
-  if (open?.what === 'quoted string') return { at: open.at, message: 'unterminated quoted string' };
-  const token = /^(?:[\w:.]+|[=!<>~]+|"[^"\n]*"?|[^])/.exec(text.slice(at))?.[0] ?? '';
-  return { at, message: `unexpected ${JSON.stringify(token)}` };
-}
-
-/** The last quote or bracket that was opened and not closed. */
-function unclosed(text: string): { at: number; what: string } | undefined {
-  const stack: { at: number; bracket: string }[] = [];
-  for (let at = 0; at < text.length; at++) {
-    const char = text[at] ?? '';
-    if (char === '#') {
-      while (at < text.length && text[at] !== '\n') at++;
-    } else if (char === '"' || char === "'" || char === '`') {
-      const from = at++;
-      while (at < text.length && text[at] !== char) at += text[at] === '\\' && char !== '`' ? 2 : 1;
-      if (at >= text.length) return { at: from, what: 'quoted string' };
-    } else if ('([{'.includes(char)) stack.push({ at, bracket: char });
-    else if (PAIRS[char] !== undefined && stack.at(-1)?.bracket === PAIRS[char]) stack.pop();
-  }
-  const last = stack.at(-1);
-  return last && { at: last.at, what: `"${last.bracket}"` };
-}
-
-/** Reads the parts of the grammar that need no tree of ours: durations, and the refusal of experimental syntax. */
-
-/** The children of a node without comments. */
-function parts(node: SyntaxNode): SyntaxNode[] {
-  const found: SyntaxNode[] = [];
-  for (let child = node.firstChild; child !== null; child = child.nextSibling)
-    if (child.name !== 'LineComment') found.push(child);
-  return found;
-}
-
-const UNSUPPORTED: Record<string, string> = {
-  AnchoredExpr: 'anchored',
-  SmoothedExpr: 'smoothed',
-  FillModifier: 'fill',
-  TrimUpper: '</',
-  TrimLower: '>/',
-  DurationStep: 'step()',
-  DurationRange: 'range()',
-  DurationMinOf: 'min_of()',
-  DurationMaxOf: 'max_of()',
-};
-
-/** Refuses syntax that only Prometheus' feature flags allow. @throws ExpressionProblem */
-function refuseExperiment(text: string, node: SyntaxNode): void {
-  const name = UNSUPPORTED[node.name];
-  if (name !== undefined)
-    throw new ExpressionProblem(text, node.from, `"${name}" is an experiment of Prometheus and not supported here`);
-}
-
-/** Reads a duration in milliseconds. @throws ExpressionProblem unless it is positive */
-function positiveMs(text: string, node: SyntaxNode): number {
-  const ms = Math.round(secondsIn(text, node) * 1000);
-  if (!(ms > 0)) throw new ExpressionProblem(text, node.from, 'duration must be greater than 0');
-  if (!Number.isSafeInteger(ms)) throw new ExpressionProblem(text, node.from, 'duration out of range');
-  return ms;
-}
-
-/** Reads a duration in seconds, such as `5m`, `300`, `-(5m)` or `5m * 2`. */
-function secondsIn(text: string, node: SyntaxNode): number {
-  refuseExperiment(text, node);
-  const [first, second, third] = parts(node);
-  const words = (part: SyntaxNode): string => text.slice(part.from, part.to);
-  if (first === undefined) return numberOf(words(node)) ?? NaN;
-  if (first.name === 'UnaryOp') return (words(first) === '-' ? -1 : 1) * secondsIn(text, second ?? first);
-  const left = secondsIn(text, first);
-  if (second === undefined || third === undefined) return left;
-  const right = secondsIn(text, third);
-  switch (words(second)) {
-    case '+':
-      return left + right;
-    case '-':
-      return left - right;
-    case '*':
-      return left * right;
-    case '/':
-      return left / right;
-    case '%':
-      return left % right;
-    default:
-      return left ** right;
   }
 }

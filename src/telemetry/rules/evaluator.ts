@@ -10,18 +10,9 @@ import type { Everywhere, RoundSource } from '../api/everywhere.ts';
 import type { GroupView } from '../api/views.ts';
 import { evaluate, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
 import { type Labels, type Sample, type SeriesStore, type Source, STALE } from '../series/series.ts';
-import {
-  type Alert,
-  alertKey,
-  type Earlier,
-  type Element,
-  type Group,
-  nextAlerts,
-  type Rule,
-  samplesOf,
-  SINCE,
-  type TemplateData,
-} from './alerts.ts';
+import type { TemplateData } from './alert-texts.ts';
+import { type Alert, alertKey, type Earlier, type Element, nextAlerts, samplesOf, SINCE } from './alerts.ts';
+import type { Group, Rule } from './groups.ts';
 import { type RuleHealth, ruleView } from './rule-view.ts';
 import { createTextQueries, elementsOf } from './text-queries.ts';
 

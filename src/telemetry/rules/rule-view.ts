@@ -1,6 +1,7 @@
 /** Writes the state of a rule as Prometheus' API shows it. */
 import type { RuleView } from '../api/views.ts';
-import type { Alert, Rule } from './alerts.ts';
+import type { Alert } from './alerts.ts';
+import type { Rule } from './groups.ts';
 
 export interface RuleHealth {
   health: RuleView['health'];

@@ -1,8 +1,10 @@
 /** Reads the answer to a query as the elements that rules and texts of alerts work with. */
+import type { Found } from '#src/base/go-template/go.ts';
+import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Answer } from '../promql/promql.ts';
 import { valueOf } from '../scrape/exposition.ts';
-import { type Element, type Found, TemplateProblem } from './alerts.ts';
+import type { Element } from './alerts.ts';
 
 /** @throws Error for a range or a text. */
 export function elementsOf(answer: Answer): Element[] {

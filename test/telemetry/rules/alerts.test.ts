@@ -1,5 +1,6 @@
 import test from 'ava';
-import { nextAlerts, RESOLVED_MS_MAX, groupsOf, type Alert, type Element } from '#src/telemetry/rules/alerts.ts';
+import { type Alert, type Element, nextAlerts, RESOLVED_MS_MAX } from '#src/telemetry/rules/alerts.ts';
+import { groupsOf } from '#src/telemetry/rules/groups.ts';
 import type { GivenRule } from '#src/telemetry/settings-object.ts';
 
 const ruleOf = (rule: GivenRule) => {

@@ -1,5 +1,7 @@
 import test from 'ava';
-import { compileTemplate, TemplateProblem, type Found } from '#src/telemetry/rules/alerts.ts';
+import { compileTemplate } from '#src/telemetry/rules/alert-texts.ts';
+import type { Found } from '#src/base/go-template/go.ts';
+import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { TEXTS } from './template-texts.ts';
 
 const labels = { pod: 'web-1', namespace: 'shop', instance: 'n1:9100', device: 'sda' };

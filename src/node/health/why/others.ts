@@ -8,8 +8,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { claimsOf, classOf, isBound, REPLICATED, waitsForPod } from '#src/api/volume-binding.ts';
-import type { ActorSaid, Explainer, Finding, Sources, Look } from './finding.ts';
-import { explainIngress } from './urls.ts';
+import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
+import { explainIngress } from './ingresses.ts';
+import type { Look } from './look.ts';
 import { explainSource, isLess } from './snapshots.ts';
 
 export const OTHERS: Readonly<Record<string, Explainer>> = {

@@ -8,7 +8,8 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import { explainHeldClaim } from './held-claims.ts';
-import type { ActorSaid, Finding, Placement, Sources, Look } from './finding.ts';
+import type { ActorSaid, Finding, Sources } from './finding.ts';
+import type { Look, Placement } from './look.ts';
 import { readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
 
 /** The remedies by the reason of a container that waits. PLACE: `NAME -n NAMESPACE -c CONTAINER`. */

@@ -11,7 +11,8 @@ import {
 } from '#src/api/snapshots.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { isBound } from '#src/api/volume-binding.ts';
-import type { Explainer, Finding, Look } from './finding.ts';
+import type { Explainer, Finding } from './finding.ts';
+import type { Look } from './look.ts';
 
 export const SNAPSHOT_KINDS: Readonly<Record<string, Explainer>> = {
   VolumeSnapshot: explainSnapshot,

@@ -2,7 +2,8 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import { BINDING_CURRENT, HERE_ANNOTATION } from '#src/api/well-known.ts';
-import type { Sources, Look, Named, Explanation, Link } from './finding.ts';
+import type { Sources } from './finding.ts';
+import type { Explanation, Link, Look, Named } from './look.ts';
 
 interface Binding extends KubeObject {
   spec: { clusters?: { name: string; replicas?: number }[] };

@@ -8,7 +8,8 @@ import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import type { ActorSaid, Explainer, Finding, Named, Look } from './finding.ts';
+import type { ActorSaid, Explainer, Finding } from './finding.ts';
+import type { Look, Named } from './look.ts';
 
 /** States in which a controller has nothing left to do. */
 const AT_REST = new Set(['complete', 'settled', 'idle']);

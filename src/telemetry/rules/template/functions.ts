@@ -2,17 +2,17 @@
  * The functions that the texts of alerts may use.
  * Sources: Prometheus 3, template/template.go; text/template of Go 1.25.
  */
+import { timeOf } from '#src/base/go-template/times.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { durationMsOf } from '#src/telemetry/durations.ts';
 import { GO, listOf, queryEscaped, replaced, type Call, type Found, type Functions } from '#src/base/go-template/go.ts';
 import {
-  timeOf,
+  floatText,
   isMap,
   numberOf,
   printed,
   Struct,
   TemplateProblem,
-  floatText,
   type Value,
 } from '#src/base/go-template/values.ts';
 

@@ -1,0 +1,57 @@
+/** Times of Go, as `toTime` gives them: printed whole, or by a layout such as `2006-01-02 15:04`. Always UTC. */
+import { printed, Struct, TemplateProblem, type Value } from './values.ts';
+
+const MS_MAX = 8.64e15;
+const MONTHS = ['January', 'February', 'March', 'April', 'May', 'June', 'July'].concat([
+  ...['August', 'September', 'October', 'November', 'December'],
+]);
+const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'];
+/** The parts of a layout: the reference time is Monday, 2 January 2006, 15:04:05, in a zone 7 hours behind. */
+const PART =
+  /January|Jan|Monday|Mon|MST|2006|01|02|03|04|05|06|15|PM|pm|Z07:00|Z0700|-07:00|-0700|-07|_2|1|2|3|4|5|([.,])(0+|9+)(?!\d)/g;
+
+const two = (value: number): string => String(value).padStart(2, '0');
+
+/** @throws TemplateProblem for a number that is no time. */
+export function timeOf(seconds: number): Struct {
+  const ms = Math.round(seconds * 1000);
+  if (!(Math.abs(ms) <= MS_MAX)) throw new TemplateProblem(`${printed(seconds)} is no time`);
+  const date = new Date(ms);
+  const text = `${formatted(date, '2006-01-02 15:04:05.999')} +0000 UTC`;
+  const itself = (): Value => timeOf(seconds);
+  return new Struct(
+    {
+      Format: (layout: Value) => formatted(date, printed(layout)),
+      Unix: () => BigInt(Math.floor(ms / 1000)),
+      ...{ UTC: itself, Local: itself, String: () => text },
+      ...{ Year: () => BigInt(date.getUTCFullYear()), Day: () => BigInt(date.getUTCDate()) },
+      ...{ Month: () => MONTHS[date.getUTCMonth()], Weekday: () => DAYS[date.getUTCDay()] },
+      ...{ Hour: () => BigInt(date.getUTCHours()), Minute: () => BigInt(date.getUTCMinutes()) },
+      Second: () => BigInt(date.getUTCSeconds()),
+    },
+    text,
+  );
+}
+
+function formatted(date: Date, layout: string): string {
+  const [year, month, day] = [date.getUTCFullYear(), date.getUTCMonth(), date.getUTCDate()];
+  const [hour, minute, second] = [date.getUTCHours(), date.getUTCMinutes(), date.getUTCSeconds()];
+  const [monthName = '', dayName = ''] = [MONTHS[month], DAYS[date.getUTCDay()]];
+  const parts: Record<string, string> = {
+    ...{ January: monthName, Jan: monthName.slice(0, 3), Monday: dayName, Mon: dayName.slice(0, 3), MST: 'UTC' },
+    ...{ '2006': String(year).padStart(4, '0'), '06': two(year % 100), '01': two(month + 1), '1': String(month + 1) },
+    ...{ '02': two(day), _2: String(day).padStart(2), '2': String(day), '15': two(hour) },
+    ...{ '03': two(hour % 12 || 12), '3': String(hour % 12 || 12), '04': two(minute), '4': String(minute) },
+    ...{ '05': two(second), '5': String(second), PM: hour < 12 ? 'AM' : 'PM', pm: hour < 12 ? 'am' : 'pm' },
+    ...{ 'Z07:00': 'Z', Z0700: 'Z', '-07:00': '+00:00', '-0700': '+0000', '-07': '+00' },
+  };
+  return layout.replaceAll(PART, (part, point?: string, places = '') => {
+    if (point === undefined) return parts[part] ?? part;
+    const fraction = String(date.getUTCMilliseconds())
+      .padStart(3, '0')
+      .padEnd(places.length, '0')
+      .slice(0, places.length);
+    const shown = places.startsWith('9') ? fraction.replace(/0+$/, '') : fraction;
+    return shown === '' ? '' : point + shown;
+  });
+}

@@ -1,0 +1,80 @@
+/** GET /ui/api/along?uid=…&uid=…&in=…|namespace=…: what is deleted together with objects. */
+import type { Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Identity } from '#src/client/client.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import type { Along } from './answers.ts';
+import { listsFor } from './lists.ts';
+
+const NAMES_MAX = 5;
+/** The longest chain of owners that is followed; the usual one is CronJob, Job, Pod. */
+const DEPTH_MAX = 5;
+
+/**
+ * Counts the objects of every kind that these own, directly or through others. `namespace` is that of the owners: they own nothing
+ * elsewhere. Without one they may own objects in all namespaces.
+ */
+export async function owned(
+  registry: Registry,
+  identity: Identity,
+  { uids, namespace }: { uids: readonly string[]; namespace: string },
+): Promise<Along> {
+  const lists = listsFor(registry, identity, namespace);
+  const objects: KubeObject[] = [];
+  for (const kind of ownedKinds(registry)) {
+    if (namespace !== '' && !kind.namespaced) continue;
+    const found = await lists.read(kind);
+    // Most objects belong to nobody. Objects in lists do not tell their kind.
+    for (const object of found)
+      if (object.metadata?.ownerReferences?.length) objects.push({ kind: kind.kind, metadata: object.metadata });
+  }
+  return { ...ownedBy(uids, objects), ...(lists.hidden.length === 0 ? {} : { isInPart: true }) };
+}
+
+/** Each kind once, although some have several versions or groups. */
+function ownedKinds(registry: Registry): Kind[] {
+  const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
+  return [...kinds.values()].filter(
+    ({ verbs, resource }) => verbs.includes('list') && verbs.includes('delete') && resource !== 'events',
+  );
+}
+
+/** An object with several owners stays as long as one of them does. */
+export function ownedBy(uids: readonly string[], objects: readonly KubeObject[]): Along {
+  const chosen = new Set(uids);
+  const gone = new Set(uids);
+  const owned = new Map<string, KubeObject>();
+  for (let depth = 0, before = -1; depth < DEPTH_MAX && owned.size > before; depth += 1) {
+    before = owned.size;
+    for (const object of objects) {
+      const { uid: own = '', ownerReferences = [] } = object.metadata ?? {};
+      if (owned.has(own) || chosen.has(own) || ownerReferences.length === 0) continue;
+      if (ownerReferences.every((owner) => gone.has(owner.uid))) owned.set(own, object);
+    }
+    for (const own of owned.keys()) gone.add(own);
+  }
+  const byKind = Map.groupBy(owned.values(), ({ kind = '' }) => kind);
+  return {
+    kinds: [...byKind].map(([kind, all]) => ({
+      kind,
+      count: all.length,
+      names: all.slice(0, NAMES_MAX).map(({ metadata }) => metadata?.name ?? ''),
+    })),
+  };
+}
+
+/** Counts the objects in a namespace by kind, for those kinds that the user may list there. */
+export function inNamespace(registry: Registry, identity: Identity, namespace: string): Along {
+  const verbs = registry.verbsFor(identity);
+  const counted = ownedKinds(registry).flatMap((kind) => {
+    if (!kind.namespaced) return [];
+    try {
+      verbs.require(kind, 'list', { namespace });
+    } catch {
+      return [];
+    }
+    const count = registry.countOf(kind, namespace);
+    return count === 0 ? [] : [{ kind: kind.kind, count, names: [] }];
+  });
+  return { kinds: counted.toSorted((a, b) => b.count - a.count) };
+}

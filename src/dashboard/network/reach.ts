@@ -1,0 +1,72 @@
+/** GET /ui/api/reach: may A reach B at a port, and which rule decides? With the functions of `kontiki net why`. */
+import { ApiError } from '#src/api/api-error.ts';
+import { findKind } from '#src/api/kinds.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { isActive, isReady } from '#src/api/pod-state.ts';
+import { NETWORK_POLICIES, PODS, SERVICES } from '#src/api/resources.ts';
+import type { Identity } from '#src/client/client.ts';
+import { explainFlow, type FlowFacts } from '#src/network/explain-flow.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import { type Workload, workloadFinder } from '../workloads.ts';
+import type { Reach } from './answer.ts';
+
+/** The answer names Pods, endpoints and policies of both sides, so the user must be able to see them. */
+const NEEDED = [PODS, SERVICES, NETWORK_POLICIES];
+
+interface End {
+  namespace: string;
+  name: string;
+}
+
+export interface ReachQuestion {
+  /** NAMESPACE/NAME of a Pod or a workload. */
+  from: string;
+  /** NAMESPACE/NAME of a Service, a Pod or a workload. */
+  to: string;
+  /** A number or a name; '' stands for the only port. */
+  port: string;
+}
+
+/** @throws ApiError 400 for an invalid question, 403 if the user may not see one of the sides. */
+export function askedEnds(question: ReachQuestion): { from: End; to: End } {
+  return { from: endOf('from', question.from), to: endOf('to', question.to) };
+}
+
+function endOf(field: string, text: string): End {
+  const [namespace = '', name = '', ...more] = text.split('/');
+  if (namespace === '' || name === '' || more.length > 0)
+    throw new ApiError(400, 'BadRequest', `${field}: '${text}' must be NAMESPACE/NAME, such as shop/web`);
+  return { namespace, name };
+}
+
+export function requireSight(registry: Registry, identity: Identity, { from, to }: { from: End; to: End }): void {
+  const verbs = registry.verbsFor(identity);
+  for (const namespace of new Set([from.namespace, to.namespace]))
+    for (const resource of NEEDED) {
+      const kind = findKind(resource);
+      if (kind !== undefined) verbs.require(kind, 'list', { namespace });
+    }
+}
+
+export function reachOf(
+  facts: FlowFacts & { replicaSets: Parameters<typeof workloadFinder>[0] },
+  { from, to, port }: { from: End; to: End; port: string },
+): Reach {
+  const workloadOf = workloadFinder(facts.replicaSets);
+  const sender = podFor(facts.pods, from, workloadOf);
+  const isService = facts.services.some(
+    ({ metadata }) => metadata.namespace === to.namespace && metadata.name === to.name,
+  );
+  const receiver = isService ? to : podFor(facts.pods, to, workloadOf);
+  const verdict = explainFlow(facts, { from: sender, to: receiver, port: port === '' ? undefined : port });
+  return { ...verdict, from: `${sender.namespace}/${sender.name}` };
+}
+
+/** Takes a Pod of a workload, a ready one if there is one: policies select by labels, which its Pods share. */
+function podFor(pods: readonly Pod[], end: End, workloadOf: (pod: Pod) => Workload): End {
+  const here = pods.filter(({ metadata }) => metadata.namespace === end.namespace);
+  if (here.some(({ metadata }) => metadata.name === end.name)) return end;
+  const own = here.filter((pod) => isActive(pod) && workloadOf(pod).name === end.name);
+  const chosen = own.find(isReady) ?? own[0];
+  return chosen === undefined ? end : { namespace: end.namespace, name: chosen.metadata.name ?? '' };
+}

@@ -1,0 +1,145 @@
+/**
+ * Who may talk to whom, by NetworkPolicy: each rule in words, with the workloads that it means now. Pure.
+ * A connection needs both sides: the sender's egress and the receiver's ingress; reach.ts joins them for one question.
+ */
+import type { Namespace } from '#src/api/objects/namespace.ts';
+import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { hasEnded } from '#src/api/pod-state.ts';
+import { formatLabelSelector, labelSelectorMatcher } from '#src/api/selectors.ts';
+import { type Direction, directionsOf } from '#src/network/policy-rules.ts';
+import type { Workload } from '../workloads.ts';
+import type { Party, Talk } from './answer.ts';
+
+/** The workloads of one side that the page names. */
+const WORKLOADS_MAX = 8;
+
+interface TalkFacts {
+  policies: readonly NetworkPolicy[];
+  /** Those that the user may see. */
+  pods: readonly Pod[];
+  namespaces: readonly Namespace[];
+  workloadOf: (pod: Pod) => Workload;
+}
+
+const EVERYBODY: Party = { text: 'everybody', workloads: [], more: 0 };
+const ANYWHERE: Party = { text: 'anywhere', workloads: [], more: 0 };
+const NOBODY: Party = { text: 'nobody', workloads: [], more: 0 };
+const NOWHERE: Party = { text: 'nowhere', workloads: [], more: 0 };
+
+/** Pods of one workload with the same labels, which selectors cannot tell apart: thousands of Pods are a few of these. */
+interface Alike {
+  /** The same object for all Pods of a workload. */
+  workload: Workload;
+  namespace: string | undefined;
+  labels: Pod['metadata']['labels'];
+  pods: number;
+}
+
+interface Known {
+  alike: readonly Alike[];
+  namespaces: readonly Namespace[];
+}
+
+/**
+ * Who may talk to whom, by NetworkPolicy: each rule in words, with the workloads that it means now. Pure.
+ * A connection needs both sides: the sender's egress and the receiver's ingress; network.ts joins them for one question.
+ */
+export function talksOf({ policies, pods, namespaces, workloadOf }: TalkFacts, namespace: string): Talk[] {
+  const known = { alike: alikeOf(pods, workloadOf), namespaces };
+  const limited = new Set<Alike>();
+  const talks = policies.flatMap((policy) => {
+    const matcher = labelSelectorMatcher(policy.spec?.podSelector ?? {});
+    const own = known.alike.filter((one) => one.namespace === policy.metadata.namespace && matcher.matches(one.labels));
+    if (directionsOf(policy).has('ingress')) for (const one of own) limited.add(one);
+    return talksOfPolicy(policy, own, known);
+  });
+  const open = known.alike.filter((one) => (namespace === '' || one.namespace === namespace) && !limited.has(one));
+  if (open.length > 0)
+    talks.push({ direction: 'ingress', from: EVERYBODY, to: partyOf('Pods without a policy', open), ports: [] });
+  return talks;
+}
+
+/** Pods in the network of their node are no subject of policies. */
+function alikeOf(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): Alike[] {
+  const found = new Map<string, Alike>();
+  const workloads = new Map<string, Workload>();
+  for (const pod of pods) {
+    if (pod.spec?.hostNetwork === true || hasEnded(pod)) continue;
+    const { namespace, labels } = pod.metadata;
+    const own = workloadOf(pod);
+    const name = `${own.kind}/${namespace}/${own.name}`;
+    const workload = workloads.get(name) ?? own;
+    workloads.set(name, workload);
+    const key = `${name}/${JSON.stringify(labels)}`;
+    const before = found.get(key);
+    if (before === undefined) found.set(key, { workload, namespace, labels, pods: 1 });
+    else before.pods += 1;
+  }
+  return [...found.values()];
+}
+
+function talksOfPolicy(policy: NetworkPolicy, subjects: readonly Alike[], known: Known): Talk[] {
+  const { namespace = '', name = '' } = policy.metadata;
+  const own = partyOf(podsText(policy.spec?.podSelector), subjects);
+  return [...directionsOf(policy)].flatMap((direction): Talk[] => {
+    const talk = (other: Party, ports: readonly NetworkPolicyPort[] = []): Talk => ({
+      direction,
+      ...(direction === 'ingress' ? { from: other, to: own } : { from: own, to: other }),
+      ports: ports.map(portText),
+      policy: { namespace, name },
+    });
+    const rules = rulesOf(policy, direction);
+    if (rules.length === 0) return [talk(direction === 'ingress' ? NOBODY : NOWHERE)];
+    return rules.flatMap(({ peers, ports }) =>
+      peers.length === 0
+        ? [talk(direction === 'ingress' ? EVERYBODY : ANYWHERE, ports)]
+        : peers.map((peer) => talk(peerOf(peer, namespace, known), ports)),
+    );
+  });
+}
+
+function rulesOf(
+  { spec }: NetworkPolicy,
+  direction: Direction,
+): { peers: readonly NetworkPolicyPeer[]; ports: readonly NetworkPolicyPort[] }[] {
+  return direction === 'ingress'
+    ? (spec?.ingress ?? []).map(({ from = [], ports = [] }) => ({ peers: from, ports }))
+    : (spec?.egress ?? []).map(({ to = [], ports = [] }) => ({ peers: to, ports }));
+}
+
+function peerOf({ ipBlock, podSelector, namespaceSelector }: NetworkPolicyPeer, own: string, known: Known): Party {
+  if (ipBlock !== undefined) {
+    const except = ipBlock.except?.length ? `, except ${ipBlock.except.join(', ')}` : '';
+    return { text: `addresses in ${ipBlock.cidr}${except}`, workloads: [], more: 0 };
+  }
+  const spaces = namespaceSelector && labelSelectorMatcher(namespaceSelector);
+  const names = new Set(
+    spaces
+      ? known.namespaces.filter(({ metadata }) => spaces.matches(metadata.labels)).map(({ metadata }) => metadata.name)
+      : [own],
+  );
+  const matcher = labelSelectorMatcher(podSelector ?? {});
+  const peers = known.alike.filter((one) => names.has(one.namespace) && matcher.matches(one.labels));
+  const labels = namespaceSelector && formatLabelSelector(namespaceSelector);
+  const where = namespaceSelector === undefined ? '' : labels ? ` in namespaces with ${labels}` : ' in all namespaces';
+  return partyOf(podsText(podSelector) + where, peers);
+}
+
+function podsText(selector: NetworkPolicyPeer['podSelector']): string {
+  const labels = formatLabelSelector(selector ?? {});
+  return labels === '' ? 'all Pods' : `Pods with ${labels}`;
+}
+
+function partyOf(text: string, alike: readonly Alike[]): Party {
+  const counts = new Map<Workload, number>();
+  for (const { workload, pods } of alike) counts.set(workload, (counts.get(workload) ?? 0) + pods);
+  const shown = [...counts].slice(0, WORKLOADS_MAX);
+  const workloads = shown.map(([{ kind, namespace, name }, pods]) => ({ kind, namespace, name, pods }));
+  return { text, workloads, more: counts.size - workloads.length };
+}
+
+function portText({ protocol = 'TCP', port, endPort }: NetworkPolicyPort): string {
+  const to = endPort === undefined ? '' : `–${endPort}`;
+  return port === undefined ? `every ${protocol} port` : `${port}${to}${protocol === 'TCP' ? '' : ` ${protocol}`}`;
+}

@@ -1,0 +1,44 @@
+/** Which certificate a client is shown for a name, and whether browsers take it. */
+import { formatTime } from '#src/api/object.ts';
+import { createCertificateChooser } from '#src/network/ingress/match.ts';
+import type { Certificate, Table } from '#src/network/ingress/route.ts';
+
+export interface Described {
+  dnsNames: string[];
+  notBeforeMs: number;
+  notAfterMs: number;
+}
+
+/** Why browsers refuse a certificate for any name; undefined: they do not. */
+export function timeTrouble(
+  { notBeforeMs, notAfterMs }: Pick<Described, 'notBeforeMs' | 'notAfterMs'>,
+  nowMs: number,
+): string | undefined {
+  if (notAfterMs < nowMs) return 'browsers refuse it: the certificate has expired';
+  return notBeforeMs > nowMs ? 'browsers refuse it: the certificate is not valid yet' : undefined;
+}
+
+/** `trouble`: why a browser refuses it. `way` is where the client comes in. */
+export function explainCertificate(
+  host: string,
+  way: { door: number; isForIngresses: boolean },
+  facts: { table: Table; nowMs: number; describe: (certificatePem: string) => Described | undefined },
+): { step: string; trouble?: string } {
+  const { certificates, listeners } = facts.table;
+  const held = ({ certificatePem }: Certificate): string[] => facts.describe(certificatePem)?.dnsNames ?? [];
+  const choose = createCertificateChooser(certificates, listeners, held);
+  const shown = choose({ port: way.door, isForIngresses: way.isForIngresses, name: host });
+  if (shown === undefined) {
+    const trouble = `browsers refuse it: no certificate is for ${host}`;
+    return { step: `certificate: one that no browser trusts, since no Secret has one for ${host}`, trouble };
+  }
+  const found = facts.describe(shown.certificatePem);
+  if (found === undefined) return { step: `certificate: Secret ${shown.secret}, which you may not read` };
+  const { dnsNames, notAfterMs } = found;
+  const step = `certificate: Secret ${shown.secret}, for ${dnsNames.join(', ') || 'no name'}, valid until ${formatTime(notAfterMs)}`;
+  const covers = (name: string): boolean =>
+    name === host || (name.startsWith('*.') && host.slice(host.indexOf('.')) === name.slice(1));
+  const trouble = timeTrouble(found, facts.nowMs);
+  if (trouble !== undefined) return { step, trouble };
+  return dnsNames.some(covers) ? { step } : { step, trouble: `browsers refuse it: the certificate is not for ${host}` };
+}

@@ -1,0 +1,138 @@
+/**
+ * Explains why a Gateway or a route of Gateway API leads nowhere: its class, its own conditions, the Services and Pods behind it.
+ * The leader has judged references already, so its conditions are read and not worked out again.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { isAsking } from '#src/network/ingress/acme/wanted.ts';
+import {
+  type AnyRoute,
+  type BackendReference,
+  CLASS_NAME,
+  type Condition,
+  CONTROLLER,
+  type Gateway,
+  type GatewayClass,
+  GROUP,
+} from '#src/network/ingress/gateway/objects.ts';
+import type { Explainer, Finding } from './finding.ts';
+import { explainEmpty } from './ingresses.ts';
+import type { Look } from './look.ts';
+
+/** By kind, in the group of Gateway API. */
+export const GATEWAYS: Readonly<Record<string, Explainer>> = {
+  Gateway: explainGateway,
+  HTTPRoute: explainRoute,
+  GRPCRoute: explainRoute,
+  TLSRoute: explainRoute,
+  TCPRoute: explainRoute,
+  UDPRoute: explainRoute,
+};
+
+async function explainGateway(gateway: Gateway, look: Look): Promise<Finding> {
+  const stranger = await otherController(gateway, look);
+  if (stranger !== undefined) return stranger;
+  const { status, spec } = gateway;
+  const uncertified = isAsking(gateway) ? certificateProblem(gateway) : undefined;
+  if (uncertified !== undefined) return uncertified;
+  const problem = problemIn(status?.conditions);
+  if (problem !== undefined) return problem;
+  for (const { name, conditions } of status?.listeners ?? []) {
+    const found = problemIn(conditions);
+    if (found !== undefined) return { ...found, state: `listener ${name} is ${found.state}` };
+  }
+  const note = status?.conditions?.find(({ type }) => type === 'Programmed')?.message;
+  const places = (status?.addresses ?? []).map(({ value }) => value).join(', ');
+  const served = `served at ${places}${note ? `, ${note}` : ''}`;
+  if ((status?.listeners ?? []).some(({ attachedRoutes }) => attachedRoutes > 0)) return { state: served };
+  const kinds = spec.listeners.some(({ protocol }) => protocol === 'TLS') ? 'a route' : 'an HTTPRoute or GRPCRoute';
+  return {
+    state: `${served}, and answers 404`,
+    waitsFor: `${kinds} with it in parentRefs`,
+    remedy: `create one with \`parentRefs: [{ name: ${gateway.metadata.name} }]\``,
+  };
+}
+
+/** The first listener of a Gateway that has its certificates made, and has none yet. */
+function certificateProblem({ status }: Gateway): Finding | undefined {
+  for (const { name, conditions } of status?.listeners ?? []) {
+    const found = conditions.find(({ reason }) => reason === 'InvalidCertificateRef');
+    if (found !== undefined)
+      return {
+        state: `listener ${name} has no certificate`,
+        waitsFor: `a certificate authority: ${found.message}`,
+        remedy: '`kubectl describe gateway` shows the progress',
+      };
+  }
+  return undefined;
+}
+
+/** Who else serves it; undefined: it is ours. */
+async function otherController({ spec }: Gateway, look: Look): Promise<Finding | undefined> {
+  const name = spec.gatewayClassName;
+  let found: GatewayClass | undefined;
+  try {
+    found = (await look.find(`gatewayclasses.${GROUP}`, name, ''))?.object as GatewayClass | undefined;
+  } catch (error) {
+    // Users of one namespace may not read classes: then only the name tells.
+    if (!isApiError(error) || error.status !== 403) throw error;
+    if (name === CLASS_NAME) return undefined;
+  }
+  if (found?.spec.controllerName === CONTROLLER) return undefined;
+  return {
+    state: 'not handled by Kontiki',
+    waitsFor:
+      found === undefined ? `GatewayClass ${name}` : `${found.spec.controllerName}, the controller of its class`,
+    remedy: `\`gatewayClassName: ${CLASS_NAME}\` selects the built-in proxy`,
+  };
+}
+
+async function explainRoute(route: AnyRoute, look: Look): Promise<Finding> {
+  const { parentRefs = [] } = route.spec;
+  const own = route.metadata.namespace ?? '';
+  if (parentRefs.length === 0)
+    return { state: 'not attached', waitsFor: 'a parent', remedy: 'name a Gateway in its `parentRefs`' };
+  for (const { name, namespace = own, kind = 'Gateway' } of parentRefs) {
+    const found = kind === 'Gateway' ? await look.find(`gateways.${GROUP}`, name, namespace) : undefined;
+    if (kind === 'Gateway' && found === undefined)
+      return { state: 'not attached', waitsFor: `Gateway ${namespace}/${name}, which does not exist` };
+    const gateway = found?.object as Gateway | undefined;
+    const isServed = gateway?.status?.conditions?.some(
+      ({ type, status }) => type === 'Programmed' && status === 'True',
+    );
+    if (found !== undefined && isServed !== true)
+      return { state: 'not served', waitsFor: `Gateway ${namespace}/${name}`, next: found };
+  }
+  for (const { conditions } of route.status?.parents ?? []) {
+    const problem = problemIn(conditions);
+    if (problem !== undefined) return problem;
+  }
+  if ((route.status?.parents ?? []).length === 0) return { state: 'new', waitsFor: 'a controller to accept it' };
+  const rules = route.spec.rules ?? [];
+  const references = rules.flatMap((rule): BackendReference[] => rule.backendRefs ?? []);
+  for (const { name, namespace = own } of references) {
+    const service = await look.find('services', name, namespace);
+    const slices = await look.list<EndpointSlice>('endpointslices', namespace);
+    const mine = slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name);
+    const isReady = mine.some(({ endpoints }) => endpoints?.some(({ conditions }) => conditions?.ready !== false));
+    if (service !== undefined && !isReady) return await explainEmpty(service.object as Service, look);
+  }
+  return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}` };
+}
+
+function problemIn(conditions: readonly Condition[] | undefined): Finding | undefined {
+  const bad = (conditions ?? []).filter(
+    ({ type, status }) => status !== 'True' && ['Accepted', 'Programmed', 'ResolvedRefs'].includes(type),
+  );
+  const [first] = bad;
+  const partly = conditions?.find(({ type, status }) => type === 'PartiallyInvalid' && status === 'True');
+  const found = first ?? partly;
+  if (found === undefined) return undefined;
+  if (found.status === 'Unknown') return { state: 'new', waitsFor: 'a controller to accept it' };
+  return {
+    state: found.type === 'Accepted' ? 'not accepted' : found === partly ? 'partly served' : 'not fully served',
+    waitsFor: `a correction: ${found.message}`,
+    remedy: 'correct it with `kubectl edit`',
+  };
+}

@@ -1,0 +1,56 @@
+/** What happens to a request on its way to a Pod, in the order of the proxy's gate. */
+import { CHALLENGE_PATH, type Handling, isWholeUrl, type Limits } from '#src/network/ingress/route.ts';
+
+interface Handled {
+  steps: string[];
+  /** The request ends here, with this answer. */
+  answer?: string;
+  /** Whether that answer is what the client wants. */
+  passes: boolean;
+  /** It comes back with TLS. */
+  isSentToTls: boolean;
+}
+
+/** What happens to a request on its way to a Pod, in the order of the proxy's gate. */
+export function explainHandling(url: URL, handling: Handling): Handled {
+  const steps: string[] = [];
+  const isSentToTls =
+    handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(CHALLENGE_PATH);
+  const ends = (answer: string, passes = true): Handled => ({ steps, answer, passes, isSentToTls });
+  if (handling.answer !== undefined)
+    return ends(`${handling.answer.status} from the proxy itself: the challenge of a certificate authority`);
+  if (handling.closed !== undefined)
+    return ends(`503: the protection that annotation ${handling.closed} requires is unavailable`, false);
+  if (isSentToTls) steps.push(`without TLS it is sent to https://${url.hostname}${url.pathname} (308)`);
+  if (handling.limits !== undefined) steps.push(`limits per client: ${limitsOf(handling.limits)}`);
+  if (handling.redirect !== undefined)
+    return ends(`${handling.redirect.status}: sent to ${handling.redirect.location}`);
+  if (handling.redirectTo !== undefined) {
+    const { status, scheme, host, port, path } = handling.redirectTo;
+    const parts = Object.entries({ scheme, host, port, path: path?.value }).filter(([, value]) => value !== undefined);
+    return ends(`${status}: redirected with ${parts.map((part) => part.join(' ')).join(', ')}`);
+  }
+  if (handling.appRoot !== undefined && url.pathname === '/') return ends(`302: sent to ${handling.appRoot}`);
+  if (handling.rewrite !== undefined && isWholeUrl(handling.rewrite.replacement))
+    return ends(`302: sent to ${handling.rewrite.replacement}`);
+  if (handling.deny !== undefined) steps.push(`refused (403) for addresses in ${handling.deny.join(', ')}`);
+  if (handling.allow !== undefined && handling.allow.length > 0)
+    steps.push(`only for addresses in ${handling.allow.join(', ')}; others get 403`);
+  if (handling.basic !== undefined) steps.push(`asks for a login with a password (401): ${handling.basic.realm}`);
+  if (handling.external !== undefined) steps.push(`asks ${handling.external.url} whether the client may pass`);
+  if (handling.isAnyEnough === true) steps.push('the address or the login is enough');
+  if (handling.rewrite !== undefined) steps.push(`the Pod sees another path: ${handling.rewrite.replacement}`);
+  if (handling.pathChange !== undefined) steps.push(`the Pod sees another path: ${handling.pathChange.value}`);
+  if (handling.upstreamHost !== undefined) steps.push(`the Pod sees the host ${handling.upstreamHost}`);
+  return { steps, passes: true, isSentToTls };
+}
+
+function limitsOf({ perSecond, perMinute, connections, burstMultiplier, free }: Limits): string {
+  const parts = [
+    ...(perSecond === undefined ? [] : [`${perSecond} requests a second`]),
+    ...(perMinute === undefined ? [] : [`${perMinute} requests a minute`]),
+    ...(connections === undefined ? [] : [`${connections} requests at once`]),
+  ];
+  const exempt = free.length === 0 ? '' : `; none for ${free.join(', ')}`;
+  return `${parts.join(', ')}, and ${burstMultiplier} times as many in a burst${exempt}`;
+}

@@ -1,0 +1,124 @@
+/** Explains why an Ingress leads nowhere: its class, the Services that it names, the Pods behind them. */
+import { isApiError } from '#src/api/api-error.ts';
+import { isConditionTrue } from '#src/api/object.ts';
+import type { Secret } from '#src/api/objects/namespace.ts';
+import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { ACME_ANNOTATION, isAsking } from '#src/network/ingress/acme/wanted.ts';
+import { CLASS_NAME, classNameOf, isOurs } from '#src/network/ingress/classes.ts';
+import { spoiledIn, tableOf } from '#src/network/ingress/table.ts';
+import type { ActorSaid, Finding, Sources } from './finding.ts';
+import type { Look } from './look.ts';
+
+const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
+
+/** Explains why an Ingress leads nowhere: its class, the Services that it names, the Pods behind them. */
+export async function explainIngress(
+  ingress: Ingress,
+  look: Look,
+  _said: ActorSaid | undefined,
+  { refusal }: Pick<Sources, 'refusal'>,
+): Promise<Finding> {
+  const classes = await classesFor(look);
+  if (!isOurs(ingress, classes)) return explainOthers(ingress, classes);
+  const { namespace = '' } = ingress.metadata;
+  const [services, slices, all] = await Promise.all([
+    look.list<Service>('services', namespace),
+    look.list<EndpointSlice>('endpointslices', namespace),
+    look.list<Ingress>('ingresses', namespace),
+  ]);
+  const secrets = await secretsFor(ingress, look);
+  const { table, told } = tableOf({
+    ingresses: all,
+    classes,
+    service: (_, name) => services.find(({ metadata }) => metadata.name === name),
+    slices: (_, name) => slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name),
+    secret: (_, name) => secrets.get(name),
+    spoiled: (_, name) => spoiledIn(secrets.get(name)),
+  });
+  const problem = told
+    .find((one) => one.ingress.metadata.uid === ingress.metadata.uid)
+    ?.problems.find(({ reason }) => reason !== 'UnsupportedAnnotation');
+  if (problem !== undefined)
+    return {
+      state: 'not fully served',
+      waitsFor: `a correction: ${problem.message}`,
+      remedy: 'correct it with `kubectl edit`',
+    };
+  const mine = table.routes.filter(({ from }) => from.name === ingress.metadata.name);
+  const empty = mine.flatMap(({ backends }) => backends).find(({ pool }) => table.pools[pool]?.endpoints.length === 0);
+  const name = table.pools[empty?.pool ?? '']?.name.split(':', 1)[0];
+  const service = services.find(({ metadata }) => metadata.name === name);
+  if (service !== undefined) return await explainEmpty(service, look);
+  const missing = isAsking(ingress)
+    ? (ingress.spec?.tls ?? []).find(({ secretName = '' }) => !secrets.has(secretName))
+    : undefined;
+  if (missing !== undefined)
+    return {
+      state: 'served without a certificate of its own',
+      waitsFor: `Secret ${missing.secretName}, which has been requested from the ACME server`,
+      remedy: '`kubectl describe ingress` shows the progress',
+    };
+  for (const { secretName = '' } of ingress.spec?.tls ?? []) {
+    const why = refusal?.(atob(secrets.get(secretName)?.data?.['tls.crt'] ?? ''));
+    if (why !== undefined)
+      return {
+        state: 'served, but not to browsers',
+        waitsFor: `a new certificate in Secret ${secretName}; ${why}`,
+        remedy: `put a new one into the Secret, or request one automatically with the annotation \`${ACME_ANNOTATION}: "true"\``,
+      };
+  }
+  const places = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip, ports }) =>
+    ports?.[0] ? `${ip}:${ports[0].port}` : ip,
+  );
+  if (places.length === 0) return { state: 'pending', waitsFor: 'a node whose proxy accepts external traffic' };
+  return { state: `served at ${places.join(', ')}` };
+}
+
+function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): Finding {
+  const name = classNameOf(ingress);
+  const remedy = `\`ingressClassName: ${CLASS_NAME}\` selects the built-in proxy`;
+  if (name === undefined)
+    return { state: 'not handled by Kontiki', waitsFor: 'the controller of the default IngressClass', remedy };
+  const isThere = classes.some(({ metadata }) => metadata.name === name);
+  const waitsFor = isThere ? `the controller of IngressClass ${name}` : `IngressClass ${name}, which does not exist`;
+  return { state: 'not handled by Kontiki', waitsFor, remedy };
+}
+
+/** A Service without ready Pods. */
+export async function explainEmpty(service: Service, look: Look): Promise<Finding> {
+  const selector = Object.entries(service.spec?.selector ?? {});
+  const pods = await look.list<Pod>('pods', service.metadata.namespace ?? '');
+  const waiting = pods.find(
+    ({ metadata, status }) =>
+      selector.length > 0 &&
+      selector.every(([key, value]) => metadata.labels?.[key] === value) &&
+      !isConditionTrue(status?.conditions, 'Ready'),
+  );
+  const waitsFor = `a ready Pod behind Service ${service.metadata.name}`;
+  if (waiting !== undefined) return { state: 'answers 503', waitsFor, next: look.named('pods', waiting) };
+  const labels = selector.map(([key, value]) => `${key}=${value}`).join(',') || 'none';
+  return { state: 'answers 503', waitsFor, remedy: `start Pods with the labels that the Service selects: ${labels}` };
+}
+
+/** Users of one namespace may not list them: then only the name tells. */
+async function classesFor(look: Look): Promise<IngressClass[]> {
+  try {
+    return await look.list<IngressClass>('ingressclasses', '');
+  } catch (error) {
+    if (isApiError(error) && error.status === 403) return [];
+    throw error;
+  }
+}
+
+async function secretsFor({ metadata, spec }: Ingress, look: Look): Promise<Map<string, Secret>> {
+  const login = metadata.annotations?.['nginx.ingress.kubernetes.io/auth-secret'];
+  const names = [...(spec?.tls ?? []).map(({ secretName }) => secretName), login?.split('/').at(-1)];
+  const found = new Map<string, Secret>();
+  for (const name of names) {
+    const named = name ? await look.find('secrets', name, metadata.namespace ?? '') : undefined;
+    if (name && named !== undefined) found.set(name, named.object as Secret);
+  }
+  return found;
+}

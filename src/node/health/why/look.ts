@@ -1,0 +1,156 @@
+/** Reads the objects for an explanation, with the rights of the user who asks. */
+import { ApiError, isApiError } from '#src/api/api-error.ts';
+import type { Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Event } from '#src/api/objects/event.ts';
+import { EVENTS, type ResourceRef } from '#src/api/resources.ts';
+import type { Client } from '#src/client/client.ts';
+import type { NodeProblem } from './node-problems.ts';
+
+/** The scheduler's explanation why a Pod is, or is not, placed. */
+export interface Placement {
+  fits: readonly { node: string; score: number; parts: Record<string, number> }[];
+  refused: readonly { reason: string; nodes: readonly string[]; remedy?: string }[];
+}
+
+export interface Step {
+  at: string;
+  event: string;
+  from: string;
+  to: string;
+  cause?: string;
+  /** The object that `cause` names. */
+  about?: { group: string; resource: string; namespace?: string; name: string };
+}
+
+export interface Named {
+  kind: Kind;
+  object: KubeObject;
+}
+
+/** Events of one object that are looked through for the newest warning. */
+const EVENTS_MAX = 500;
+const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
+
+export interface Look {
+  /** The kind by any name that kubectl takes: pods, pod, po, deployments.apps. @throws ApiError 400. */
+  kind(type: string): Kind;
+  /** @throws ApiError 404, 403. */
+  get(kind: Kind, name: string, namespace: string): Promise<KubeObject>;
+  /** Finds an object; undefined when there is none. @throws ApiError 403. */
+  find(type: string, name: string, namespace: string): Promise<Named | undefined>;
+  /** All objects of a type in a namespace. @throws ApiError 403. */
+  list<T extends KubeObject>(type: string, namespace: string): Promise<T[]>;
+  /** The objects among them that this object controls or owns. @throws ApiError 403. */
+  owned<T extends KubeObject>(type: string, owner: KubeObject): Promise<T[]>;
+  named(type: string, object: KubeObject): Named;
+  /** Returns true if the user may read this object, and so know its name. */
+  mayGet(object: { group: string; resource: string; namespace?: string; name: string }): Promise<boolean>;
+  /** The newest warning about the object, of this reason if one is given; undefined: there is none, or the user may not read Events. */
+  warning(object: KubeObject, reason?: string): Promise<string | undefined>;
+}
+
+export function createLook(client: Client): Look {
+  const scope = (kind: Kind, namespace: string) => (kind.namespaced ? { namespace } : {});
+  /** The answers by object, since many transitions name the same one. */
+  const answers = new Map<string, Promise<boolean>>();
+  const look: Look = {
+    kind(type) {
+      const [name = '', ...group] = type.toLowerCase().split('.');
+      const found = client
+        .kinds()
+        .find(
+          (kind) =>
+            [kind.resource, kind.singular, ...kind.shortNames].includes(name) &&
+            (group.length === 0 || kind.group === group.join('.')) &&
+            kind.verbs.includes('get'),
+        );
+      if (found !== undefined) return found;
+      throw new ApiError(400, 'BadRequest', `there is no type '${type}'; 'kubectl api-resources' lists them`);
+    },
+    get: (kind, name, namespace) => client.get(kind, name, scope(kind, namespace)),
+    async find(type, name, namespace) {
+      const kind = look.kind(type);
+      try {
+        return { kind, object: await look.get(kind, name, namespace) };
+      } catch (error) {
+        if (isApiError(error, 'NotFound')) return undefined;
+        throw error;
+      }
+    },
+    async list<T extends KubeObject>(type: string, namespace: string) {
+      const kind = look.kind(type);
+      return (await client.list<T>(kind, scope(kind, namespace))).items;
+    },
+    async owned<T extends KubeObject>(type: string, { metadata }: KubeObject) {
+      const all = await look.list<T>(type, metadata?.namespace ?? '');
+      return all.filter((object) => object.metadata?.ownerReferences?.some(({ uid }) => uid === metadata?.uid));
+    },
+    async mayGet(resourceAttributes) {
+      const place = JSON.stringify(resourceAttributes);
+      const answer = answers.get(place) ?? reviewed(client, resourceAttributes);
+      answers.set(place, answer);
+      return await answer;
+    },
+    named: (type, object) => ({ kind: look.kind(type), object }),
+    async warning({ metadata }, reason) {
+      const { namespace = 'default', uid = '' } = metadata ?? {};
+      try {
+        const fieldSelector = `involvedObject.uid=${uid},type=Warning${reason === undefined ? '' : `,reason=${reason}`}`;
+        const { items } = await client.list<Event>(EVENTS, { namespace, fieldSelector, limit: EVENTS_MAX });
+        const newest = items.toSorted((a, b) => (timeOf(a) < timeOf(b) ? 1 : -1))[0];
+        return newest?.message;
+      } catch (error) {
+        if (isApiError(error)) return undefined;
+        throw error;
+      }
+    },
+  };
+  return look;
+}
+
+const timeOf = ({ lastTimestamp, eventTime, metadata }: Event): string =>
+  lastTimestamp ?? eventTime ?? metadata.creationTimestamp ?? '';
+
+async function reviewed(client: Client, resourceAttributes: object): Promise<boolean> {
+  const object: KubeObject & { spec: object } = {
+    apiVersion: 'authorization.k8s.io/v1',
+    kind: 'SelfSubjectAccessReview',
+    spec: { resourceAttributes: { ...resourceAttributes, verb: 'get' } },
+  };
+  try {
+    const { status } = (await client.create(REVIEWS, object)) as { status?: { allowed?: boolean } };
+    return status?.allowed === true;
+  } catch (error) {
+    // An anonymous user may not even ask.
+    if (isApiError(error)) return false;
+    throw error;
+  }
+}
+
+export interface Link {
+  /** The cluster of the federation that it is in; absent: this one. */
+  cluster?: string;
+  kind: string;
+  namespace?: string;
+  name: string;
+  state: string;
+  waitsFor?: string;
+  /** The state of its machine (docs/reference/lifecycles.md); absent: nothing is at work on it, or its node does not answer. */
+  actor?: { state: string; waitsFor: string };
+  /** The last changes of its state, oldest first. */
+  transitions: readonly Step[];
+  /** The answers of the nodes, for a Pod without one. */
+  placement?: Placement;
+  /** The newest warning about it. */
+  warning?: string;
+}
+
+export interface Explanation {
+  /** The objects from the one that was asked for to the one that is the cause. */
+  chain: Link[];
+  /** What nodes have observed that concerns these objects; absent: nothing, or the user may not read Nodes. */
+  problems?: NodeProblem[];
+  /** The remedy, in one sentence. */
+  remedy?: string;
+}

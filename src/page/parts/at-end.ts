@@ -1,0 +1,36 @@
+/** Keeps a box at its end while text is added, until somebody scrolls up to read. */
+import type { RefObject } from 'preact';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
+
+/** Closer to the end than this, somebody wants to see what comes. */
+const NEAR_PX = 24;
+
+/**
+ * Returns a function for the box's scroll events. Those come late, when more text may be there already, so that the distance from the
+ * end tells nothing: only who scrolls up leaves it.
+ */
+export function useAtEnd(ref: RefObject<HTMLElement | null>, content: unknown, isOn = true): () => void {
+  const isAtEnd = useRef(true);
+  const top = useRef(0);
+  const follow = (): void => {
+    const box = ref.current;
+    if (box === null || !isOn || !isAtEnd.current) return;
+    // Somebody reads or uses what has the focus.
+    if (box !== document.activeElement && box.contains(document.activeElement)) return;
+    box.scrollTop = box.scrollHeight;
+    top.current = box.scrollTop;
+  };
+  useLayoutEffect(follow, [content]);
+  useEffect(() => {
+    // The box gets smaller when a phone shows its keyboard, for example.
+    const observer = new ResizeObserver(follow);
+    if (ref.current) observer.observe(ref.current);
+    return () => observer.disconnect();
+  }, []);
+  return () => {
+    const { scrollTop = 0, clientHeight = 0, scrollHeight = 0 } = ref.current ?? {};
+    if (scrollTop + clientHeight > scrollHeight - NEAR_PX) isAtEnd.current = true;
+    else if (scrollTop < top.current) isAtEnd.current = false;
+    top.current = scrollTop;
+  };
+}

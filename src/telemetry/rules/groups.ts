@@ -1,0 +1,109 @@
+/**
+ * Reads groups of rules, as Prometheus has them in files and PrometheusRule objects. One bad rule leaves its whole object out, as the
+ * operator does; the message names the rule.
+ * Source: Prometheus 3, model/rulefmt; prometheus-operator 0.93.
+ */
+import { messageOf } from '#src/base/fault.ts';
+import { durationMsOf } from '#src/telemetry/durations.ts';
+import type { GivenGroup, GivenRule } from '#src/telemetry/settings-object.ts';
+import type { Labels } from '../series/series.ts';
+import { compileTemplate, type Template } from './alert-texts.ts';
+
+/** The rules of one object, as the node reads them. */
+export interface RuleSource {
+  /** The name of the object as NAMESPACE/NAME. */
+  file: string;
+  groups: GivenGroup[];
+}
+
+/** A rule whose expression has been read; `E` is the type of the expression. */
+export interface Rule<E> {
+  name: string;
+  isAlert: boolean;
+  query: string;
+  expression: E;
+  labels: Labels;
+  annotations: Labels;
+  /** The labels and annotations of an alert as templates. */
+  texts: { labels: Record<string, Template>; annotations: Record<string, Template> };
+  forMs: number;
+  keepFiringForMs: number;
+}
+
+export interface Group<E> {
+  name: string;
+  file: string;
+  intervalMs: number;
+  /** The most series that one rule may yield; 0 means any number. */
+  limit: number;
+  offsetMs: number;
+  rules: Rule<E>[];
+}
+
+export const INTERVAL_MS = 30_000;
+const INTERVAL_MS_MIN = 5000;
+/** The most rules of all objects together. */
+export const RULES_MAX = 5000;
+const METRIC = /^[a-zA-Z_:][\w:]*$/;
+const LABEL = /^[a-zA-Z_]\w*$/;
+
+/** Reads the groups of one object. @throws Error that names the group and the rule. */
+export function groupsOf<E>({ file, groups }: RuleSource, read: (query: string) => E): Group<E>[] {
+  if (!Array.isArray(groups)) throw new Error(`${file}: groups must be a list`);
+  const names = new Set<string>();
+  return groups.map((group) => {
+    const { name = '', rules = [] } = group;
+    if (name === '') throw new Error(`${file}: a group has no name`);
+    if (names.has(name)) throw new Error(`${file}: there are two groups '${name}'`);
+    names.add(name);
+    const where = `${file}, group '${name}'`;
+    return {
+      ...{ name, file, limit: group.limit ?? 0 },
+      intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || INTERVAL_MS),
+      offsetMs: duration(group.query_offset, where, 'query_offset'),
+      rules: rules.map((rule) => ruleOf(rule, { where, common: group.labels ?? {}, read })),
+    };
+  });
+}
+
+function duration(text: string | undefined, where: string, field: string): number {
+  if (text === undefined || text === '') return 0;
+  const ms = durationMsOf(text);
+  if (ms === undefined) throw new Error(`${where}: ${field} is '${text}'; it must be a duration such as 5m`);
+  return ms;
+}
+
+function ruleOf<E>(
+  rule: GivenRule,
+  { where, common, read }: { where: string; common: Record<string, string>; read: (query: string) => E },
+): Rule<E> {
+  const { record = '', alert = '' } = rule;
+  const name = record || alert;
+  if ((record === '') === (alert === '')) throw new Error(`${where}: a rule needs either 'record' or 'alert'`);
+  const at = `${where}, rule '${name}'`;
+  const isAlert = alert !== '';
+  if (!isAlert && !METRIC.test(record)) throw new Error(`${at}: '${record}' is no name of a metric`);
+  if (!isAlert && (rule.for ?? rule.keep_firing_for ?? rule.annotations) !== undefined)
+    throw new Error(`${at}: only alerts have 'for', 'keep_firing_for' and 'annotations'`);
+  const query = String(rule.expr ?? '').trim();
+  const labels = { ...common, ...rule.labels };
+  for (const label of Object.keys(labels))
+    if (!LABEL.test(label) || label === '__name__') throw new Error(`${at}: '${label}' is no name of a label`);
+  try {
+    const { annotations = {} } = rule;
+    return {
+      ...{ name, isAlert, query, labels, annotations, expression: read(query) },
+      texts: isAlert
+        ? { labels: templates(labels), annotations: templates(annotations) }
+        : { labels: {}, annotations: {} },
+      forMs: duration(rule.for, at, 'for'),
+      keepFiringForMs: duration(rule.keep_firing_for, at, 'keep_firing_for'),
+    };
+  } catch (error) {
+    const why = messageOf(error);
+    throw new Error(why.startsWith(at) ? why : `${at}: ${why}`);
+  }
+}
+
+const templates = (texts: Record<string, string>): Record<string, Template> =>
+  Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, compileTemplate(String(text))]));
