@@ -1,7 +1,7 @@
 /**
  * Fills in the texts of alerts: `{{ $labels.pod }} uses {{ $value | humanizePercentage }}`. They are templates of Go with Prometheus' functions.
  * Source: Prometheus 3, rules/alerting.go.
- * Read next: template/parse.ts, template/run.ts, template/functions.ts.
+ * Read next: src/base/go-template/, and template/functions.ts.
  */
 import type { Found } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
