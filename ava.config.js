@@ -41,7 +41,7 @@ const SHARED = {
   simulator: ['lab', 'cluster', 'node'],
   server: ['server/apiserver', 'server/registry', 'compat/conformance', 'cli', 'dashboard', 'docs'],
   consensus: ['consensus', 'federation', 'actors', 'kubelet', 'volumes', 'client'],
-  network: ['network', 'telemetry', 'base', 'api', 'host'],
+  network: ['network', 'telemetry', 'base', 'drivers', 'api', 'host'],
 };
 /** Their files have a process each, though the folder above them shares one. */
 const APART = ['api/cel', 'base/spdy'];
@@ -64,7 +64,7 @@ const hasCluster = (path) => ['clusters', 'browsers'].includes(programsOf(path))
 
 /** Those that drive real engines, mounts and programs mostly wait for them: side by side. */
 const waits = (path) =>
-  path.includes('/test/base/ports/')
+  /\/test\/(base\/ports|drivers)\//.test(path)
     ? programsOf(path) !== undefined
     : path.includes('/test/volumes/') && readFileSync(path, 'utf8').includes('one-world.ts');
 /** They look at what their process has loaded, or at its memory so often that a large one takes seconds. */
