@@ -1,5 +1,5 @@
 /**
- * Nodes: finds silent ones, and evicts their Pods. actors/node/plan.ts plans each of them; nodes.ts is the leader's
+ * Nodes: finds silent ones, and evicts their Pods. actors/node/plan.ts plans each of them; this file is the leader's
  * memory of them.
  */
 import type { Wake } from '#actors/controllers/wakes.ts';

@@ -32,7 +32,7 @@ interface ReplicaSetSteps extends Plan<ReplicaSetIntent, ReplicaSetState> {
 }
 
 /**
- * A ReplicaSet as its controller sees it: the numbers of replica-sets.ts as one plan, and the states that are read from it.
+ * A ReplicaSet as its controller sees it: the numbers of plan.ts as one plan, and the states that are read from it.
  * A ReplicationController is read as a ReplicaSet.
  */
 function planSteps(facts: ReplicaSetFacts, { nowMs, failure }: Now): ReplicaSetSteps {

@@ -27,7 +27,7 @@ export function messageOf(error: unknown): string {
 
 /**
  * Checks for our own mistakes, on in production too: stopping is better than diverging.
- * Bad input and broken networks are not asserted; they are faults (fault.ts).
+ * Bad input and broken networks are not asserted; they are faults.
  */
 export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';

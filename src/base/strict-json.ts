@@ -1,5 +1,5 @@
 /**
- * Parses JSON by the rules of the API: duplicate keys are reported with their path, integers are exact (strict-json.ts),
+ * Parses JSON by the rules of the API: duplicate keys are reported with their path, integers are exact (exact-integers.ts),
  * nesting is bounded, bytes must be UTF-8, and objects have no prototype, so that a key `__proto__` is only a key.
  */
 import { exactInteger } from './exact-integers.ts';

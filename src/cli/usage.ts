@@ -1,6 +1,6 @@
 /**
  * Reads flags. The error for a wrong flag names it, its value and a correct value. A command's flags are a table that is read
- * here and printed by usage.ts.
+ * here and printed by help.ts.
  */
 import { parseArgs } from 'node:util';
 import { messageOf } from '#src/base/fault.ts';

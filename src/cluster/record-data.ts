@@ -39,7 +39,7 @@ export interface ClusterRecord {
 }
 
 export interface NodeRecord {
-  /** The member's name when it differs from the node's name (record-data.ts). */
+  /** The member's name when it differs from the node's name (member-names.ts). */
   member?: string;
   /** An agent, which is no member of the Raft group; absent: a server. */
   role?: 'agent';

@@ -1,7 +1,7 @@
 /**
  * Tracks which claim has which device: allocations on record, those just written that the watch has not delivered yet, and
  * those decided but not written.
- * Owns: the account of devices. Pure; devices.ts fills it.
+ * Owns: the account of devices. Pure; copies.ts fills it.
  * Read next: allocate.ts (the devices that exist, the choice of devices), claim-writes.ts (the writes).
  */
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';

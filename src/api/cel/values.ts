@@ -131,7 +131,7 @@ export class LazyMap extends CelMap {
   readonly #resolve: (name: string) => CelValue;
   readonly #made = new Map<string, CelValue>();
 
-  /** `resolve` may throw a CelFailure (values.ts), which becomes the outcome of the expression. */
+  /** `resolve` may throw a CelFailure (failure.ts), which becomes the outcome of the expression. */
   constructor(names: readonly string[], resolve: (name: string) => CelValue) {
     super();
     this.#names = names;

@@ -1,6 +1,9 @@
-import type { ExpiringProblemKind, Problems } from './problems.ts';
-
 /** Time. Real: `drivers/clock.ts`; virtual: `sim/clock.ts`. */
+
+// Modules that were written for earlier releases import these from here.
+export type { Log, LogFields, LogLevel } from './log.ts';
+export type { Random } from './random.ts';
+
 export interface Timer {
   /** After this the callback does not run. Idempotent. */
   cancel(): void;
@@ -32,32 +35,4 @@ export interface Clock {
    * Runs `fire` at the end of this turn of the event loop, after all that is handled in it. Links send one frame a turn with it.
    */
   endOfTurn(fire: () => void): void;
-}
-
-/** Randomness. Real: the operating system's; simulated: a seeded generator. */
-export interface Random {
-  /** Uniform random bytes; a fresh array each call. */
-  bytes(length: number): Uint8Array;
-  /** Uniform integer in [0, bound); bound in [1, 2^32]. */
-  below(bound: number): number;
-  /** RFC 9562 version 4, lower case. */
-  uuid(): string;
-}
-
-/** The log for the operator. Each line is one event: `subsystem`, a sentence, and fields. */
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
-export type LogFields = Record<string, string | number | boolean | undefined>;
-
-/** Writes one line. A failure that can last names its `problem`, so that it is never only in the log. */
-type LogLine = (message: string, fields?: LogFields, problem?: ExpiringProblemKind) => void;
-
-export interface Log {
-  debug: LogLine;
-  info: LogLine;
-  warn: LogLine;
-  error: LogLine;
-  /** The node's lasting failures; all scopes share them. */
-  readonly problems: Problems;
-  /** A log whose lines name this subsystem (`raft`, `kubelet`). */
-  scope(subsystem: string): Log;
 }

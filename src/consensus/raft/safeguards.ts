@@ -1,6 +1,6 @@
 /**
  * The decisions on which the safety of the core hangs, one for each trap (docs/developers/raft-traps.md). Each is a small function of its own, so
- * that a mistake can take its place (safeguards.ts): tests and the simulator have to find each mistake.
+ * that a mistake can take its place (mutations.ts): tests and the simulator have to find each mistake.
  */
 import { isJoint, isVoter } from './configuration.ts';
 import { type Doubter, endsBefore, isInDoubt } from './doubt.ts';

@@ -1,6 +1,6 @@
 /**
  * The decisions on which it hangs that all replicas have the same state and that clients see each write once. Each is a small function of
- * its own, so that a mistake can take its place (safeguards.ts): tests and the simulator have to find each mistake.
+ * its own, so that a mistake can take its place (mutations.ts): tests and the simulator have to find each mistake.
  */
 import type { Command, Key, Outcome, Transaction } from '#src/base/store/command.ts';
 import { type CommandRange, decodeCommand } from './codec.ts';

@@ -21,7 +21,7 @@ export const SESSION_RESULTS_MAX = 16_384;
  */
 export const SESSIONS_MAX = 512;
 
-/** An outcome as sessions.ts writes it, and the number of results in it. */
+/** An outcome as outcome.ts writes it, and the number of results in it. */
 export type SavedOutcome = { results: number; bytes: Uint8Array };
 
 export type Session = {

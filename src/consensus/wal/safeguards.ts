@@ -1,6 +1,6 @@
 /**
  * The decisions on which the durability of the log hangs. Each is a small function of its own, so that a mistake can take its place
- * (safeguards.ts): tests and the simulator have to find each mistake.
+ * (mutations.ts): tests and the simulator have to find each mistake.
  */
 import type { Log } from '#src/base/ports/clock.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';

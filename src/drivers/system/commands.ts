@@ -71,7 +71,7 @@ async function runWith(program: string, args: string[], input: Input): Promise<s
 }
 
 /**
- * Runs a program from this process itself, which stands still meanwhile (commands.ts). This is for when no file can be written.
+ * Runs a program from this process itself, which stands still meanwhile (shells.ts). This is for when no file can be written.
  */
 function runHere(program: string, args: string[], input: string): Promise<string> {
   return new Promise((resolve, reject) => {

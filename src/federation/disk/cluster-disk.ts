@@ -5,7 +5,7 @@
  *
  *   owner            the last opening
  *   names/PATH       a directory, or a file with its number and size
- *   pages/FILE/…     the content of a file (cluster-disk.ts)
+ *   pages/FILE/…     the content of a file
  *
  * A sync is there whole or not at all, unless it is larger than SYNC_BYTES_MAX.
  */

@@ -57,7 +57,7 @@ function isJson(type: string): boolean {
 
 /**
  * The first requested form that is in `allowed`; undefined when there is none (406). Protobuf is only an encoding of whole
- * objects (negotiate.ts); tables and metadata are sent as JSON.
+ * objects (protobuf-answer.ts); tables and metadata are sent as JSON.
  */
 export function negotiate(accept: string | undefined, allowed: Presentation['form'][]): Presentation | undefined {
   if (accept === undefined || accept.trim() === '') return { form: 'object' };

@@ -27,7 +27,7 @@ export function partMetadata(kind: Kind, subresource: string, sent: Metadata, cu
 }
 
 /**
- * The object that was sent, with the fields of the system as they are stored, and without managedFields, which metadata.ts
+ * The object that was sent, with the fields of the system as they are stored, and without managedFields, which managers.ts
  * writes.
  */
 export function withSystemFields(sent: Metadata, kept: Metadata): Metadata {

@@ -2,7 +2,7 @@
  * Columns of numbers in few bytes, without loss. Most metrics are whole numbers or have a few decimals: they are kept as
  * differences of integers. All others are kept as the bytes that changed from one to the next (the XOR of the Gorilla paper).
  * Whole bytes instead of bits cost little space and are read several times faster.
- * Columns that change all the time have codes of one width instead (numbers.ts): a reader that need not look how long each is does not wait.
+ * Columns that change all the time have codes of one width instead (codes.ts): a reader that need not look how long each is does not wait.
  *
  *   column = form, then numbers
  *   form 0…9: value × 10^form is an integer. Zigzag varints of the differences; 0 is followed by how often it is repeated.

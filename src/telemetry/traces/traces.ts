@@ -1,7 +1,7 @@
 /**
  * Traces of the node's Pods, kept for a day, so that a search of logs by the id of a trace shows its spans, too. Nothing is received
  * unless people have set `receive.otlp` (docs/metrics.md). Exporters send the entries of logs and metrics to the same ports; those are passed on.
- * ./otlp/server.ts (the port)../traces/traces.ts (the protocol), traces.ts.
+ * Read next: ../otlp/server.ts (the port), spans.ts (the protocol), store.ts.
  */
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';

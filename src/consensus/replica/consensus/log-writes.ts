@@ -46,7 +46,7 @@ export class LogWrites {
     return this.#writes.length > 0;
   }
 
-  /** How long the oldest write has waited for the disk. This must be asked every few ticks (log-writes.ts). */
+  /** How long the oldest write has waited for the disk. This must be asked every few ticks (running-time.ts). */
   waitedMs(): number {
     const nowMs = this.#time.lookMs();
     return nowMs - (this.#writes[0] ?? nowMs);

@@ -2,7 +2,7 @@
  * One file of the history: a database with the lines of some hours. The newest file is written; the others are complete, and are deleted
  * whole when they are too old or the disk space is used up.
  *
- * New lines are rows of `recent`. When a run has enough of them, they become a block (segment.ts) with its terms in `grams` (match.ts).
+ * New lines are rows of `recent`. When a run has enough of them, they become a block (block.ts) with its terms in `grams` (match.ts).
  * `sources` holds what is needed to read on after a restart; a file begins with a copy of those rows from the file before.
  */
 import { DatabaseSync, type StatementSync } from 'node:sqlite';

@@ -1,0 +1,19 @@
+/** The log for the operator. Each line is one event: `subsystem`, a sentence, and fields. */
+import type { ExpiringProblemKind, Problems } from './problems.ts';
+
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+export type LogFields = Record<string, string | number | boolean | undefined>;
+
+/** Writes one line. A failure that can last names its `problem`, so that it is never only in the log. */
+type LogLine = (message: string, fields?: LogFields, problem?: ExpiringProblemKind) => void;
+
+export interface Log {
+  debug: LogLine;
+  info: LogLine;
+  warn: LogLine;
+  error: LogLine;
+  /** The node's lasting failures; all scopes share them. */
+  readonly problems: Problems;
+  /** A log whose lines name this subsystem (`raft`, `kubelet`). */
+  scope(subsystem: string): Log;
+}
