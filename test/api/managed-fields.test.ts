@@ -16,6 +16,7 @@ import {
   union,
   type FieldSet,
 } from '#src/api/managed-fields/field-set.ts';
+import { fieldsOf as fieldsOfValue } from '#src/api/managed-fields/walk.ts';
 import type { KubeObject } from '#src/api/object.ts';
 
 const DEPLOYMENT = kindOf('apps/v1', 'Deployment') as Kind;
@@ -100,6 +101,7 @@ test('a created object belongs to its creator, in the form that Kubernetes write
                     '.': {},
                     'k:{"containerPort":80,"protocol":"TCP"}': { '.': {}, 'f:containerPort': {}, 'f:protocol': {} },
                   },
+                  'f:resources': {},
                 },
               },
               'f:nodeSelector': {},
@@ -298,7 +300,7 @@ test('kubectl goes over from client-side apply without conflicts in what it has 
 
 test('what was written before anyone kept books belongs to before-first-apply', (t) => {
   const applied = applyConfiguration(CONFIGMAP, configMap({ a: '1', b: '1' }), configMap({ b: '1' }), writer('ci'));
-  t.deepEqual(fieldsOf(applied, 'before-first-apply'), { 'f:data': { 'f:a': {}, 'f:b': {} } });
+  t.deepEqual(fieldsOf(applied, 'before-first-apply'), { 'f:data': { '.': {}, 'f:a': {}, 'f:b': {} } });
 });
 
 // A simple second implementation: sets of path strings, and apply on flat maps.
@@ -403,4 +405,30 @@ test('any series of forced applies and updates gives what a simple second implem
     }),
     { numRuns: runs(300) },
   );
+});
+
+const withContainer = (container: object): KubeObject =>
+  deployment({ template: { spec: { containers: [container] } } });
+
+test('the structs of a new list item belong to its writer, and go with the item', (t) => {
+  const first = updated(DEPLOYMENT, undefined, withContainer({ name: 'a', resources: {} }), writer('ann'));
+  t.regex(JSON.stringify(fieldsOf(first, 'ann')), /"f:resources":\{\}/);
+  const second = updated(DEPLOYMENT, first, withContainer({ name: 'b', resources: {} }), writer('bob'));
+  t.is(fieldsOf(second, 'ann'), null);
+});
+
+test('a struct that its only applier gives up goes with the defaults in it', (t) => {
+  const strategy = { rollingUpdate: { maxSurge: 1 } };
+  const applied = applyConfiguration(DEPLOYMENT, undefined, deployment({ replicas: 1, strategy }), writer('ann'));
+  const live = {
+    ...applied,
+    spec: { replicas: 1, strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: '25%' } } },
+  };
+  const after = applyConfiguration(DEPLOYMENT, live, deployment({ replicas: 1 }), writer('ann'));
+  t.like(plain(after), { metadata: { name: 'web' }, spec: { replicas: 1, strategy: undefined } });
+});
+
+test('an applier owns the objects that no schema declares, beside their members', (t) => {
+  const set = fieldsOfValue({ a: { b: 1 } }, { shape: 'untyped' });
+  t.deepEqual(toFieldsV1(set), { 'f:a': { '.': {}, 'f:b': {} } });
 });

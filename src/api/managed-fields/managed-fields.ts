@@ -76,6 +76,8 @@ const SYSTEM_FIELDS = setOf(
   ['f:metadata', 'f:deletionGracePeriodSeconds'],
 );
 
+const METADATA = setOf(['f:metadata']);
+
 /** Ignored fields by kind and subresource, computed once for each. */
 const OWNABLE = new WeakMap<Kind, Map<string, (set: FieldSet) => FieldSet>>();
 
@@ -361,7 +363,7 @@ function lastAppliedFields(kind: Kind, live: KubeObject | undefined, schema: Sch
 
 /** The fields of an object that was written before managedFields were recorded. */
 function beforeFirstApply(kind: Kind, live: KubeObject, schema: Schema, writer: Writer): Managed[] {
-  const set = without(fieldsOf(plain(live), schema), SYSTEM_FIELDS);
+  const set = without(compare(undefined, plain(live), schema).added, SYSTEM_FIELDS);
   if (isEmptySet(set)) return [];
   return [
     {
@@ -386,7 +388,9 @@ function prune(at: {
   if (last === undefined || isEmptySet(last)) return merged;
   const mergedSet = withNamedParents(fieldsOf(merged, schema));
   const wanted = managers.reduce((set, entry) => union(set, entry.set), emptySet());
-  const kept = union(withNamedParents(fieldsOf(removeFields(merged, last, schema), schema)), withNamedParents(wanted));
+  // A struct in which nobody owns anything any more goes with the defaults in it. The metadata always stay.
+  const rest = removeFields(merged, difference(withNamedParents(last), METADATA), schema);
+  const kept = union(withNamedParents(fieldsOf(rest, schema)), withNamedParents(wanted));
   const pruned = removeFields(merged, difference(mergedSet, kept), schema);
   // Only fields of this manager are removed: an item stays when others own something in it.
   const prunedSet = withNamedParents(fieldsOf(pruned, schema));

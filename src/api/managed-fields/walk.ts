@@ -99,8 +99,10 @@ function collect(value: unknown, schema: Schema, path: string[], into: FieldSet)
   for (const part of parts.values()) {
     const at = [...path, part.element];
     collect(part.value, part.schema, at, into);
-    // Items of lists and maps can be owned themselves; structs cannot, only their fields.
-    if (schema.shape !== 'struct' && schema.shape !== 'members' && schema.shape !== 'untyped') insert(into, at);
+    // Items of lists and maps, and members that no schema declares, can be owned themselves; declared structs cannot, only their fields.
+    const isDeclared =
+      schema.shape === 'struct' || (schema.shape === 'members' && schema.fields.has(part.element.slice(2)));
+    if (!isDeclared && part.value !== undefined) insert(into, at);
   }
 }
 
@@ -151,7 +153,8 @@ function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | 
   if (isVacant(value)) return always ? undefined : set;
   const children = new Map<string, FieldSet>();
   const below = (element: string, inner: unknown, its: Schema, isAlways: boolean): void => {
-    const fresh = newFields(inner, its, isAlways);
+    // A struct is always there only if its parent is: in a new list item it is new too.
+    const fresh = newFields(inner, its, always && isAlways);
     if (fresh !== undefined) children.set(element, fresh);
   };
   if (schema.shape === 'struct') {
@@ -171,11 +174,13 @@ function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | 
 }
 
 /** False when one of the two values is atomic. */
-function compareParts({ before, after, schema, path }: Pair, result: Comparison): boolean {
+function compareParts({ before, after, schema, path, always: isAlways }: Pair, result: Comparison): boolean {
+  // The structs of a removed value go with it.
+  const stays = isAlways || after !== undefined;
   const below = (element: string, mine: unknown, theirs: unknown, its: Schema, always: boolean): void => {
     if (mine === theirs) return;
     path.push(element);
-    compareAt({ before: mine, after: theirs, schema: its, path, always }, result);
+    compareAt({ before: mine, after: theirs, schema: its, path, always: always && stays }, result);
     path.pop();
   };
   // Structs and lists, which make up most objects, are compared without building their parts.

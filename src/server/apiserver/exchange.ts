@@ -143,7 +143,7 @@ export class Exchange {
 /** A `Warning` header of RFC 7234 §5.5 with code 299, which kubectl prints. */
 export function warningHeaders(warnings: string[]): ResponseHeaders {
   if (warnings.length === 0) return {};
-  const lines = warnings.slice(0, WARNINGS_MAX).map((warning) => {
+  const lines = [...new Set(warnings)].slice(0, WARNINGS_MAX).map((warning) => {
     // Header values are printable ASCII; other characters become question marks.
     const plain = warning.slice(0, WARNING_CHARACTERS_MAX).replaceAll(/[^\x20-\x7e]/g, '?');
     return `299 - "${plain.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;

@@ -101,7 +101,8 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
     old,
     identity,
     dryRun: options.dryRun === true,
-    options: optionsOf(isPut ? 'UpdateOptions' : 'PatchOptions', options),
+    // Admission sees a patch as the update that it results in.
+    options: optionsOf('UpdateOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
     key,

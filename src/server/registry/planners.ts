@@ -90,7 +90,7 @@ function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating:
   // This check comes before the lookup: a body with another name is refused as such, even if the object of the URL does not
   // exist.
   requireSameName(wanted.metadata.name ?? '', name);
-  if (subresource === 'scale') return planScale(core, asked, () => ({ object, warnings: [] }), { isPatch: false });
+  if (subresource === 'scale') return planScale(core, asked, () => ({ object, warnings: [] }), {});
   const mayCreate = subresource === '' && kind.allowCreateOnUpdate && (wanted.metadata.resourceVersion ?? '') === '';
   return planUpdate(core, asked, {
     produce: () => ({ object: wanted, warnings: [] }),
@@ -106,6 +106,113 @@ function planPatch(core: RegistryCore, asked: Asked, patch: Patch, creating: Cre
   const { kind, subresource = '' } = asked;
   const type = bodyType(kind, subresource);
   if (subresource === 'scale')
-    return planScale(core, asked, (current) => applyPatch(type, scaleOf(current, kind), patch), { isPatch: true });
+    return planScale(core, asked, (current) => applyPatch(type, scaleOf(current, kind), patch), {});
   return planUpdate(core, asked, { produce: (current) => applyPatch(type, current, patch) });
 }
+<<<<<<< HEAD
+=======
+
+/** PATCH application/apply-patch+yaml: server-side apply (KEP-555), which also creates. */
+
+/** @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that cannot be read. */
+function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
+  const { kind, name, subresource = '', identity, options } = asked;
+  const { fieldManager, force = false } = options;
+  if ((fieldManager ?? '') === '')
+    throw invalid({ group: 'meta.k8s.io', kind: 'PatchOptions' }, '', [
+      {
+        reason: 'FieldValueRequired',
+        field: 'fieldManager',
+        message: 'Required value: is required for apply patch',
+      },
+    ]);
+  const writer = { ...writerOf(core, identity, { fieldManager, subresource }), force };
+  if (subresource === 'scale') return planApplyScale(core, asked, patch, writer);
+  const { config, warnings } = configurationOf(asked, patch);
+  requireSameName(config.metadata?.name ?? '', name);
+  const created = subresource === '' ? applyConfiguration(kind, undefined, config, writer) : undefined;
+  return planUpdate(core, asked, {
+    isApply: true,
+    produce: (current) => {
+      const applied = applyConfiguration(kind, current, config, writer) as NamedObject;
+      const { resourceVersion } = config.metadata ?? {};
+      const object = canonical(applied, kind);
+      const metadata = { ...object.metadata };
+      // A configuration may require the version that it was made from.
+      if (resourceVersion === undefined) delete metadata.resourceVersion;
+      else metadata.resourceVersion = resourceVersion;
+      return { object: { ...object, metadata }, warnings };
+    },
+    ...(created === undefined
+      ? {}
+      : {
+          createInstead: creating(
+            planCreateInstead(core, asked, canonical(created, kind), { sent: patch.body as KubeObject, isApply: true }),
+          ),
+        }),
+  });
+}
+
+/** A Scale is a view of its object: its applier manages the replicas in the object. @throws ApiError. */
+function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: Writer & { force: boolean }): Planner {
+  const { kind, name } = asked;
+  const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
+  requireSameName(config.metadata?.name ?? '', name);
+  if ((config as Partial<Scale>).spec?.replicas === undefined)
+    throw invalid({ group: 'autoscaling', kind: 'Scale' }, name, [
+      { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
+    ]);
+  return planScale(core, asked, () => ({ object: config, warnings }), {
+    isApply: true,
+    write: (current, scale) => {
+      const { metadata } = withScale(kind, current, scale);
+      const applied = applyConfiguration(kind, current, replicasOf(kind, scale), writer);
+      const { managedFields } = applied.metadata ?? {};
+      return { ...canonical(applied, kind), metadata: withManagedFields(metadata, managedFields) };
+    },
+  });
+}
+
+/** The kind with the type of a Scale, since that is the type of the body. */
+function scaleKind(kind: Kind): Kind {
+  const { custom: _other, ...rest } = kind;
+  const [group, version] = ['autoscaling', 'v1'];
+  const type = { kind: 'Scale', apiVersion: `${group}/${version}`, typeName: `io.k8s.api.${group}.${version}.Scale` };
+  return { ...rest, ...type, group, version };
+}
+
+/** Brings the object into the form of a decoded body: a configuration may name empty fields that JSON leaves out. */
+function canonical(object: KubeObject, kind: Kind): NamedObject {
+  return decodeKind(object, kind, { fieldValidation: 'Ignore' }).object as unknown as NamedObject;
+}
+
+function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { config: KubeObject; warnings: string[] } {
+  requireTyped(kind, { name, namespace }, patch.body);
+  const { object, warnings } = decodeKind(patch.body, kind, {
+    fieldValidation: patch.fieldValidation ?? 'Ignore',
+    asGiven: true,
+    ...(patch.duplicates === undefined ? {} : { duplicates: patch.duplicates }),
+  });
+  const config = object as KubeObject;
+  if ((config.metadata?.managedFields ?? []).length > 0) throw badRequest('metadata.managedFields must be nil');
+  if (config.apiVersion !== kind.apiVersion || config.kind !== kind.kind) {
+    throw badRequest(
+      `the configuration is ${String(config.apiVersion)} ${String(config.kind)}, the URL names ${kind.apiVersion} ${kind.kind}; apiVersion and kind are needed`,
+    );
+  }
+  const metadata = { ...config.metadata, name: config.metadata?.name ?? name };
+  if (kind.namespaced && metadata.namespace === undefined && namespace !== undefined) metadata.namespace = namespace;
+  return { config: { ...config, metadata }, warnings };
+}
+
+/** @throws ApiError 500 without a `reason`, as in Kubernetes. */
+function requireTyped(kind: Kind, at: { name: string; namespace: string | undefined }, body: unknown): void {
+  const problems = typedProblems(body, kind);
+  if (problems.length === 0) return;
+  const { group, version } = kind;
+  const where = `${at.namespace === undefined ? '' : `${at.namespace}/`}${at.name}; ${group}/${version}, Kind=${kind.kind}`;
+  const text =
+    problems.length === 1 ? problems[0] : ['errors:', ...problems.map((problem) => `  ${problem}`)].join('\n');
+  throw new ApiError(500, '', `failed to create typed patch object (${where}): ${text}`);
+}
+>>>>>>> 0b4365e6 (api: field ownership and webhook replies follow Kubernetes in more cases)

@@ -128,7 +128,6 @@ export function planScale(
   asked: Asked,
   wanted: (current: NamedObject) => { object: KubeObject; warnings: string[] },
   how: {
-    isPatch: boolean;
     isApply?: boolean;
     /** Puts the admitted Scale into the object; by default only the replicas change. */
     write?: (current: NamedObject, scale: KubeObject) => NamedObject;
@@ -144,8 +143,7 @@ export function planScale(
     const scale = scaleOf(withScale(kind, current, sent), kind);
     const old = scaleOf(current, kind);
     scale.status = old.status;
-    const optionsKind = how.isPatch ? 'PatchOptions' : 'UpdateOptions';
-    const body: AdmittedBody = { operation: 'UPDATE', body: SCALE, object: scale, old, optionsKind };
+    const body: AdmittedBody = { operation: 'UPDATE', body: SCALE, object: scale, old, optionsKind: 'UpdateOptions' };
     return after(admitBody(core, view, { asked, body, warnings }), () => {
       const admitted = { ...sent, spec: scale.spec } as KubeObject;
       const write = how.write ?? ((now: NamedObject) => withScale(kind, now, admitted));

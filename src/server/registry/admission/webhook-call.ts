@@ -1,4 +1,9 @@
+<<<<<<< HEAD
 /** One call of a webhook: an AdmissionReview over verified HTTPS, bounded in time and size. */
+=======
+import type { NamedObject } from '../raw.ts';
+import type { StatusDetails } from '#src/api/api-error.ts';
+>>>>>>> 0b4365e6 (api: field ownership and webhook replies follow Kubernetes in more cases)
 import type { Kind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
@@ -15,7 +20,7 @@ export const TIMEOUT_SECONDS_MAX = 30;
 export interface ReviewResponse {
   uid?: string;
   allowed?: boolean;
-  status?: { message?: string; reason?: string; code?: number };
+  status?: { message?: string; reason?: string; code?: number; details?: StatusDetails };
   /** A JSON patch in base64. */
   patch?: string;
   patchType?: string;
@@ -114,7 +119,7 @@ function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): Revi
   }
   if (typeof response !== 'object' || response === null)
     throw new Error('received invalid webhook response: webhook response was absent');
-  if (!isStrict) return { ...response, patchType: 'JSONPatch' };
+  if (!isStrict) return response.patch ? { ...response, patchType: 'JSONPatch' } : response;
   if (response.uid !== uid) {
     throw new Error(
       `received invalid webhook response: expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(response.uid ?? '')}`,

@@ -2,7 +2,7 @@
  * Mutating and validating admission webhooks. Their configurations come from the local state of the store, decoded once per
  * version. A write stays synchronous if no webhook applies to it.
  */
-import type { ApiError, StatusReason } from '#src/api/api-error.ts';
+import type { ApiError, StatusDetails, StatusReason } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type {
@@ -91,7 +91,7 @@ async function runMutating(
 }
 
 async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook>): Promise<boolean> {
-  const response = await ask(attributes, one);
+  const response = await ask(attributes, one, true);
   if (response === undefined) return false;
   const { object, kind } = attributes;
   if ((response.patch ?? '') === '' || object === undefined) return false;
@@ -112,6 +112,12 @@ async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook
   }
   const patched = patchedObject(one, one.shown, { object: converted(kind, one.shown, object), patch });
   const result = await withConversions(attributes.core, async () => converted(one.shown, kind, patched));
+  if (kind.namespaced && (result.metadata.namespace || attributes.namespace) !== attributes.namespace)
+    throw new FinalRefusal(
+      400,
+      'BadRequest',
+      `admission webhook ${JSON.stringify(one.webhook.name)} changed metadata.namespace`,
+    );
   applyDefaults(kind, result);
   replaceContent(object, result);
   return JSON.stringify(object) !== before;
@@ -142,7 +148,7 @@ export function callValidating(attributes: Attributes): Promise<void> | undefine
 async function runValidating(attributes: Attributes, concerned: Concerned<ValidatingWebhook>[]): Promise<void> {
   for (let at = 0; at < concerned.length; at += PARALLEL_CALLS_MAX) {
     const lot = concerned.slice(at, at + PARALLEL_CALLS_MAX);
-    const outcomes = await Promise.allSettled(lot.map(async (one) => await ask(attributes, one)));
+    const outcomes = await Promise.allSettled(lot.map(async (one) => await ask(attributes, one, false)));
     const refused = outcomes.find((outcome) => outcome.status === 'rejected');
     if (refused !== undefined) throw refused.reason;
   }
@@ -154,6 +160,7 @@ async function runValidating(attributes: Attributes, concerned: Concerned<Valida
 async function ask(
   attributes: Attributes,
   { webhook, shown }: Concerned<Webhook>,
+  isMutating: boolean,
 ): Promise<ReviewResponse | undefined> {
   await convertFor(attributes, shown);
   const matches = matchesConditions(webhook.matchConditions, {
@@ -174,6 +181,7 @@ async function ask(
     const { clientConfig, timeoutSeconds } = webhook;
     const version = reviewVersionOf(webhook.admissionReviewVersions);
     response = await askWebhook({ attributes, shown, clientConfig, timeoutSeconds, version });
+    if (version !== 'v1beta1') checkPatchFields(response, isMutating);
   } catch (error) {
     failed(attributes, webhook, messageOf(error));
     return undefined;
@@ -184,6 +192,13 @@ async function ask(
   attributes.warnings.push(...(response.warnings ?? []).map(String));
   if (response.allowed === true) return response;
   throw denied(attributes, webhook.name, response);
+}
+
+function checkPatchFields({ patch, patchType }: ReviewResponse, isMutating: boolean): void {
+  const head = 'received invalid webhook response:';
+  if (!isMutating && (patch || patchType))
+    throw new Error(`${head} validating webhook may not return response.${patch ? 'patch' : 'patchType'}`);
+  if (patchType && !patch) throw new Error(`${head} webhook returned response.patchType but not response.patch`);
 }
 
 /** Converts the objects into the version in which the webhook sees them. @throws ApiError 500 whatever the failurePolicy. */
@@ -201,13 +216,28 @@ function denied(attributes: Attributes, name: string, { status }: ReviewResponse
   const message = said === '' ? `${head} without explanation` : `${head}: ${said}`;
   const code = status?.code !== undefined && status.code >= 400 && status.code <= 599 ? status.code : 400;
   const reason = (status?.reason ?? '') as StatusReason;
+  // kubectl prints the causes of an Invalid refusal.
+  const extra =
+    typeof status?.details === 'object' && status.details !== null ? { details: detailsOf(status.details) } : {};
   const { operation, kind, namespace, view } = attributes;
   const key = objectKey(kind, namespace, attributes.name);
   const revision = view.get(key)?.modRevision;
   // The refusal of a new object does not depend on the state of the store.
   return operation === 'CREATE' || revision === undefined
-    ? new FinalRefusal(code, reason, message)
-    : new RefusalOfObject({ key, revision }, code, reason, message);
+    ? new FinalRefusal(code, reason, message, extra)
+    : new RefusalOfObject({ key, revision }, code, reason, message, extra);
+}
+
+/** Only texts are passed on, whatever the webhook has sent. */
+function detailsOf({ causes, ...rest }: StatusDetails): StatusDetails {
+  const texts = <T extends object>(from: T, names: string[]): T =>
+    Object.fromEntries(
+      Object.entries(from ?? {}).filter(([name, value]) => names.includes(name) && typeof value === 'string'),
+    ) as T;
+  const own = Array.isArray(causes)
+    ? { causes: causes.map((cause) => texts(cause, ['reason', 'message', 'field'])) }
+    : {};
+  return { ...texts(rest, ['name', 'group', 'kind']), ...own };
 }
 
 /** Handles a failed call as the failurePolicy says. @throws ApiError 500 unless failures are ignored. */

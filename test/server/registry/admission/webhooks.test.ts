@@ -544,7 +544,7 @@ test('a binding, an eviction and a Scale are shown as what they are, under the r
   t.deepEqual(seen, [
     ['CREATE pods/binding Binding p', 'n1', undefined, 'CreateOptions'],
     ['CREATE pods/eviction Eviction p', undefined, undefined, 'CreateOptions'],
-    ['UPDATE deployments/scale Scale d', 3, 1, 'PatchOptions'],
+    ['UPDATE deployments/scale Scale d', 3, 1, 'UpdateOptions'],
   ]);
   t.deepEqual(annotations, { 'a.example.com/seen': 'yes' });
 });
@@ -604,4 +604,26 @@ test('exec is shown with its options before anything is connected, and can be re
     options: attach,
     warnings: [],
   });
+});
+
+for (const [what, ref, answer, code] of [
+  ['a validating webhook sends a patch', VALIDATING, patch(), 500],
+  ['a webhook sends a patch type alone', MUTATING, { allowed: true, patchType: 'JSONPatch' }, 500],
+  ['a webhook changes the namespace', MUTATING, patch({ op: 'add', path: '/metadata/namespace', value: 'other' }), 400],
+] as const) {
+  test(`a write is refused if ${what}`, async (t) => {
+    const h = await hooks(t, () => answer);
+    await register(h, ref, [{}]);
+    t.like(await refusal(h.f.admin.create(CONFIGMAPS, configMap('c'))), { code });
+  });
+}
+
+test('the causes of a refusal by a webhook reach the client', async (t) => {
+  const cause = { field: 'data', reason: 'FieldValueInvalid', message: 'no' };
+  const h = await hooks(t, () => ({
+    allowed: false,
+    status: { code: 422, details: { causes: [{ ...cause, other: 1 }] } },
+  }));
+  await register(h, VALIDATING, [{}]);
+  t.like(await t.throwsAsync(h.f.admin.create(CONFIGMAPS, configMap('c'))), { details: { causes: [cause] } });
 });
