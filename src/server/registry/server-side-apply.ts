@@ -100,7 +100,6 @@ function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: 
       { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
     ]);
   return planScale(core, asked, () => ({ object: config, warnings }), {
-    isPatch: true,
     isApply: true,
     write: (current, scale) => {
       const { metadata } = withScale(kind, current, scale);

@@ -1,9 +1,5 @@
-<<<<<<< HEAD
 /** One call of a webhook: an AdmissionReview over verified HTTPS, bounded in time and size. */
-=======
-import type { NamedObject } from '../raw.ts';
 import type { StatusDetails } from '#src/api/api-error.ts';
->>>>>>> 0b4365e6 (api: field ownership and webhook replies follow Kubernetes in more cases)
 import type { Kind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
