@@ -18,6 +18,8 @@ import { findPrograms, startControlPlane, type RunningCluster } from './control-
 const PARTS: Record<string, string> = {
   requests: 'requests/compare.ts',
   rights: 'rights/rights.ts',
+  sequences: 'sequences/search.ts',
+  protocols: 'protocols/compare.ts',
   stories: 'stories/play.ts',
 };
 const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;

@@ -71,7 +71,7 @@ function play(to: Server, step: Step, played: Played): Promise<Answer> {
 }
 
 /** A step with `until` is repeated until its answer, as `STATUS JSON`, matches. */
-async function playUntil(to: Server, step: Step, played: Played): Promise<Answer> {
+export async function playUntil(to: Server, step: Step, played: Played): Promise<Answer> {
   for (const end = Date.now() + PATIENCE_MS; ; await pause(100)) {
     const answer = await play(to, step, played);
     // The storage of a new kind answers so for a moment.

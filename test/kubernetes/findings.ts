@@ -1,0 +1,26 @@
+/** For the parts that compare single answers: the two servers, and the differences that count. */
+import { readFileSync } from 'node:fs';
+import type { Answer } from './requests/case.ts';
+import { describe, differences } from './requests/differences.ts';
+import { plain } from './requests/normalise.ts';
+import { isAccepted } from './requests/results.ts';
+import { connect, type Server } from './requests/server.ts';
+
+export function bothServers(): [real: Server, ours: Server] {
+  const serverOf = (variable: string) => connect(variable, process.env[variable] ?? '');
+  return [serverOf('REAL_KUBECONFIG'), serverOf('OURS_KUBECONFIG')];
+}
+
+/** Returns a function that describes the differences of two answers, without wording and those that `acceptedFile` or the requests accept. */
+export function finder(acceptedFile: URL, namespace: string): (name: string, answers: readonly Answer[]) => string[] {
+  const accepted = JSON.parse(readFileSync(acceptedFile, 'utf8')) as { difference: string; case?: string }[];
+  const isOwn = (name: string, text: string) =>
+    accepted.some((one) => new RegExp(one.case ?? '').test(name) && new RegExp(one.difference, 's').test(text));
+  return (name, answers) => {
+    const [real, ours] = answers.map((answer) => plain(answer, namespace)) as [Answer, Answer];
+    return differences(real, ours)
+      .filter((one) => one.class !== 'wording' && !isAccepted(name, one))
+      .map(describe)
+      .filter((text) => !isOwn(name, text));
+  };
+}
