@@ -125,7 +125,7 @@ const lazyHttp: Plugin = {
   },
 };
 
-/** What the sources use of the package yaml; the last one is a class. */
+/** What the sources use of the package yaml; names with a capital are classes. */
 const OF_YAML = [
   'parse',
   'parseDocument',
@@ -136,6 +136,7 @@ const OF_YAML = [
   'isPair',
   'isScalar',
   'isSeq',
+  'Document',
   'LineCounter',
   'visit',
 ];
@@ -149,7 +150,7 @@ const lazyYaml: Plugin = {
     );
     building.onLoad({ filter: /./, namespace: 'lazy-yaml' }, () => ({
       contents: OF_YAML.map((name) => {
-        const call = name === 'LineCounter' ? `new (require('yaml').${name})` : `require('yaml').${name}`;
+        const call = /^[A-Z]/.test(name) ? `new (require('yaml').${name})` : `require('yaml').${name}`;
         return `export function ${name}(...given) { return ${call}(...given); }`;
       }).join('\n'),
       loader: 'js',
