@@ -255,7 +255,7 @@ function forgetReturnedDevices(updated: ResourceClaim, current: ResourceClaim, {
     new Set((allocation?.devices?.results ?? []).map(idOf));
   const now = idsOf(status.allocation);
   const returned = idsOf(current.status?.allocation).difference(now);
-  const kept = now.size === 0 ? [] : devices.filter((one) => !returned.has(idOf(one)));
+  const kept = now.size === 0 && returned.size > 0 ? [] : devices.filter((one) => !returned.has(idOf(one)));
   updated.status = kept.length === 0 ? status : { ...status, devices: kept };
 }
 

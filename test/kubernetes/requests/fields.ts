@@ -165,3 +165,52 @@ export function changes(openapi: Json, kinds: typeof KINDS): Case[] {
       };
     });
 }
+
+/** Values of the right type that a status may still not have. */
+const ODD: Record<string, unknown[]> = {
+  string: ['Not Valid!'],
+  integer: [-1],
+  quantity: ['-1'],
+  map: [{ 'Not Valid!': '-1' }],
+  array: [['Not Valid!']],
+};
+/** For the required fields beside the one that is tried. */
+const PLAIN: Record<string, unknown> = { string: 'a', integer: 1, boolean: true, 'date-time': '2026-01-02T03:04:05Z' };
+
+/** Each has one odd value, in a field of the type or of its parts, down to `depth` levels. */
+function oddParts(definitions: Json, typeName: string, depth: number): { name: string; part: object }[] {
+  const { properties = {}, required = [] } = definitions[typeName];
+  const plain = Object.fromEntries(
+    required.map((field: string) => [
+      field,
+      field === 'status' ? 'True' : PLAIN[typeOf(properties[field], definitions)],
+    ]),
+  );
+  return Object.entries<Json>(properties).flatMap(([field, property]) => {
+    const inner = (property.$ref ?? property.items?.$ref)?.split('/').pop();
+    const at = (name: string, value: unknown) => ({ name, part: { ...plain, [field]: value } });
+    if (definitions[inner]?.properties === undefined)
+      return (ODD[typeOf(property, definitions)] ?? []).map((value) => at(`${field} ${shown(value)}`, value));
+    const parts = [{ name: '{}', part: {} }, ...(depth > 1 ? oddParts(definitions, inner, depth - 1) : [])];
+    return parts.map(({ name, part }) => at(`${field}.${name}`, property.type === 'array' ? [part] : part));
+  });
+}
+
+/** Creates an object of each kind that has a status, and tries to write each field of that status. */
+export function wrongStatuses(openapi: Json, kinds: typeof KINDS): Case[] {
+  return kinds.flatMap((kind) => {
+    const type = openapi.definitions[definitionOf(openapi, kind)].properties.status?.$ref.split('/').pop();
+    const isFirst = kinds.find(({ path }) => path === kind.path) === kind;
+    if (type === undefined || !isFirst || /review/.test(kind.path)) return [];
+    const request = `PATCH ${kind.path}/${kind.many.metadata.name}/status?dryRun=All`;
+    const steps = oddParts(openapi.definitions, type, 2).map(({ name, part }) => ({
+      name,
+      request,
+      type: 'merge',
+      body: { status: part },
+      only: ['kind'],
+    }));
+    const create = { request: `POST ${kind.path}`, body: kind.many, only: ['kind'] };
+    return [{ name: `wrong status of ${kind.name}:`, variations: true, steps: [create, ...steps] }];
+  });
+}

@@ -1,6 +1,8 @@
 /** Rules of the fields of a status. Controllers and proxies act on what others write there. */
-import { isDns1123Subdomain, isIp, isQualifiedName } from '../../names.ts';
+import { isDns1123Subdomain, isIp, isQualifiedName, isDns1035Label } from '../../names.ts';
+import type { ResourceClaim } from '../../objects/devices.ts';
 import type { Job } from '../../objects/jobs.ts';
+import type { Namespace } from '../../objects/namespace.ts';
 import type { Pod } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
 import { hasFraction, isExtendedResource } from '../vocabulary.ts';
@@ -18,6 +20,10 @@ import {
   values,
   type RuleTable,
   type StructCheck,
+  EVEN_EMPTY,
+  known,
+  label,
+  must,
 } from './checks.ts';
 import { onePerFamily } from './network.ts';
 
@@ -42,6 +48,12 @@ const within =
         causes.invalid(`${field}.${part}`, status[part], `cannot be greater than status.${all}`);
   };
 
+const AUTOSCALER = { fields: { 'currentReplicas desiredReplicas': count } };
+const indexes = must(
+  (list: string) => /^(?:\d+(?:-\d+)?(?:,\d+(?:-\d+)?)*)?$/.test(list),
+  'must be a list of indexes, such as 1,3-5',
+);
+
 const REPLICAS = 'replicas readyReplicas availableReplicas observedGeneration';
 const AVAILABLE = within('readyReplicas', 'availableReplicas');
 const REPLICA_SET = {
@@ -59,9 +71,14 @@ export const STATUS_RULES: RuleTable = {
       observedGeneration: count,
     },
   },
-  'core.v1.PodIP': { fields: { ip: [REQUIRED, ip] } },
-  'core.v1.HostIP': { fields: { ip: [REQUIRED, ip] } },
-  'core.v1.PodCondition': { fields: { type: [REQUIRED, qualified] } },
+  'core.v1.PodIP': { fields: { ip: [EVEN_EMPTY, ip] } },
+  'core.v1.HostIP': { fields: { ip: [EVEN_EMPTY, ip] } },
+  'core.v1.PodCondition': { fields: { type: [EVEN_EMPTY, qualified], observedGeneration: count } },
+  'core.v1.PodExtendedResourceClaimStatus': {
+    fields: { requestMappings: [REQUIRED], resourceClaimName: [REQUIRED, subdomain] },
+  },
+  'core.v1.ContainerExtendedResourceRequest': { fields: { 'containerName requestName': [EVEN_EMPTY, label] } },
+  'core.v1.Namespace': { whole: [namespacePhase] },
   'core.v1.NodeStatus': {
     fields: {
       'capacity allocatable': [values(nonNegativeQuantity), wholeDevices],
@@ -78,9 +95,9 @@ export const STATUS_RULES: RuleTable = {
   },
   'core.v1.ResourceQuotaStatus': { fields: { 'hard used': [keys(qualified), values(nonNegativeQuantity)] } },
   'core.v1.ReplicationControllerStatus': REPLICA_SET,
-  'apps.v1.ReplicaSetStatus': REPLICA_SET,
+  'apps.v1.ReplicaSetStatus': { ...REPLICA_SET, fields: { ...REPLICA_SET.fields, terminatingReplicas: count } },
   'apps.v1.DeploymentStatus': {
-    fields: { [`${REPLICAS} updatedReplicas unavailableReplicas collisionCount`]: count },
+    fields: { [`${REPLICAS} updatedReplicas unavailableReplicas terminatingReplicas collisionCount`]: count },
     whole: [within('replicas', 'readyReplicas', 'availableReplicas', 'updatedReplicas'), AVAILABLE],
   },
   'apps.v1.StatefulSetStatus': {
@@ -95,21 +112,66 @@ export const STATUS_RULES: RuleTable = {
   },
   'batch.v1.Job': { whole: [jobStatus] },
   'batch.v1.JobStatus': {
-    fields: { 'active succeeded failed ready terminating': count },
+    fields: { 'active succeeded failed ready terminating': count, 'completedIndexes failedIndexes': [indexes] },
     whole: [within('active', 'ready')],
   },
   'policy.v1.PodDisruptionBudgetStatus': {
     fields: { 'disruptionsAllowed currentHealthy desiredHealthy expectedPods': count, conditions: [conditions] },
   },
+  'autoscaling.v1.HorizontalPodAutoscalerStatus': AUTOSCALER,
+  'autoscaling.v2.HorizontalPodAutoscalerStatus': AUTOSCALER,
+  'storage.v1.VolumeError': { fields: { errorCode: count } },
+  'flowcontrol.v1.FlowSchemaCondition': { fields: { type: [REQUIRED] } },
+  'flowcontrol.v1.PriorityLevelConfigurationCondition': { fields: { type: [REQUIRED] } },
+  'apiregistration.v1.APIServiceCondition': { fields: { status: [EVEN_EMPTY, known] } },
+  'admissionregistration.v1.ValidatingAdmissionPolicyStatus': { fields: { conditions: [conditions] } },
+  'admissionregistration.v1.ExpressionWarning': { fields: { 'fieldRef warning': [REQUIRED] } },
+  'apiextensions.v1.CustomResourceDefinitionStatus': { fields: { acceptedNames: [acceptedNames] } },
+  'resource.v1.ResourceClaimStatus': { whole: [allocatedDevices] },
+  'resource.v1.AllocatedDeviceStatus': { fields: { conditions: [conditions] } },
 };
 
 function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
+  for (const [index, { allocatedResourcesStatus }] of (status?.ephemeralContainerStatuses ?? []).entries())
+    if (allocatedResourcesStatus !== undefined)
+      causes.forbidden(
+        `status.ephemeralContainerStatuses[${index}].allocatedResourcesStatus`,
+        'an ephemeral container has no resources',
+      );
   for (const [index, { name }] of (status?.resourceClaimStatuses ?? []).entries())
     if (spec?.resourceClaims?.some((claim) => claim.name === name) !== true)
       causes.invalid(
         `status.resourceClaimStatuses[${index}].name`,
         name,
         'must match the name of an entry in `spec.resourceClaims`',
+      );
+}
+
+function namespacePhase(causes: Causes, _root: string, { metadata, status }: Namespace): void {
+  const phase = metadata.deletionTimestamp === undefined ? 'Active' : 'Terminating';
+  if (status?.phase !== undefined && status.phase !== phase)
+    causes.invalid('status.phase', status.phase, `must be ${phase}: it follows from deletionTimestamp`);
+}
+
+/** Discovery serves these names. */
+function acceptedNames(causes: Causes, field: string, names: Record<string, string | string[]>): void {
+  for (const [sort, given] of Object.entries(names))
+    for (const name of given === '' ? [] : [given].flat())
+      causes.invalidEach(`${field}.${sort}`, name, isDns1035Label(/kind$/i.test(sort) ? name.toLowerCase() : name));
+}
+
+function allocatedDevices(
+  causes: Causes,
+  field: string,
+  { allocation, devices = [] }: NonNullable<ResourceClaim['status']>,
+): void {
+  const results = allocation?.devices?.results ?? [];
+  for (const [index, { driver, pool, device }] of devices.entries())
+    if (!results.some((one) => one.driver === driver && one.pool === pool && one.device === device))
+      causes.invalid(
+        `${field}.devices[${index}]`,
+        `${driver}/${pool}/${device}`,
+        'must be an allocated device in the claim',
       );
 }
 
@@ -125,12 +187,17 @@ function modeNeedsAddress(causes: Causes, field: string, ingress: { ip?: string;
 }
 
 function conditions(causes: Causes, field: string, all: Record<string, string | undefined>[]): void {
-  for (const [index, { type = '', status = '', reason = '', lastTransitionTime }] of all.entries()) {
+  for (const [
+    index,
+    { type = '', status = '', reason = '', lastTransitionTime, observedGeneration },
+  ] of all.entries()) {
     const path = `${field}[${index}]`;
     causes.invalidEach(`${path}.type`, type, isQualifiedName(type));
     causes.oneOf(`${path}.status`, status, ['False', 'True', 'Unknown']);
     if (!lastTransitionTime) causes.required(`${path}.lastTransitionTime`);
-    if (!/^[A-Za-z](?:[\w,:]*\w)?$/.test(reason))
+    causes.nonNegative(`${path}.observedGeneration`, Number(observedGeneration ?? 0));
+    if (reason === '') causes.required(`${path}.reason`);
+    else if (!/^[A-Za-z](?:[\w,:]*\w)?$/.test(reason))
       causes.invalid(`${path}.reason`, reason, 'must be one word, such as InsufficientPods');
   }
 }
