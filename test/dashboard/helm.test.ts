@@ -9,8 +9,10 @@ import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { createCharts, repositoriesIn, type Charts } from '#src/dashboard/charts.ts';
 import { ChartProblem, readChart, withValues, type Fields } from '#src/dashboard/helm/chart.ts';
+import { checkInstalled } from '#src/dashboard/helm/installed.ts';
 import { versionsIn } from '#src/dashboard/helm/repository.ts';
-import { renderChart, type Cluster, type Rendered } from '#src/dashboard/helm/render.ts';
+import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
+import { type Rendered } from '#src/dashboard/helm/manifest.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -64,6 +66,33 @@ test('random texts have the asked length, and a UUID its form', async (t) => {
   t.regex(manifest, /a: "[a-zA-Z\d]{12}"\nb: [\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}\n/);
 });
 
+test('an upgrade needs the stored manifest to be reproduced, but for what depends on chance or time', async (t) => {
+  const template =
+    'a: {{ .Values.a | title }}\nb: {{ randAlpha 4 }}\nc: {{ now | date "2006" }}\nd: {{ .Release.IsInstall }}';
+  const next = await readChart(new Uint8Array(await archiveOf('boat', CHART)));
+  const check = async (stored: string, description = 'Install complete'): Promise<void> => {
+    const chart = { metadata: next.metadata, templates: [{ name: 'templates/a.yaml', data: btoa(template) }] };
+    const manifest = `---\n# Source: boat/templates/a.yaml\n${stored}\n`;
+    const record = {
+      name: 'r',
+      namespace: 'shop',
+      version: 1,
+      info: { description },
+      config: { a: 'x-y' },
+      chart,
+      manifest,
+    };
+    await checkInstalled(record, next, { version: 'v1.35.0', apis: [], lookup: async () => ({}) });
+  };
+  await check('a: X-Y\nb: qwer\nc: 2025\nd: true');
+  await check('a: X-Y\nb: qwer\nc: 2025\nd: false', 'Rollback to 2');
+  await t.throwsAsync(check('a: X-y\nb: qwer\nc: 2025\nd: true'), {
+    instanceOf: ChartProblem,
+    message: /cannot reproduce revision 1 .*a\.yaml differs at line 1, in a\)$/,
+  });
+  await t.throwsAsync(check('a: X-Y\nb: qwer\nc: 2025\nd: true\ne: 1'), { message: /differs at line 5/ });
+});
+
 const REFUSED: [title: string, template: string, why: RegExp][] = [
   [
     'a value is required',
@@ -73,7 +102,7 @@ const REFUSED: [title: string, template: string, why: RegExp][] = [
   ['a function makes certificates', '{{ genCA "a" 1 }}', /a\.yaml: there is no function 'genCA'/],
   ['a map is missing', '{{ .Values.a.b }}', /a\.yaml: can't evaluate field b/],
   ['an action has no end', '{{ if true }}', /a\.yaml: .*has no end/],
-  ['the result is no YAML', 'a: [', /a\.yaml gives no YAML/],
+  ['the result is no YAML', 'a: [', /a\.yaml does not render to valid YAML/],
   ['it runs itself', '{{ define "a" }}{{ include "a" . }}{{ end }}{{ include "a" . }}', /templates inside each other/],
 ];
 for (const [title, template, why] of REFUSED)
@@ -85,12 +114,12 @@ test('an archive that is no chart is refused, and so is one that lacks a part', 
   const bytes = new Uint8Array(await archiveOf('boat', CHART));
   const why = async (archive: Uint8Array<ArrayBuffer>): Promise<string> =>
     (await t.throwsAsync(readChart(archive), { instanceOf: ChartProblem }))?.message ?? '';
-  t.regex(await why(new TextEncoder().encode('name: boat')), /it is no chart: 'helm package'/);
+  t.regex(await why(new TextEncoder().encode('name: boat')), /not a chart archive; 'helm package'/);
   t.regex(await why(bytes.slice(0, 40)), /the archive is damaged/);
   t.regex(await why(new Uint8Array(await archiveOf('boat', { 'a.txt': '' }))), /no Chart\.yaml/);
   t.regex(
     await why(new Uint8Array(await archiveOf('boat', { ...CHART, 'values.yaml': '- a' }))),
-    /values\.yaml is no map/,
+    /values\.yaml is not a map/,
   );
   const lacking = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\ndependencies: [{ name: sail, version: 1.0.0 }]\n' };
   const chart = await readChart(new Uint8Array(await archiveOf('boat', lacking)));

@@ -6,6 +6,8 @@ import { eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { drainNode, loseLeader, makeBoat, scaleAndUndo } from './pages/changes.ts';
 import { requireFair } from './pages/fair.ts';
+import { takeTurnsWithHelm } from './pages/helm.ts';
+import { createTwice, cutOff, failShell, pasteOctal, runNow, seeIngress } from './pages/writes.ts';
 import { BIG, OBJECTS, TRACE } from './pages/objects.ts';
 import {
   changeMany,
@@ -260,9 +262,16 @@ needs('chromium and kubectl', CHROMIUM !== undefined && kubectlPath !== undefine
     await changeMany(t, lab, page);
     await seeContainer(t, page);
     await fillForm(t, lab, page);
+    await runNow(t, lab, page);
+    await pasteOctal(t, lab, page);
+    await createTwice(t, lab, page);
+    await cutOff(t, lab, page);
+    await seeIngress(t, page);
     await rollBackRelease(t, lab, page);
     await upgradeRelease(t, lab, page);
+    await takeTurnsWithHelm(t, lab, page);
     await openPort(t, lab, page);
+    await failShell(page);
     await openNodeShell(lab, page);
     await scaleAndUndo(t, lab, page);
     await drainNode(t, lab, page);

@@ -1,9 +1,14 @@
 /** Archives of charts, as `helm package` makes them. */
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 
+/** Helm 4, as `test/compat/clients/prepare helm` installs it. */
+export const HELM = [fileURLToPath(new URL('../../.cache/clients/helm/helm/helm', import.meta.url))].find(existsSync);
+
 /** By their paths inside of the chart. */
-export type ChartFiles = Readonly<Record<string, string>>;
+export type ChartFiles = Readonly<Record<string, string | Buffer>>;
 
 /** Reads files from one text, in which `-- PATH --` stands before each. */
 export function filesOf(text: string): ChartFiles {

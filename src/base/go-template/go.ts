@@ -100,8 +100,6 @@ function itemOf(container: Value, key: Value): Value {
 export const queryEscaped = (text: string): string =>
   new URLSearchParams([['', text]]).toString().slice(1).replaceAll('*', '%2A');
 
-/** The function `printf` of templates. Source: fmt of Go 1.25. */
-
 const WIDTH_MAX = 200;
 const PLACES_MAX = 50;
 const DIRECTIVE = /%([-+ 0#]*)(\*|\d*)(?:\.(\d*))?(?:\[(\d+)\])?([a-zA-Z%])/g;
@@ -134,6 +132,20 @@ export function sprintf(format: string, values: readonly Value[]): string {
   return at < values.length && !isOrdered ? `${text}%!(EXTRA ${values.slice(at).map(withType).join(', ')})` : text;
 }
 
+const QUOTED: Readonly<Record<string, string>> = {
+  ...{ '\u0007': 'a', '\b': 'b', '\f': 'f', '\n': 'n', '\r': 'r', '\t': 't', '\v': 'v', '"': '"', '\\': '\\' },
+};
+
+/** As Go's `%q`. */
+export function quoted(text: string): string {
+  const escaped = text.replaceAll(/["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, (one) => {
+    const code = one.codePointAt(0) ?? 0;
+    const [letter, digits] = code < 0x80 ? ['x', 2] : code <= 0xffff ? ['u', 4] : ['U', 8];
+    return `\\${QUOTED[one] ?? letter + code.toString(16).padStart(digits, '0')}`;
+  });
+  return `"${escaped}"`;
+}
+
 const typeOf = (value: Value): string =>
   ({ number: 'float64', bigint: 'int', boolean: 'bool', string: 'string' })[typeof value as 'number'] ?? 'value';
 const withType = (value: Value): string => `${typeOf(value)}=${printed(value)}`;
@@ -149,7 +161,7 @@ function verbText(verb: string, value: Value, places: number | undefined, isMark
       if (isFloat && places !== undefined) return floatText(value, places);
       return places === undefined || verb === 'v' ? printed(value) : [...printed(value)].slice(0, places).join('');
     case 'q':
-      return isFloat ? wrong() : JSON.stringify(printed(value));
+      return isFloat ? wrong() : quoted(printed(value));
     case 't':
       return typeof value === 'boolean' ? String(value) : wrong();
     case 'f':

@@ -29,6 +29,10 @@ export function parseTemplate(text: string, functions: Functions, variables: rea
   return { nodes: reader.whole(variables), defined: reader.defined, functions };
 }
 
+/** In Go, a definition with only blanks and comments does not replace another one. */
+export const isBlank = (nodes: readonly Node[]): boolean =>
+  nodes.every((node) => node.type === 'text' && node.text.trim() === '');
+
 interface Part {
   isAction: boolean;
   text: string;
@@ -129,7 +133,7 @@ class Reader {
   #define(word: string, name: string): void {
     const { nodes, end } = this.#until({ depth: 1, known: new Set(['$']), isInRange: false });
     if (end !== 'end') throw new TemplateProblem(`'{{ ${word} "${name}" }}' has no end`);
-    this.defined.set(name, nodes);
+    if (!isBlank(nodes) || !this.defined.has(name)) this.defined.set(name, nodes);
   }
 
   #branch(kind: 'if' | 'with' | 'range', condition: string, outer: Place): Node {
@@ -324,5 +328,8 @@ function textOf(literal: string): string {
 
 const numberOf = (text: string): Value => {
   const plain = text.replaceAll('_', '');
-  return /^[+-]?(\d+|0[xX][\da-fA-F]+)$/.test(plain) ? BigInt(plain.replace(/^\+/, '')) : Number(plain);
+  const [, sign, digits] = /^([+-]?)(\d+|0[xX][\da-fA-F]+)$/.exec(plain) ?? [];
+  if (digits === undefined) return Number(plain);
+  // A leading zero means octal.
+  return BigInt(/^0[0-7]+$/.test(digits) ? `0o${digits}` : digits) * (sign === '-' ? -1n : 1n);
 };

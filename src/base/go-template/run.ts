@@ -23,14 +23,16 @@ export interface Manner {
   /** The most actions of one text: ranges inside each other would take too long. */
   stepsMax: number;
   /** What a field is that a map lacks. */
-  lacking: '' | undefined;
+  lacking: (map: object) => Value;
   /** What is written for an action without a value. */
   nothing: string;
+  /** A reached limit is an error, and so are arguments for a field that is not a method. */
+  isStrict?: boolean;
 }
 
 const OF_ALERTS: Manner = {
   ...{ charactersMax: TEXT_CHARACTERS_MAX, depthMax: 50, stepsMax: 10_000 },
-  ...{ lacking: '', nothing: '<no value>' },
+  ...{ lacking: () => '', nothing: '<no value>' },
 };
 
 type Run = Omit<Surroundings, 'run'>;
@@ -79,10 +81,17 @@ class Runner {
     for (const node of nodes) {
       this.#step();
       text += this.#node(node, scope);
-      if (text.length > this.#manner.charactersMax || this.#jump !== undefined) break;
+      if (this.#isFull(text) || this.#jump !== undefined) break;
     }
     scope.variables.length = before;
     return text;
+  }
+
+  #isFull({ length }: string): boolean {
+    const { charactersMax, isStrict } = this.#manner;
+    if (isStrict && length > charactersMax)
+      throw new TemplateProblem(`the result has more than ${charactersMax} characters`);
+    return length > charactersMax;
   }
 
   #step(): void {
@@ -136,7 +145,7 @@ class Runner {
     over: Value,
     { then, otherwise, scope }: { then: readonly Node[]; otherwise: readonly Node[]; scope: Scope },
   ): string {
-    const items = itemsOf(over, this.#manner.stepsMax);
+    const items = itemsOf(over, this.#manner.stepsMax + 1);
     if (items.length === 0) return this.text(otherwise, scope);
     let text = '';
     for (const [key, dot] of items) {
@@ -146,7 +155,7 @@ class Runner {
       text += this.text(then, { dot, variables: [...scope.variables, ...own] });
       const jump = this.#jump;
       this.#jump = undefined;
-      if (jump === 'break' || text.length > this.#manner.charactersMax) break;
+      if (jump === 'break' || this.#isFull(text)) break;
     }
     return text;
   }
@@ -196,13 +205,18 @@ class Runner {
     else if (operand.type === 'variable') value = scope.variables.findLast(({ name }) => name === operand.name)?.value;
     else if (operand.type === 'pipeline') value = this.#value(operand.pipeline, { ...scope });
     else value = this.#command([operand], scope, undefined);
+    // `(.Values.none).x` is nothing, while `.Values.none.x` is an error.
+    if (value === undefined) return undefined;
     for (const [i, field] of operand.fields.entries())
       value = this.#field(value, field, i === operand.fields.length - 1 ? given : () => []);
     return value;
   }
 
   #field(value: Value, name: string, given: () => Value[]): Value {
-    if (isMap(value)) return Object.hasOwn(value, name) ? value[name] : this.#manner.lacking;
+    const isMethod = value instanceof Struct && typeof value.fields[name] === 'function';
+    if (this.#manner.isStrict && !isMethod && given().length > 0)
+      throw new TemplateProblem(`${name} is not a method but has arguments`);
+    if (isMap(value)) return Object.hasOwn(value, name) ? value[name] : this.#manner.lacking(value);
     if (value instanceof Struct && Object.hasOwn(value.fields, name)) {
       const found = value.fields[name];
       return typeof found === 'function' ? found(...given()) : found;

@@ -3,7 +3,10 @@
  * Source: helm.sh/helm/v4, pkg/chart/loader and pkg/chart/common/util.
  * Read next: render.ts.
  */
-import { Document, parse, visit, type ScalarTag, type SchemaOptions, type Tags } from 'yaml';
+import { messageOf } from '#src/base/fault.ts';
+import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { stringOf } from './bytes.ts';
+import { isInRange } from './semver.ts';
 
 export type Fields = Record<string, unknown>;
 
@@ -36,14 +39,15 @@ export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Pr
   if (depth > DEPTH_MAX) throw new ChartProblem(`more than ${DEPTH_MAX} charts are inside each other`);
   const files = filesIn(await unpacked(archive)).map(({ name, data }) => ({
     name: name.replace(/^[^/]*\//, ''),
-    data,
+    // Helm drops a byte order mark from every file.
+    data: data[0] === 0xef && data[1] === 0xbb && data[2] === 0xbf ? data.slice(3) : data,
   }));
   return await chartOf(files, depth);
 }
 
 async function unpacked(archive: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {
   if (archive[0] !== 0x1f || archive[1] !== 0x8b)
-    throw new ChartProblem("it is no chart: 'helm package' makes an archive whose name ends in .tgz");
+    throw new ChartProblem("the file is not a chart archive; 'helm package' creates one");
   const chunks: Uint8Array<ArrayBuffer>[] = [];
   let length = 0;
   try {
@@ -60,7 +64,7 @@ async function unpacked(archive: Uint8Array<ArrayBuffer>): Promise<Uint8Array<Ar
 }
 
 const decoder = new TextDecoder();
-export const textOf = ({ data }: ChartFile): string => decoder.decode(data);
+export const textOf = ({ data }: ChartFile): string => stringOf(data);
 
 /** The regular files of a tar archive. Source: POSIX pax, and GNU's long names. */
 function filesIn(tar: Uint8Array<ArrayBuffer>): ChartFile[] {
@@ -93,11 +97,12 @@ async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart>
     const file = find(name);
     return file && readFields(textOf(file), name);
   };
-  const metadata = metadataIn(find('Chart.yaml'));
+  const metadata = metadataIn(fieldsIn('Chart.yaml'), fieldsIn('requirements.yaml'));
   if (typeof metadata['name'] !== 'string') throw new ChartProblem('the archive has no Chart.yaml with a name');
   const schema = find('values.schema.json');
-  const lock = fieldsIn('Chart.lock');
+  const lock = fieldsIn('Chart.lock') ?? fieldsIn('requirements.lock');
   const special = ['Chart.yaml', 'Chart.lock', 'values.yaml', 'values.schema.json'];
+  if (metadata['apiVersion'] !== 'v1') special.push('requirements.yaml', 'requirements.lock');
   const below = (folder: string): ChartFile[] => all.filter(({ name }) => name.startsWith(folder));
   return {
     metadata: metadata as Chart['metadata'],
@@ -110,16 +115,31 @@ async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart>
   };
 }
 
-/** All fields are texts, also those that look like numbers, but for two. */
-function metadataIn(file: ChartFile | undefined): Fields {
-  const { deprecated, dependencies, ...metadata } =
-    file === undefined ? {} : readFields(textOf(file), file.name, { schema: 'failsafe' });
+/** Charts of apiVersion v1 list their dependencies in a file of their own. */
+function metadataIn(chart: Fields = {}, requirements: Fields = {}): Fields {
+  const { deprecated, dependencies, ...metadata } = {
+    ...chart,
+    ...(requirements['dependencies'] ? { dependencies: requirements['dependencies'] } : {}),
+  } as Fields;
   const parts = Array.isArray(dependencies) ? (dependencies as Fields[]) : undefined;
   return {
-    ...metadata,
-    ...(deprecated !== undefined && { deprecated: deprecated === 'true' }),
-    ...(parts && { dependencies: parts.map(({ enabled: _enabled, ...part }) => part) }),
+    apiVersion: 'v1',
+    ...(asStrings(metadata) as Fields),
+    ...(deprecated === true && { deprecated }),
+    ...(parts && { dependencies: parts.map(({ enabled: _enabled, ...part }) => asStrings(part)) }),
   };
+}
+
+/** Helm first reads `appVersion: 1.10` as a number, and then makes the string "1.1" of it. */
+function asStrings(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(asStrings);
+  if (isFields(value))
+    return Object.fromEntries(
+      Object.entries(value).flatMap(([name, one]) => (one === null ? [] : [[name, asStrings(one)]])),
+    );
+  if (typeof value === 'number' && !Number.isInteger(value) && String(value).length > 7)
+    throw new ChartProblem(`Chart.yaml has the number ${value} where a string belongs; put it in quotes`);
+  return String(value);
 }
 
 /** Each is a folder or an archive. */
@@ -144,130 +164,130 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
   return charts;
 }
 
-// YAML as Go's programs for Kubernetes read it: with the words for true and false and the octal numbers of YAML 1.1.
-
-const word = (test: RegExp, value: boolean): ScalarTag => ({
-  ...{ tag: 'tag:yaml.org,2002:bool', default: true, test, resolve: () => value },
-});
-const OCTAL: ScalarTag = {
-  ...{ tag: 'tag:yaml.org,2002:int', default: true, test: /^[-+]?0[0-7_]+$/ },
-  resolve: (text) => Number.parseInt(text.replaceAll('_', ''), 8),
-};
-const TAGS_OF_GO = (tags: Tags): Tags => [
-  word(/^(?:y|Y|yes|Yes|YES|on|On|ON)$/, true),
-  word(/^(?:n|N|no|No|NO|off|Off|OFF)$/, false),
-  OCTAL,
-  ...tags,
-];
-/** For the package yaml. */
-export const READING = { customTags: TAGS_OF_GO, merge: true, logLevel: 'error' } as const;
-
-/** @throws YAMLParseError */
-export const readYaml = (text: string): unknown => parse(text, READING) as unknown;
-
-/** Texts that a reader could take for something else; Go puts them in double quotes, and others that need some in single ones. */
-const AMBIGUOUS =
-  /^(|~|null|Null|NULL|true|True|TRUE|false|False|FALSE|[yYnN]|yes|Yes|YES|no|No|NO|on|On|ON|off|Off|OFF|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)|\d{4}-\d\d?-\d\d?([Tt\s].*)?|[-+]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?)$/;
-const isAmbiguous = (text: string): boolean =>
-  AMBIGUOUS.test(text) ||
-  (/^[-+.\d]/.test(text) && !Number.isNaN(Number(text.replaceAll('_', '').replace(/^[-+](?=0[xob])/, '')))) ||
-  /[\t\r\u007f]/.test(text);
-
-/** As Go writes it: the names in order, lists as far to the left as their name. */
-export function yamlText(value: unknown): string {
-  const document = new Document(value, { customTags: TAGS_OF_GO, sortMapEntries: true, aliasDuplicateObjects: false });
-  visit(document, {
-    Scalar(_, scalar) {
-      if (typeof scalar.value !== 'string') return;
-      if (isAmbiguous(scalar.value)) scalar.type = 'QUOTE_DOUBLE';
-      else if (scalar.value.startsWith("'")) scalar.type = 'QUOTE_SINGLE';
-    },
-  });
-  return document.toString({ indentSeq: false, lineWidth: 0, singleQuote: true, nullStr: 'null' });
-}
-
-/** @throws ChartProblem for a text that is no map. */
-export function readFields(text: string, name: string, how: SchemaOptions = READING): Fields {
+/** Reads YAML as Helm does; the documents of one text are merged. @throws ChartProblem for a text that is not a map. */
+export function readFields(text: string, name: string): Fields {
+  let documents: unknown[];
   try {
-    const value = (parse(text, how) as unknown) ?? {};
-    if (isFields(value)) return value;
+    documents = readDocuments(text).map((one) => one ?? {});
   } catch (error) {
-    throw new ChartProblem(`${name} cannot be read: ${error instanceof Error ? error.message : String(error)}`);
+    throw new ChartProblem(`${name} cannot be read: ${messageOf(error)}`, { cause: error });
   }
-  throw new ChartProblem(`${name} is no map of names and values`);
+  if (!documents.every(isFields)) throw new ChartProblem(`${name} is not a map of names and values`);
+  // Helm's numbers are floats.
+  const plain = JSON.stringify(documents, (_, one: unknown) => (typeof one === 'bigint' ? Number(one) : one));
+  return (JSON.parse(plain) as Fields[]).reduce((base, next) => over(next, base, true), {});
 }
 
 export const isFields = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-// Values: those of the user count before those of the chart, and those of a chart before those of the charts in it.
-
-/** Returns the chart without the parts that the values switch off, and the values of all of its charts. @throws ChartProblem. */
-export function withValues(chart: Chart, own: Fields): { chart: Chart; values: Fields } {
-  const given = structuredClone(own);
-  const needed = enabled(chart, coalesced(chart, given), '');
-  return { chart: needed, values: coalesced(needed, given) };
-}
-
-/** Puts `own` over `base`, as a new map. A null takes a value away. */
+/** Puts `own` over `base`, as a new map. A null removes a value of the base. */
 function over(own: Fields, base: Fields, keepsNull = false): Fields {
   const all: Fields = { ...own };
   for (const [name, value] of Object.entries(base)) {
     const mine = own[name];
-    if (!(name in own)) all[name] = value;
-    else if (mine === null && !keepsNull) delete all[name];
+    if (!Object.hasOwn(own, name)) all[name] = value;
+    else if (mine === null && !keepsNull && value !== null) delete all[name];
     else if (isFields(mine) && isFields(value)) all[name] = over(mine, value, keepsNull);
   }
   return all;
 }
 
+/** Returns the chart without the subcharts that the values disable, and the values of all of its charts. @throws ChartProblem. */
+export function withValues(chart: Chart, own: Fields): { chart: Chart; values: Fields } {
+  const needed = withDefaults(enabled(chart, own, ''));
+  return { chart: needed, values: structuredClone(coalesced(needed, own, false)) };
+}
+
 const GLOBAL = 'global';
 
-function coalesced(chart: Chart, own: Fields): Fields {
-  const values = over(own, structuredClone(chart.values));
+function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
+  const values = { ...chart.values, ...own };
+  for (const [name, its] of Object.entries(chart.values)) {
+    const mine = own[name];
+    // A null also has to remove what the subchart itself sets.
+    const isSubchart = chart.dependencies.some(({ metadata }) => metadata.name === name);
+    if (mine === null && !keepsNull) delete values[name];
+    else if (isFields(mine) && isFields(its)) values[name] = over(mine, its, keepsNull || isSubchart);
+  }
   for (const part of chart.dependencies) {
     const { name } = part.metadata;
-    const [mine, its] = [own[name], chart.values[name]];
-    // A null also takes away what the part itself has.
-    const given = isFields(mine) && isFields(its) ? over(mine, structuredClone(its), true) : (values[name] ?? {});
-    if (!isFields(given)) throw new ChartProblem(`the value ${name} is no map, but the chart has a part of that name`);
-    const [outer, inner] = [values[GLOBAL], given[GLOBAL]];
-    const shared = over(isFields(outer) ? outer : {}, isFields(inner) ? inner : {}, true);
-    values[name] = coalesced(part, { ...given, [GLOBAL]: shared });
+    const given = Object.hasOwn(values, name) ? values[name] : {};
+    if (!isFields(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
+    values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
-  return values;
+  // No two charts share a map: templates can change them.
+  return JSON.parse(JSON.stringify(values)) as Fields;
 }
+
+function withGlobals(own: Fields, parent: Fields): Fields {
+  const [{ [GLOBAL]: inner = {} }, { [GLOBAL]: outer = {} }] = [own, parent];
+  if (!isFields(inner) || !isFields(outer)) return own;
+  // Where only one of the two is a map, Helm keeps the subchart's value.
+  const fitting = Object.entries(outer).filter(
+    ([name, one]) => !Object.hasOwn(inner, name) || isFields(one) === isFields(inner[name]),
+  );
+  return { ...own, [GLOBAL]: over(Object.fromEntries(fitting), inner, true) };
+}
+
+/** Helm adds the defaults of subcharts to those of a chart that lists dependencies. */
+function withDefaults(chart: Chart): Chart {
+  const whole = { ...chart, dependencies: chart.dependencies.map(withDefaults) };
+  return dependenciesOf(chart).length === 0 ? whole : { ...whole, values: coalesced(whole, {}, true) };
+}
+
+const dependenciesOf = ({ metadata }: Chart): Dependency[] => (metadata['dependencies'] ?? []) as Dependency[];
 
 interface Dependency {
   name?: string;
   alias?: string;
+  version?: string;
   condition?: string;
   tags?: string[];
   'import-values'?: unknown[];
 }
 
-function enabled(chart: Chart, values: Fields, path: string): Chart {
-  const wanted = (chart.metadata['dependencies'] ?? []) as Dependency[];
+function enabled(chart: Chart, given: Fields, path: string): Chart {
+  const wanted = dependenciesOf(chart);
+  if (chart.metadata['dependencies'] === undefined) return chart;
   if (wanted.some((one) => (one['import-values'] ?? []).length > 0))
-    throw new ChartProblem(`the chart ${chart.metadata.name} takes over values of its parts (import-values)`);
-  const named = new Set(wanted.map(({ name }) => name));
-  const listed = wanted.flatMap((one): Chart[] => {
-    const found = chart.dependencies.find(({ metadata }) => metadata.name === one.name);
-    if (!isWanted(one, values, path)) return [];
-    if (found === undefined)
-      throw new ChartProblem(`the archive lacks the chart ${one.name}; run 'helm dependency build'`);
-    return [one.alias ? { ...found, metadata: { ...found.metadata, name: one.alias } } : found];
-  });
-  const dependencies = [...listed, ...chart.dependencies.filter(({ metadata }) => !named.has(metadata.name))];
-  return { ...chart, dependencies: dependencies.map((one) => enabled(one, values, `${path}${one.metadata.name}.`)) };
+    throw new ChartProblem(`the chart ${chart.metadata.name} uses import-values, which the dashboard does not support`);
+  const others = chart.dependencies.filter(({ metadata }) => !wanted.some(({ name }) => name === metadata.name));
+  const all = [...others, ...wanted.map((one) => subchartFor(one, chart))];
+  const values = coalesced({ ...chart, dependencies: all }, given, false);
+  const listed = wanted
+    .filter((one) => isWanted(one, values, path))
+    .map((one) => ({ ...one, name: one.alias || one.name, enabled: true }));
+  const dependencies = all.filter(
+    (one) => others.includes(one) || listed.some(({ name }) => name === one.metadata.name),
+  );
+  return {
+    ...{ ...chart, metadata: { ...chart.metadata, dependencies: listed } },
+    dependencies: dependencies.map((one) => enabled(one, values, `${path}${one.metadata.name}.`)),
+  };
+}
+
+function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }: Chart): Chart {
+  const fits = ({ metadata }: Chart): boolean => {
+    try {
+      // Without a version Helm ignores the alias.
+      return metadata.name === name && (version === '' ? !alias : isInRange(version, metadata.version));
+    } catch (error) {
+      throw new ChartProblem(`the dependency ${name}: ${messageOf(error)}`, { cause: error });
+    }
+  };
+  const found = dependencies.find(fits);
+  if (found === undefined)
+    throw new ChartProblem(`the archive lacks the chart ${name} ${version}; run 'helm dependency build'`);
+  return alias ? { ...found, metadata: { ...found.metadata, name: alias } } : found;
 }
 
 function isWanted({ condition = '', tags = [] }: Dependency, values: Fields, path: string): boolean {
-  for (const one of condition.split(',')) {
-    const found = `${path}${one.trim()}`
+  for (const one of condition.trim().split(',')) {
+    const found = `${path}${one}`
       .split('.')
       .reduce<unknown>((value, name) => (isFields(value) ? value[name] : undefined), values);
-    if (one.trim() !== '' && typeof found === 'boolean') return found;
+    if (one !== '' && typeof found === 'boolean') return found;
   }
   const set = isFields(values['tags']) ? values['tags'] : {};
   const switches = tags.flatMap((tag) => (typeof set[tag] === 'boolean' ? [set[tag]] : []));

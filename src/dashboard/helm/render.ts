@@ -3,11 +3,18 @@
  * Source: helm.sh/helm/v4, pkg/engine, pkg/action and pkg/release/v1/util.
  */
 import type { Functions } from '#src/base/go-template/go.ts';
-import { parseTemplate, type Node } from '#src/base/go-template/parse.ts';
+import { isBlank, parseTemplate, type Node } from '#src/base/go-template/parse.ts';
 import { runTemplate, type Manner } from '#src/base/go-template/run.ts';
-import { printed, Struct, TemplateProblem, type Value } from '#src/base/go-template/values.ts';
-import { ChartProblem, isFields, readYaml, textOf, type Chart, type ChartFile, type Fields } from './chart.ts';
+import { isMap, printed, Struct, TemplateProblem, type Value } from '#src/base/go-template/values.ts';
+import { RegexpProblem } from '#src/base/re2.ts';
+import { any, byBytes, ofType, string, strings, typed, unsupported, type ValueMap } from './arguments.ts';
+import { missingIn } from './builtins.ts';
+import { Bytes, bytesOf } from './bytes.ts';
+import { ChartProblem, textOf, type Chart, type ChartFile, type Fields } from './chart.ts';
 import { FUNCTIONS, randomFunctions, valueOf } from './functions.ts';
+import { isInRange } from './semver.ts';
+import { toYaml } from './to-yaml.ts';
+import { type Rendered, manifestOf } from './manifest.ts';
 
 export interface Cluster {
   /** Such as v1.36.0. */
@@ -22,32 +29,18 @@ interface Asked {
   /** With the values of the release; see withValues. */
   chart: Chart;
   values: Fields;
-  release: { name: string; namespace: string; revision: number };
+  release: { name: string; namespace: string; revision: number; isInstall?: boolean };
   cluster: Cluster;
   nowMs: number;
   /** Random numbers, up to 2^32. */
   random: (count: number) => Uint32Array;
 }
 
-export interface Hook {
-  name: string;
-  kind: string;
-  path: string;
-  manifest: string;
-  events: string[];
-  weight?: number;
-  delete_policies?: string[];
-}
-
-export interface Rendered {
-  manifest: string;
-  hooks: Hook[];
-  notes: string;
-}
-
+/** Go prints this for a missing value. Helm removes it from the finished text, so `include` still returns it. */
+const NO_VALUE = '<no value>';
 const MANNER: Manner = {
   ...{ charactersMax: 50_000_000, depthMax: 200, stepsMax: 5_000_000 },
-  ...{ lacking: undefined, nothing: '' },
+  ...{ lacking: missingIn, nothing: NO_VALUE, isStrict: true },
 };
 /** The most questions of templates to the cluster. */
 const LOOKUPS_MAX = 200;
@@ -71,7 +64,7 @@ export async function renderChart(asked: Asked): Promise<Rendered> {
     } catch (error) {
       if (!(error instanceof Wanted)) throw error;
       if (known.size === LOOKUPS_MAX) throw new ChartProblem(`the chart looks for more than ${LOOKUPS_MAX} objects`);
-      known.set(error.question.join('|'), valueOf(await asked.cluster.lookup(...error.question)));
+      known.set(error.question.join('|'), valueOf(await asked.cluster.lookup(...error.question), true));
     }
   }
 }
@@ -89,26 +82,31 @@ function rendered(asked: Asked, known: ReadonlyMap<string, Value>): Rendered {
   const functions: Functions = {
     ...FUNCTIONS,
     ...randomFunctions(asked.random),
-    tpl(_, text, data) {
-      const { nodes, defined: own } = parseTemplate(printed(text), functions);
-      const all = { nodes, defined: new Map([...defined, ...own]), functions };
-      return runTemplate(all, around, data, {}, MANNER);
-    },
-    lookup(_, ...of) {
-      const question = of.map((one) => (one === undefined ? '' : printed(one))) as unknown as Wanted['question'];
+    tpl: typed([string, any], (text, data) => {
+      const { nodes, defined: own } = parseTemplate(text, functions);
+      const all = { nodes, defined: own.size === 0 ? defined : new Map([...defined, ...own]), functions };
+      return runTemplate(all, around, data, {}, MANNER).replaceAll(NO_VALUE, '');
+    }),
+    lookup: typed([string, string, string, string], (...question) => {
       const key = question.join('|');
       if (!known.has(key)) throw new Wanted(question);
       return known.get(key);
-    },
+    }),
   };
+  const { kubeVersion } = asked.chart.metadata;
+  if (
+    typeof kubeVersion === 'string' &&
+    !named({ path: 'Chart.yaml' }, () => isInRange(kubeVersion, asked.cluster.version))
+  )
+    throw new ChartProblem(`the chart requires Kubernetes ${kubeVersion}, and the cluster is ${asked.cluster.version}`);
   const templates = templatesOf(asked);
   // Those of an outer chart win over those of the charts in it.
   const depth = ({ path }: Template): number => path.split('/').length;
   const read = templates
-    .toSorted((a, b) => depth(b) - depth(a) || (a.path < b.path ? -1 : 1))
+    .toSorted((a, b) => depth(b) - depth(a) || byBytes(b.path, a.path))
     .map((template) => {
       const { nodes, defined: own } = named(template, () => parseTemplate(textOf(template.file), functions));
-      for (const [name, body] of own) defined.set(name, body);
+      for (const [name, body] of own) if (!isBlank(body) || !defined.has(name)) defined.set(name, body);
       defined.set(template.path, nodes);
       return { ...template, nodes };
     });
@@ -118,32 +116,34 @@ function rendered(asked: Asked, known: ReadonlyMap<string, Value>): Rendered {
     if (path.split('/').at(-1)?.startsWith('_')) continue;
     pages.set(
       path,
-      named(template, () => runTemplate({ nodes, defined, functions }, around, data, {}, MANNER)),
+      named(template, () =>
+        string(runTemplate({ nodes, defined, functions }, around, data, {}, MANNER)).replaceAll(NO_VALUE, ''),
+      ),
     );
   }
   const root = `${asked.chart.metadata.name}/templates/NOTES.txt`;
   return { ...manifestOf(pages), notes: pages.get(root) ?? '' };
 }
 
-function named<T>({ path }: Template, work: () => T): T {
+function named<T>({ path }: Pick<Template, 'path'>, work: () => T): T {
   try {
     return work();
   } catch (error) {
     if (error instanceof Wanted) throw error;
-    const isOurs = error instanceof TemplateProblem || error instanceof RangeError || error instanceof ChartProblem;
-    if (!isOurs) throw error;
+    const isOurs = [TemplateProblem, RangeError, ChartProblem, RegexpProblem].some((type) => error instanceof type);
+    if (!isOurs || !(error instanceof Error)) throw error;
     throw new ChartProblem(`${path}: ${error.message}`, { cause: error });
   }
 }
 
 function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
-  const { name, namespace, revision } = release;
+  const { name, namespace, revision, isInstall = false } = release;
   const [, major = '', minor = ''] = /^v?(\d+)\.(\d+)/.exec(cluster.version) ?? [];
   const Version = cluster.version;
   const common: { [name: string]: Value } = {
     Release: {
       ...{ Name: name, Namespace: namespace, Revision: BigInt(revision), Service: 'Helm' },
-      ...{ IsInstall: false, IsUpgrade: true },
+      ...{ IsInstall: isInstall, IsUpgrade: !isInstall },
     },
     Capabilities: {
       KubeVersion: new Struct({ Version, GitVersion: Version, Major: major, Minor: minor }, Version),
@@ -152,22 +152,23 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
         `[${cluster.apis.join(' ')}]`,
         cluster.apis,
       ),
-      HelmVersion: { Version: 'v4.1.4', GoVersion: '' },
+      HelmVersion: new Struct({ Version: 'v4.1.4' }),
     },
   };
   const all: Template[] = [];
-  const add = (one: Chart, own: Fields, path: string): { [name: string]: Value } => {
+  // A chart and its subcharts share their maps of values, so that a `set` in one shows in the other.
+  const add = (one: Chart, own: ValueMap, path: string): { [name: string]: Value } => {
     const parts: { [name: string]: Value } = {};
     const data: { [name: string]: Value } = {
       ...common,
-      Chart: { ...chartData(one), IsRoot: path === one.metadata.name },
-      Values: valueOf(own),
-      Files: filesData(one.files),
+      Chart: chartData(one, path === one.metadata.name),
+      Values: own,
+      Files: filesData(one.files.map((file) => [file.name, new Bytes(file.data)])),
       Subcharts: parts,
     };
     for (const part of one.dependencies) {
       const given = own[part.metadata.name];
-      parts[part.metadata.name] = add(part, isFields(given) ? given : {}, `${path}/charts/${part.metadata.name}`);
+      parts[part.metadata.name] = add(part, isMap(given) ? given : {}, `${path}/charts/${part.metadata.name}`);
     }
     for (const file of one.templates) {
       // A library only lends its parts.
@@ -177,52 +178,77 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
     }
     return data;
   };
-  add(chart, values, chart.metadata.name);
+  add(chart, valueOf(values) as ValueMap, chart.metadata.name);
   return all;
 }
 
+const CHART_STRINGS = [
+  'Name',
+  'Home',
+  'Version',
+  'Description',
+  'Icon',
+  'APIVersion',
+  'Condition',
+  'Tags',
+  'AppVersion',
+  'KubeVersion',
+  'Type',
+];
+
 /** The fields of Chart.yaml under the names that Go gives them; those that are missing are empty. */
-function chartData({ metadata }: Chart): { [name: string]: Value } {
-  const names = [
-    'name',
-    'home',
-    'version',
-    'description',
-    'icon',
-    'apiVersion',
-    'condition',
-    'tags',
-    'appVersion',
-    'kubeVersion',
-    'type',
-  ];
-  const all = { ...Object.fromEntries(names.map((name) => [name, ''])), ...metadata };
-  const capital = (name: string): string =>
-    name === 'apiVersion' ? 'APIVersion' : name.charAt(0).toUpperCase() + name.slice(1);
-  return Object.fromEntries(Object.entries(all).map(([name, value]) => [capital(name), valueOf(value)]));
+function chartData({ metadata }: Chart, isRoot: boolean): Struct {
+  const fieldsOf = (from: Fields, names: readonly string[]): ValueMap =>
+    Object.fromEntries(
+      names.map((name) => [
+        name,
+        valueOf(Object.entries(from).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1] ?? ''),
+      ]),
+    );
+  const structs = (field: string, names: readonly string[]): Value =>
+    ((metadata[field] ?? []) as Fields[]).map((one) => new Struct(fieldsOf(one, names)));
+  const stringsIn = (field: string): Value =>
+    ofType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
+  return new Struct({
+    ...fieldsOf(metadata, CHART_STRINGS),
+    ...{
+      IsRoot: isRoot,
+      Deprecated: metadata['deprecated'] === true,
+      Keywords: stringsIn('keywords'),
+      Sources: stringsIn('sources'),
+    },
+    Annotations: ofType(
+      'map[string]string',
+      { ...(metadata['annotations'] as ValueMap | undefined) },
+      metadata['annotations'] === undefined,
+    ),
+    Maintainers: structs('maintainers', ['Name', 'Email', 'URL']),
+    Dependencies: structs('dependencies', ['Name', 'Version', 'Repository', 'Condition', 'Alias', 'Enabled']),
+  });
 }
 
-function filesData(files: readonly ChartFile[]): Struct {
-  const find = (name: Value): string => {
-    const found = files.find((one) => one.name === printed(name));
-    return found === undefined ? '' : textOf(found);
-  };
-  const base = (name: string): string => name.split('/').at(-1) ?? '';
-  const inYaml = (entries: [string, string][]): string =>
-    entries.length === 0
-      ? ''
-      : (printed(FUNCTIONS['toYaml']?.(undefined as never, Object.fromEntries(entries)) ?? '') as string);
+function filesData(files: readonly (readonly [name: string, content: Bytes])[]): Struct {
+  const find = (name: Value): Bytes => files.find(([own]) => own === string(name))?.[1] ?? new Bytes(new Uint8Array());
+  function inYaml(encode: (content: string) => Value): string {
+    const byName = Object.fromEntries(
+      files.map(([name, content]) => [name.split('/').at(-1) ?? '', encode(content.string)]),
+    );
+    // Helm keeps one of them by chance.
+    return Object.keys(byName).length === files.length
+      ? toYaml(byName)
+      : unsupported('files with the same name in one map');
+  }
   return new Struct(
     {
-      Get: find,
+      Get: (name) => find(name).string,
       GetBytes: find,
-      Lines: (name) => find(name).replace(/\n$/, '').split('\n'),
-      Glob: (pattern) => filesData(files.filter(({ name }) => globOf(printed(pattern)).test(name))),
-      AsConfig: () => inYaml(files.map((one) => [base(one.name), textOf(one)])),
-      AsSecrets: () => inYaml(files.map(({ name, data }) => [base(name), data.toBase64()])),
+      Lines: (name) => strings(find(name).string === '' ? [] : find(name).string.replace(/\n$/, '').split('\n')),
+      Glob: (pattern) => filesData(files.filter(([name]) => globOf(string(pattern)).test(name))),
+      AsConfig: () => inYaml((content) => content),
+      AsSecrets: () => inYaml((content) => bytesOf(content).toBase64()),
     },
     '',
-    Object.fromEntries(files.map((one) => [one.name, textOf(one)])),
+    Object.fromEntries(files),
   );
 }
 
@@ -240,59 +266,4 @@ function globOf(pattern: string): RegExp {
     return one.startsWith('[') ? one.replace('[!', '[^') : `\\${one}`;
   });
   return new RegExp(`^${source}$`);
-}
-
-// The manifest: the documents of all templates, in the order in which Helm makes objects.
-
-const ORDER = [
-  ...['PriorityClass', 'Namespace', 'NetworkPolicy', 'ResourceQuota', 'LimitRange', 'PodSecurityPolicy'],
-  ...['PodDisruptionBudget', 'ServiceAccount', 'Secret', 'SecretList', 'ConfigMap', 'StorageClass', 'PersistentVolume'],
-  ...['PersistentVolumeClaim', 'CustomResourceDefinition', 'ClusterRole', 'ClusterRoleList', 'ClusterRoleBinding'],
-  ...['ClusterRoleBindingList', 'Role', 'RoleList', 'RoleBinding', 'RoleBindingList', 'Service', 'DaemonSet', 'Pod'],
-  ...['ReplicationController', 'ReplicaSet', 'Deployment', 'HorizontalPodAutoscaler', 'StatefulSet', 'Job', 'CronJob'],
-  ...['IngressClass', 'Ingress', 'APIService', 'MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'],
-];
-const HOOK = 'helm.sh/hook';
-
-interface Document {
-  kind?: string;
-  metadata?: { name?: string; annotations?: Record<string, string> | null };
-}
-
-function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, 'manifest' | 'hooks'> {
-  const objects: { kind: string; text: string }[] = [];
-  const hooks: Hook[] = [];
-  for (const path of [...pages.keys()].toSorted()) {
-    if (path.endsWith('.txt')) continue;
-    for (const text of (pages.get(path) ?? '').split(/^---(?=\s|$)/m)) {
-      if (text.trim() === '') continue;
-      const { kind = '', metadata } = documentIn(text, path);
-      const notes = metadata?.annotations ?? {};
-      const events = notes[HOOK]?.split(',').map((one) => one.trim().toLowerCase());
-      const manifest = `# Source: ${path}\n${text.trim()}`;
-      if (events === undefined) objects.push({ kind, text: manifest });
-      else {
-        const policies = notes[`${HOOK}-delete-policy`]?.split(',').map((one) => one.trim());
-        hooks.push({
-          ...{ name: metadata?.name ?? '', kind, path, manifest, events, weight: Number(notes[`${HOOK}-weight`] ?? 0) },
-          ...(policies && { delete_policies: policies }),
-        });
-      }
-    }
-  }
-  const rank = ({ kind }: { kind: string }): number => (ORDER.includes(kind) ? ORDER.indexOf(kind) : ORDER.length);
-  const inOrder = objects.toSorted(
-    (a, b) => rank(a) - rank(b) || (rank(a) === ORDER.length && a.kind < b.kind ? -1 : 0),
-  );
-  return { manifest: inOrder.map(({ text }) => `---\n${text}\n`).join(''), hooks };
-}
-
-/** Some have only a comment. */
-function documentIn(text: string, path: string): Document {
-  try {
-    const value = readYaml(text);
-    return isFields(value) ? (value as Document) : {};
-  } catch (error) {
-    throw new ChartProblem(`${path} gives no YAML: ${error instanceof Error ? error.message : String(error)}`);
-  }
 }

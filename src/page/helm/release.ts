@@ -1,5 +1,5 @@
 /** The records that Helm keeps of its releases: one Secret for each revision, with JSON that is compressed and encoded twice. */
-import type { Hook } from '#src/dashboard/helm/render.ts';
+import type { Hook } from '#src/dashboard/helm/manifest.ts';
 import type { KubeObject } from '../cluster/object.ts';
 
 export const RECORD = 'helm.sh/release.v1';

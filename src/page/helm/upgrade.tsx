@@ -6,6 +6,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ChartProblem, readChart, readFields, withValues, type Chart } from '#src/dashboard/helm/chart.ts';
 import { writeDocument } from '#src/base/kubernetes-yaml.ts';
+import { checkInstalled } from '#src/dashboard/helm/installed.ts';
 import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
 import { kindNamed, kinds, pathOf } from '../cluster/kinds.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
@@ -39,7 +40,7 @@ export function Upgrade(props: {
   const { name = '', version = '' } = chart?.metadata ?? {};
   const before = now.chart?.metadata;
   const title = `Upgrade ${now.name}`;
-  const command = `helm upgrade -n ${now.namespace} ${now.name} ${named}`;
+  const command = `helm upgrade -n ${now.namespace} ${now.name} ${named} --reset-then-reuse-values`;
   const show = async (): Promise<void> => {
     if (chart === undefined) return;
     setBusy(true);
@@ -47,7 +48,9 @@ export function Upgrade(props: {
     try {
       if (now.info.status.startsWith('pending'))
         throw new ChartProblem(`another operation on this release is in progress (${now.info.status})`);
-      const next = await nextOf(now, chart, text);
+      const cluster = await clusterNow();
+      const next = await nextOf(now, { chart, text, cluster });
+      await checkInstalled(deployed[0] ?? now, chart, cluster);
       const { unknown } = objectsOf(next);
       if (unknown.length > 0) throw new ChartProblem(`kinds unknown to this cluster: ${unknown.join(', ')}`);
       setMade({ next, change: await changeOf({ now, next, deployed }, Date.now()) });
@@ -118,13 +121,16 @@ const reasonOf = (error: unknown): string =>
   error instanceof ChartProblem ? error.message.replace(/^./, (letter) => letter.toUpperCase()) : wordsOf(error);
 
 /** The next revision, with its objects. @throws ChartProblem */
-async function nextOf(now: Release, chart: Chart, text: string): Promise<Release> {
+async function nextOf(
+  now: Release,
+  { chart, text, cluster }: { chart: Chart; text: string; cluster: Cluster },
+): Promise<Release> {
   const config = readFields(text, 'the overrides');
   const { name, namespace, version } = now;
   const { manifest, hooks, notes } = await renderChart({
     ...withValues(chart, config),
     release: { name, namespace, revision: version + 1 },
-    cluster: await clusterNow(),
+    cluster,
     nowMs: Date.now(),
     random: (count) => crypto.getRandomValues(new Uint32Array(count)),
   });

@@ -9,10 +9,11 @@ import { goTo } from '#test/support/dashboard.ts';
 import { eventually, type Lab } from '#test/support/lab.ts';
 import { requireFair } from './fair.ts';
 
-const valueOf = async (lab: Lab, ...what: string[]): Promise<string> => (await lab.kubectl('get', ...what)).stdout;
+export const valueOf = async (lab: Lab, ...what: string[]): Promise<string> =>
+  (await lab.kubectl('get', ...what)).stdout;
 
 /** Changes the page's last question about a write into a write. */
-const agree = async (page: Page, act: string): Promise<void> =>
+export const agree = async (page: Page, act: string): Promise<void> =>
   await page.getByRole('dialog').getByRole('button', { name: act, exact: true }).click();
 
 /** Values of Secrets are texts, and files go up. */
@@ -120,7 +121,12 @@ const manifestOf = (colour: string): string =>
 /** A record as Helm writes it. */
 function recordOf(version: number, status: string, colour: string): object {
   const info = { status, last_deployed: '2026-01-01T00:00:00Z', description: 'Upgrade complete' };
-  const chart = { metadata: { name: 'boat', version: `1.${version}.0`, appVersion: '7' }, values: { crew: 6 } };
+  const templates = [{ name: 'templates/sail.yaml', data: btoa(manifestOf('{{ .Values.colour }}')) }];
+  const chart = {
+    metadata: { name: 'boat', version: `1.${version}.0`, appVersion: '7' },
+    values: { crew: 6 },
+    templates,
+  };
   const release = {
     name: 'boat',
     namespace: 'default',
@@ -128,7 +134,7 @@ function recordOf(version: number, status: string, colour: string): object {
     info,
     chart,
     config: { colour },
-    manifest: manifestOf(colour),
+    manifest: `---\n# Source: boat/templates/sail.yaml\n${manifestOf(colour)}\n`,
   };
   return {
     ...{ apiVersion: 'v1', kind: 'Secret', type: 'helm.sh/release.v1' },
@@ -252,6 +258,16 @@ export async function openPort(t: ExecutionContext, lab: Lab, page: Page): Promi
   await stranger?.close();
   await page.getByRole('button', { name: `Open port ${port + 1} in the browser` }).click();
   await page.getByText(/cannot be reached|does not speak HTTP/).waitFor();
+  await lab.kubectl('label', 'pod', 'site', 'app=open');
+  await lab.kubectl('expose', 'pod', 'site', '--name=open', '--port=80', `--target-port=${port}`);
+  await eventually('an endpoint', 30_000, async () =>
+    (await valueOf(lab, 'endpointslices', '-o', 'json')).includes('"name": "site"'),
+  );
+  await goTo(page, '#/object/core/services/default/open');
+  const throughService = page.context().waitForEvent('page');
+  await page.getByRole('button', { name: 'Open port 80 in the browser' }).click();
+  await (await throughService).getByRole('heading', { name: 'Shop' }).waitFor();
+  await (await throughService).close();
 }
 
 /** A shell on a node leaves nothing behind, also when its page is closed without a word. */

@@ -1,0 +1,124 @@
+/** The functions that all Go templates have, with Go's rules for types. Alerts use a more lenient set. Source: text/template of Go 1.25. */
+import { GO, quoted, sprintf, type Call, type Functions } from '#src/base/go-template/go.ts';
+import { contentOf, isList, isMap, isTruthy, printed, type Value } from '#src/base/go-template/values.ts';
+import {
+  any,
+  binary,
+  byBytes,
+  data,
+  fail,
+  GO_TYPES,
+  int,
+  ofType,
+  string,
+  typed,
+  unsupported,
+  variadic,
+} from './arguments.ts';
+import { Bytes, bytesOf } from './bytes.ts';
+
+function isEqual(a: Value, b: Value): boolean {
+  if (a === undefined || b === undefined)
+    return typeof (a ?? b) === 'object' ? unsupported('this comparison') : a === b;
+  return typeof a === typeof b && typeof a !== 'object' ? a === b : fail('incompatible types for comparison');
+}
+
+function order(a: Value, b: Value): number {
+  if (typeof a === 'string' && typeof b === 'string') return byBytes(string(a), string(b));
+  const isNumber = (one: Value): one is number | bigint => typeof one === 'number' || typeof one === 'bigint';
+  if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b) return fail('incompatible types for comparison');
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/** What a map gives for a key that it lacks. */
+export const missingIn = (container: object): Value =>
+  GO_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
+
+function itemOf(container: Value, key: Value): Value {
+  const content = contentOf(container);
+  if (isMap(content)) return Object.hasOwn(content, binary(key)) ? content[binary(key)] : missingIn(content);
+  if (!isList(content))
+    return typeof content === 'string'
+      ? unsupported('an index into a string')
+      : fail(`cannot index ${printed(content)}`);
+  return int(key) >= 0 && int(key) < content.length ? content[int(key)] : fail(`index out of range: ${int(key)}`);
+}
+
+/** Sprig replaces Go's `slice` by one for lists only. */
+function slice([all, from = 0n, to]: Value[]): Value {
+  if (!isList(all)) return fail(`cannot slice ${printed(all)}`);
+  if (all.length === 0) return undefined;
+  const [start, end] = [int(from), to === undefined ? all.length : int(to)];
+  if (start < 0 || start > end || end > all.length) fail('slice index out of range');
+  const type = GO_TYPES.get(all)?.type;
+  return type === undefined ? all.slice(start, end) : ofType(type, all.slice(start, end));
+}
+
+const DIRECTIVE = /%([-+0]?)(\d{0,2})(?:\.(\d))?([^]?)/g;
+
+function directiveText([whole, flag, width, places, verb]: RegExpExecArray, value: Value): string {
+  const isBare = `${flag}${width}${places ?? ''}` === '';
+  if (value instanceof Bytes && isBare && verb === 's') return value.string;
+  if (isBare && verb === 'v') return printed(data(value));
+  if (isBare && value === undefined && /[sdq]/.test(verb ?? '')) return `%!${verb}(<nil>)`;
+  if (isBare && typeof value === 'string' && verb === 's') return value;
+  if (isBare && typeof value === 'string' && verb === 'q') return quoted(string(value));
+  // A wrong verb for a float or a string is a frequent mistake in charts, and is printed as such.
+  const verbs = { string: isBare ? 'dx' : '', boolean: isBare ? 'ts' : '', bigint: 'd', number: isBare ? 'gsd' : '' }[
+    typeof value as 'string'
+  ];
+  const isPadded = typeof value === 'string' && verb === 's' && flag !== '0' && /^\p{ASCII}*$/u.test(value);
+  const isHex = typeof value === 'bigint' && value >= 0n && verb === 'x' && flag !== '+';
+  // JavaScript rounds exact halves up, and Go to the even digit.
+  const isRounded =
+    typeof value === 'number' && verb === 'f' && Math.abs(value * 2 ** (Number(places ?? 6) + 1)) % 2 !== 1;
+  const isKnown =
+    isPadded || isRounded || (places === undefined && (isHex || (verb !== '' && (verbs ?? '').includes(verb ?? ' '))));
+  if (!isKnown || (typeof value === 'number' && Math.abs(value) >= 1e21))
+    unsupported(`${whole} for ${printed(value).slice(0, 80)}`);
+  return sprintf(whole, [typeof value === 'string' ? string(value) : value]);
+}
+
+function printf([format, ...values]: Value[]): string {
+  const text = binary(format);
+  let [result, at] = ['', 0];
+  for (const found of text.matchAll(DIRECTIVE)) {
+    result += text.slice(at, found.index);
+    at = found.index + found[0].length;
+    if (found[0] === '%%') result += '%';
+    else
+      result +=
+        values.length === 0 ? unsupported('a format with too few arguments') : directiveText(found, values.shift());
+  }
+  return values.length > 0 ? unsupported('a format with too many arguments') : result + text.slice(at);
+}
+
+const passed =
+  (name: string, read: (value: Value) => Value): Call =>
+  (around, ...values) =>
+    GO[name]?.(around, ...values.map(read));
+
+export const BUILTINS: Functions = {
+  print: passed('print', data),
+  println: passed('println', data),
+  printf: variadic(1, any, printf),
+  html: passed('html', (value) => (string(value).includes('\0') ? unsupported('a NUL character') : value)),
+  urlquery: variadic(0, string, (parts) =>
+    encodeURIComponent(parts.join(''))
+      .replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
+      .replaceAll('%20', '+'),
+  ),
+  len: typed([contentOf], (value) => {
+    if (typeof value === 'string') return BigInt(bytesOf(value).length);
+    return isList(value) || isMap(value) ? BigInt(Object.keys(value).length) : fail(`${printed(value)} has no length`);
+  }),
+  index: variadic(2, any, ([value, ...keys]) => keys.reduce(itemOf, value)),
+  slice: variadic(1, any, slice),
+  not: typed([any], (value) => !isTruthy(value)),
+  eq: variadic(2, any, ([first, ...others]) => others.some((other) => isEqual(first, other))),
+  ne: typed([any, any], (a, b) => !isEqual(a, b)),
+  lt: typed([any, any], (a, b) => order(a, b) < 0),
+  le: typed([any, any], (a, b) => order(a, b) <= 0),
+  gt: typed([any, any], (a, b) => order(a, b) > 0),
+  ge: typed([any, any], (a, b) => order(a, b) >= 0),
+};

@@ -1,0 +1,116 @@
+/**
+ * The check before an upgrade: the installed revision is rendered again from Helm's record of it. If the result differs from the manifest
+ * that Helm stored, this renderer cannot be trusted with the chart.
+ */
+import { ChartProblem, withValues, type Chart, type ChartFile, type Fields } from './chart.ts';
+import { renderChart, type Cluster } from './render.ts';
+
+type Packed = readonly { name: string; data?: string | null }[] | null;
+
+/** The parts of Helm's record that rendering needs. */
+export interface Installed {
+  name: string;
+  namespace: string;
+  version: number;
+  info: { description?: string };
+  chart?: { metadata?: object; values?: object | null; templates?: Packed; files?: Packed; lock?: object | null };
+  config?: object | null;
+  manifest?: string;
+}
+
+/** `next` lends its subcharts, which Helm's records leave out. @throws ChartProblem with the first line that differs. */
+export async function checkInstalled(installed: Installed, next: Chart, cluster: Cluster): Promise<void> {
+  const { chart, isCompared } = chartOf(installed, next);
+  const stored = linesOf(installed.manifest ?? '', isCompared);
+  const { name, namespace, version } = installed;
+  const render = async (isInstall: boolean, variant: number): Promise<Lines> => {
+    const { manifest } = await renderChart({
+      ...withValues(chart, (installed.config ?? {}) as Fields),
+      release: { name, namespace, revision: version + variant, isInstall },
+      ...{ cluster, nowMs: variant * OTHER_TIME_MS },
+      random: (count) => new Uint32Array(count).fill(variant * OTHER_RANDOM),
+    });
+    return linesOf(manifest, isCompared);
+  };
+  let difference: string | undefined;
+  // A rollback copies the manifest of an earlier revision, which may have been the installation.
+  const isRollback = installed.info.description?.startsWith('Rollback') === true;
+  try {
+    for (const isInstall of isRollback ? [true, false] : [installed.info.description === 'Install complete']) {
+      difference = differenceOf(stored, await render(isInstall, 0), await render(isInstall, 1));
+      if (difference === undefined) return;
+    }
+  } catch (error) {
+    if (!(error instanceof ChartProblem)) throw error;
+    difference = error.message;
+  }
+  throw new ChartProblem(
+    `the dashboard cannot reproduce revision ${version} as Helm rendered it, so it does not upgrade this release (${difference})`,
+  );
+}
+
+/** 1 year, 1 month, 1 day, 1 hour, 1 minute and 1 second after 1970 began: every part of a date differs. */
+const OTHER_TIME_MS = Date.UTC(1971, 1, 2, 1, 1, 1);
+const OTHER_RANDOM = 0x11111111;
+
+interface Dependency {
+  name?: string;
+  alias?: string;
+  version?: string;
+}
+
+function chartOf({ chart = {} }: Installed, next: Chart): { chart: Chart; isCompared: (source: string) => boolean } {
+  const unpacked = (files: Packed = []): ChartFile[] =>
+    (files ?? []).map(({ name, data }) => ({ name, data: Uint8Array.fromBase64(data ?? '') }));
+  const metadata = (chart.metadata ?? {}) as Chart['metadata'] & { dependencies?: Dependency[] };
+  const locked = (chart.lock as { dependencies?: Dependency[] } | null | undefined)?.dependencies ?? [];
+  const wanted = (next.metadata['dependencies'] ?? []) as Dependency[];
+  const unchanged = new Set<string>();
+  // Helm has replaced the name of a dependency by its alias, and has left out those that are disabled.
+  const dependencies = (metadata.dependencies ?? []).flatMap((one): Dependency[] => {
+    const shown = one.alias || (one.name ?? '');
+    const name = wanted.find(({ alias }) => alias === shown)?.name ?? one.name;
+    const found = next.dependencies.find((part) => part.metadata.name === name)?.metadata;
+    if (found === undefined) return [];
+    if (found.version === (locked.find((part) => part.name === name)?.version ?? one.version)) unchanged.add(shown);
+    return [{ ...one, name: found.name, version: found.version }];
+  });
+  return {
+    chart: {
+      metadata: { ...metadata, dependencies },
+      ...{ values: (chart.values ?? {}) as Fields, templates: unpacked(chart.templates), files: unpacked(chart.files) },
+      dependencies: next.dependencies,
+    },
+    isCompared(source) {
+      const [, folder, part = ''] = source.split('/');
+      return folder !== 'charts' || unchanged.has(part);
+    },
+  };
+}
+
+/** By the path of the template. */
+type Lines = Map<string, string[]>;
+
+function linesOf(manifest: string, isCompared: (source: string) => boolean): Lines {
+  const all: Lines = new Map();
+  for (const document of manifest.split(/^---\n(?=# Source: )/m)) {
+    const [first = '', ...lines] = document.trim().split('\n');
+    const source = first.replace('# Source: ', '');
+    if (first !== '' && isCompared(source)) all.set(source, [...(all.get(source) ?? []), ...lines]);
+  }
+  return all;
+}
+
+/** Lines that differ between two of our own renderings depend on chance, the time or the revision, and are not compared. */
+function differenceOf(stored: Lines, rendered: Lines, varied: Lines): string | undefined {
+  for (const source of new Set([...stored.keys(), ...rendered.keys()])) {
+    const [helm = [], ours = [], other = []] = [stored.get(source), rendered.get(source), varied.get(source)];
+    for (let at = 0; at < Math.max(helm.length, ours.length); at += 1) {
+      const varies = ours.length === other.length && ours[at] !== other[at];
+      // The line may hold a password, so only its key is shown.
+      const key = /^[\s-]*([\w./-]+):/.exec(helm[at] ?? ours[at] ?? '')?.[1];
+      if (helm[at] !== ours[at] && !varies) return `${source} differs at line ${at + 1}${key ? `, in ${key}` : ''}`;
+    }
+  }
+  return undefined;
+}

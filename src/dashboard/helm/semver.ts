@@ -1,0 +1,99 @@
+/** Semantic versions and their ranges. Source: Masterminds/semver 3. */
+import { TemplateProblem } from '#src/base/go-template/values.ts';
+import { unsupported } from './arguments.ts';
+
+interface Version {
+  major: number;
+  minor: number;
+  patch: number;
+  pre: string;
+}
+
+const VERSION = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?(?:-([\dA-Za-z-]+(?:\.[\dA-Za-z-]+)*))?(?:\+[\dA-Za-z.-]+)?$/;
+
+export function versionOf(text: string): Version {
+  const [, major, minor = '0', patch = '0', pre = ''] = VERSION.exec(text) ?? [];
+  if (major === undefined) throw new TemplateProblem(`'${text}' is not a semantic version`);
+  return { major: Number(major), minor: Number(minor), patch: Number(patch), pre };
+}
+
+/** Below 0 if `a` is older. A version before a release is older than that. */
+function byAge(a: Version, b: Version): number {
+  const numbers = a.major - b.major || a.minor - b.minor || a.patch - b.patch;
+  if (numbers !== 0 || a.pre === b.pre) return numbers;
+  if (a.pre === '' || b.pre === '') return a.pre === '' ? 1 : -1;
+  const [x, y] = [a.pre.split('.'), b.pre.split('.')];
+  for (const [at, part] of x.entries()) {
+    const other = y[at];
+    if (other === undefined) return 1;
+    if (part === other) continue;
+    const [one, two] = [/^\d+$/.test(part), /^\d+$/.test(other)];
+    return one && two ? Number(part) - Number(other) : one === two ? (part < other ? -1 : 1) : one ? -1 : 1;
+  }
+  return -1;
+}
+
+const RANGE = /([<>=!~^]*)\s*v?(\d+|[xX*])(?:\.(\d+|[xX*]))?(?:\.(\d+|[xX*]))?(?:-([\w.-]+))?(?:\+[\w.-]+)?/g;
+
+/** Whether a version is in one of the ranges between `||`, of which all parts have to fit. */
+export function isInRange(range: string, text: string): boolean {
+  const version = versionOf(text);
+  return range.split('||').some((all) => {
+    const parts = [...all.replaceAll(/(\S+)\s+-\s+(\S+)/g, '>=$1 <=$2').matchAll(RANGE)];
+    if (parts.length === 0 || !/^[\s,]*$/.test(all.replaceAll(' - ', ' ').replaceAll(RANGE, '')))
+      unsupported(`the range '${range}'`);
+    // A pre-release counts only in a range that names one.
+    const isExcluded = version.pre !== '' && parts.every((part) => part[5] === undefined);
+    if (isExcluded && parts.some(([, sign]) => sign === '!=')) unsupported(`the range '${range}' for a pre-release`);
+    return parts.map((part) => fits(version, part)).every(Boolean) && !isExcluded;
+  });
+}
+
+function fits(version: Version, [, sign = '', ...given]: readonly (string | undefined)[]): boolean {
+  const numbers = given.slice(0, 3).map((one) => (one === undefined || /[xX*]/.test(one) ? undefined : Number(one)));
+  const [major = 0, minor = 0, patch = 0] = numbers;
+  const pre = given[3] ?? '';
+  const from = { major, minor, patch, pre };
+  /** The first version after those that the given numbers stand for. */
+  const after = (kept: number): Version => ({
+    ...{ major: kept === 0 ? major + 1 : major, minor: kept === 1 ? minor + 1 : kept === 0 ? 0 : minor },
+    ...{ patch: kept === 2 ? patch + 1 : 0, pre: '0' },
+  });
+  const known = numbers.includes(undefined) ? numbers.indexOf(undefined) : 3;
+  const order = byAge(version, from);
+  const isOdd = (known === 0 && !['', '=', '>='].includes(sign)) || (sign === '!=' && known < 3 && version.pre !== '');
+  if (
+    isOdd ||
+    (sign.startsWith('~') && major + minor + patch === 0) ||
+    numbers.slice(known).some((one) => one !== undefined)
+  )
+    unsupported('this version range');
+  const isBelow = (end: Version): boolean => byAge(version, end) < 0;
+  const isAlike = known === 0 || (known === 3 ? order === 0 : order >= 0 && isBelow(after(known - 1)));
+  switch (sign) {
+    case '':
+    case '=':
+      return isAlike;
+    case '!=':
+      return !isAlike;
+    case '>':
+      return known === 3 ? order > 0 : known > 0 && !isBelow(after(known - 1));
+    case '>=':
+    case '=>':
+      return order >= 0;
+    case '<':
+      return order < 0;
+    case '<=':
+    case '=<':
+      return known === 3 ? order <= 0 : known === 0 || isBelow(after(known - 1));
+    case '~':
+    case '~>':
+      return known === 0 || (order >= 0 && isBelow(after(Math.min(known - 1, 1))));
+    case '^': {
+      const first = known === 0 ? 0 : [major, minor, patch].slice(0, known).findIndex((one) => one > 0);
+      return known === 0 || (order >= 0 && isBelow(after(first < 0 ? known - 1 : first)));
+    }
+    default:
+      throw new TemplateProblem(`'${sign}' is not a version operator`);
+  }
+}
