@@ -69,7 +69,7 @@ function Releases({ revisions }: { revisions: readonly Revision[] }): JSX.Elemen
   );
   const records = useRecords(newest);
   const columns = useMemo((): Column<Revision>[] => {
-    const chart = (one: Revision) => records.get(one.record)?.chart?.metadata;
+    const chart = (one: Revision) => records.get(one.key)?.chart?.metadata;
     return [
       {
         title: 'Name',
@@ -96,5 +96,5 @@ function Releases({ revisions }: { revisions: readonly Revision[] }): JSX.Elemen
         No releases. Install one with <code>helm install NAME CHART</code>.
       </p>
     );
-  return <LongTable label="Helm releases" columns={columns} rows={newest} keyOf={({ record }) => record} />;
+  return <LongTable label="Helm releases" columns={columns} rows={newest} keyOf={({ key }) => key} />;
 }

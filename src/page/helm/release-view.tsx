@@ -38,7 +38,7 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
   const { namespace, release: name } = newest;
   const running = revisions.filter(({ status }) => status === 'deployed');
   const records = useRecords(tab === 'history' ? revisions : [newest, ...running.filter((one) => one !== newest)]);
-  const now = records.get(newest.record);
+  const now = records.get(newest.key);
   return (
     <div class="object">
       <header class="title">
@@ -262,7 +262,7 @@ function History(props: {
   const { revisions, records, now } = props;
   const [target, setTarget] = useState<Release>();
   const [compared, setCompared] = useState<Release>();
-  const releaseOf = ({ record }: Revision): Release | undefined => records.get(record);
+  const releaseOf = ({ key }: Revision): Release | undefined => records.get(key);
   const chartOf = (one: Revision): string => {
     const { name, version } = releaseOf(one)?.chart?.metadata ?? {};
     return [name, version].filter(Boolean).join(' ');

@@ -1,5 +1,5 @@
 /** The revisions of releases, as the labels of Helm's records tell them, and the records themselves. */
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import type { Row } from '../cluster/live-table.ts';
 import { ask, persistently } from '../cluster/request.ts';
@@ -13,11 +13,14 @@ export interface Revision {
   status: string;
   /** The name of the Secret with the record. */
   record: string;
+  /** Names the record in its present state. Helm rewrites a record whenever its status changes. */
+  key: string;
   atMs: number;
 }
 
 export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revision => ({
   ...{ namespace, record: name, atMs: createdMs },
+  key: `${namespace}/${name}/${createdMs}/${labels['status']}`,
   release: labels['name'] ?? '',
   version: Number(labels['version']),
   status: labels['status'] ?? '',
@@ -30,26 +33,27 @@ const AT_ONCE = 4;
 export const toneOfRelease = (status: string): Tone =>
   status === 'deployed' ? 'good' : status === 'failed' ? 'bad' : status.startsWith('pending') ? 'wait' : 'calm';
 
-/** By the name of the Secret. Releases of an earlier time do not change, so each is read once. */
+/** The records of these revisions that have been read so far, by `key`. */
 export function useRecords(revisions: readonly Revision[]): ReadonlyMap<string, Release> {
   const [read, setRead] = useState<ReadonlyMap<string, Release>>(new Map());
+  const keys = revisions.map(({ key }) => key);
   useEffect(() => {
     const secrets = kindOf('', 'secrets');
-    const left = revisions.slice(0, READ_MAX).filter(({ record }) => !read.has(record));
+    const left = revisions.slice(0, READ_MAX).filter(({ key }) => !read.has(key));
     let isOpen = true;
     const work = async (): Promise<void> => {
       for (let next = left.shift(); next !== undefined && isOpen && secrets !== undefined; next = left.shift()) {
-        const { record, namespace } = next;
+        const { record, namespace, key } = next;
         // A record that is gone, or that nobody can read, leaves its cells empty.
         const path = pathOf(secrets, namespace, record);
         const found = await persistently(() => ask<{ data?: Record<string, string> }>(path))
           .then(releaseIn)
           .catch(() => undefined);
-        if (found !== undefined && isOpen) setRead((before) => new Map([...before, [record, found]]));
+        if (found !== undefined && isOpen) setRead((before) => new Map([...before, [key, found]]));
       }
     };
     for (let at = 0; at < AT_ONCE; at += 1) void work();
     return () => void (isOpen = false);
-  }, [revisions.map(({ record }) => record).join()]);
-  return read;
+  }, [keys.join()]);
+  return useMemo(() => new Map([...read].filter(([key]) => keys.includes(key))), [read, keys.join()]);
 }

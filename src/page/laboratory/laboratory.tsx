@@ -74,7 +74,7 @@ const FILES: readonly [command: string, shows: string][] = [
 function Start(): JSX.Element {
   return (
     <section class="card">
-      <p>Open what the laboratory wrote, or drop it here. Your browser reads the files; they are sent nowhere.</p>
+      <p>Open or drop the JSON files that kontiki lab wrote. They are read in your browser and not uploaded.</p>
       <dl class="pairs">
         {FILES.map(([command, shows]) => (
           <div key={command}>
@@ -222,7 +222,7 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
       </section>
       <section class="card">
         <h2>
-          Steps <span class="soft">arrow keys: one on or back; n, N: next and previous fault; v: the verdict</span>
+          Steps <span class="soft">arrow keys: next or previous step; n, N: next and previous fault; v: the verdict</span>
         </h2>
         <ol class="trace" ref={steps} tabIndex={0} aria-label="Steps" onKeyDown={press}>
           {rows.slice(first, first + 2 * AROUND + 1).map((row, i) => (

@@ -62,6 +62,7 @@ const BY_KIND: Record<string, (object: KubeObject) => [string, ComponentChildren
     ['Cluster IP', text(at(one, 'spec', 'clusterIP'))],
     ['DNS name', `${one.metadata.name}.${one.metadata.namespace}.svc`],
   ],
+  Ingress: (one) => [['Class', link('IngressClass', one, at(one, 'spec', 'ingressClassName'))]],
   Node: (node) => [
     ['Address', text(at(node, 'status', 'addresses', 0, 'address'))],
     ['OS', text(at(node, 'status', 'nodeInfo', 'osImage'))],

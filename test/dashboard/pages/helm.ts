@@ -63,8 +63,8 @@ export async function takeTurnsWithHelm(t: ExecutionContext, lab: Lab, page: Pag
     await has('two');
     await helm('upgrade', name, file, '--set=word=three');
     await has('three');
-    await page.getByRole('link', { name: `${name}-three` }).waitFor();
     await page.getByRole('link', { name: 'History' }).click();
+    await page.getByRole('row', { name: /^3 deployed.*Upgrade complete/ }).waitFor();
     await page.getByRole('button', { name: 'Roll back to revision 1' }).click();
     await agree(page, 'Roll back');
     await page.getByText(`Rolled ${name} back`).waitFor();

@@ -213,6 +213,7 @@ async function upgradeFromRepository(t: ExecutionContext, lab: Lab, page: Page, 
   t.regex((await lab.apply(named('shop'))).stderr, /'shop' is 'shop'; it must be the https/);
   t.is((await lab.apply(named(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))).code, 0);
   await goTo(page, '#/helm');
+  await page.getByRole('heading', { name: 'Helm releases' }).waitFor();
   await goTo(page, '#/helm/default/boat');
   await look.click();
   await page.getByLabel('Version in a repository').getByText('3.0.0, shop').waitFor({ state: 'attached' });
