@@ -49,7 +49,7 @@ export function GiveRights(props: {
       <TakeBack kind={kind} />
       <div class="tools">
         <label>
-          {subject.name} can{' '}
+          Allow {subject.name} to{' '}
           <select value={role} onChange={({ currentTarget }) => setRole(currentTarget.value)}>
             {USUAL.map((one) => (
               <option key={one.role} value={one.role}>
@@ -58,7 +58,7 @@ export function GiveRights(props: {
             ))}
             {others.map((name) => (
               <option key={name} value={name}>
-                what {name} allows
+                do what {name} allows
               </option>
             ))}
           </select>

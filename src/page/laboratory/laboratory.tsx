@@ -222,7 +222,8 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
       </section>
       <section class="card">
         <h2>
-          Steps <span class="soft">arrow keys: next or previous step; n, N: next and previous fault; v: the verdict</span>
+          Steps{' '}
+          <span class="soft">arrow keys: next or previous step; n, N: next and previous fault; v: the verdict</span>
         </h2>
         <ol class="trace" ref={steps} tabIndex={0} aria-label="Steps" onKeyDown={press}>
           {rows.slice(first, first + 2 * AROUND + 1).map((row, i) => (

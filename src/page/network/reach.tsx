@@ -62,7 +62,7 @@ function Verdict({ reach: { passes, steps, decides, from } }: { reach: Reach }):
   return (
     <div role="status">
       <p>
-        <State state={passes ? 'Yes' : 'No'} tone={passes ? 'good' : 'bad'} /> {decides}.
+        <State state={passes ? 'Allowed:' : 'Blocked:'} tone={passes ? 'good' : 'bad'} /> {decides}.
       </p>
       <ol class="steps">
         <li class="soft">from Pod {from}</li>

@@ -153,7 +153,8 @@ function Steps({ steps }: { steps: readonly Step[] }): JSX.Element | null {
           <li key={at + event + to}>
             <Age since={at} />
             <span>
-              {plain(from)} → <b>{plain(to)}</b> <span class="soft">{eventText([event])}</span>
+              {plain(from)} → <b>{plain(to)}</b>
+              {event !== 'OBSERVED' && <span class="soft"> ({eventText([event]).replace('.', ': ')})</span>}
               {cause !== undefined && <span class="soft"> because of {cause}</span>}
             </span>
           </li>

@@ -60,7 +60,9 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
     return (
       <section class="card why calm">
         <State state={wordsOf(first.state)} />{' '}
-        <span class="soft">{first.waitsFor === undefined ? 'No problems found.' : `Waits for ${first.waitsFor}.`}</span>
+        <span class="soft">
+          · {first.waitsFor === undefined ? 'No problems found.' : `Waits for ${first.waitsFor}.`}
+        </span>
       </section>
     );
   // So is a Job whose Pods are at work.

@@ -162,7 +162,7 @@ const CLASS_COLUMNS: readonly Column<ClassNow>[] = [
     cell: ({ name, isDefault }) => (
       <>
         <ObjectLink kind="StorageClass" name={name} />
-        {isDefault && <div class="soft">default</div>}
+        {isDefault && <div class="soft">default class</div>}
       </>
     ),
   },

@@ -122,7 +122,7 @@ function memberColumns({ nodes }: MembersNow): Column<MemberStatus | Silent>[] {
       cell: (node) => <Role node={node} />,
       span: (node) => ('why' in node ? 7 : 1),
     },
-    column('Lag', behind, (node) => (behind(node) === 0 ? 'none' : `${behind(node)} entries`)),
+    column('Lag', behind, (node) => (behind(node) === 0 ? 'none' : countText(behind(node) ?? 0, 'entry', 'entries'))),
     column('Round trip', roundTrip, (node) => msText(roundTrip(node))),
     column(
       'Slowest disk write',
