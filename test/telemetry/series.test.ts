@@ -496,3 +496,16 @@ test('a file of the first format opens whole: blocks, thinned ones, and the jour
     t.deepEqual(b[at], [time, value / 8]);
   }
 });
+
+test('a full store still takes the series that alerts need, up to a bound, and names what it drops', (t) => {
+  const { open, log } = lab(t);
+  const store = open({ seriesMax: 100 });
+  const add = (name: string, count: number): void =>
+    store.append(START_MS, Array.from({ length: count }, (_, at) => ({ labels: { __name__: name, at: `${at}` }, value: 1 })));
+  add('kube_pod_info', 200);
+  add('kube_node_status_condition', 5);
+  t.is(store.stats().series, 105);
+  add('up', 50);
+  t.is(store.stats().series, 110);
+  t.regex(log.problems.list()[0]?.cause ?? '', /for example: kube_pod_info/);
+});

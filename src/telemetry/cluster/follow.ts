@@ -228,17 +228,38 @@ function createMirror(options: {
   sending.start(Infinity);
 
   async function sendSome(from: Untold): Promise<void> {
-    const some = [...from.changes].slice(0, CHANGES_MAX);
+    const some = from.changes.entries().take(CHANGES_MAX).toArray();
     for (const [key] of some) from.changes.delete(key);
     try {
-      await tell({ isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) }, { timeoutMs: TELL_MS_MAX });
+      const told = { isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) };
+      const answer = (await tell(told, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
       from.isFirst = false;
+      // The process has room again for the objects that it left out.
+      if (answer?.wantsAll === true && from === untold && !isLeft(from)) lead(true);
     } catch (error) {
       // The process may be busy. An object that has changed again in the meantime is told as it is now.
       for (const [key, change] of some) if (!from.changes.has(key)) from.changes.set(key, change);
       throw error;
     }
   }
+
+  function lead(leads: boolean): void {
+      end();
+      if (!leads) return;
+      const changes: Untold['changes'] = new Map();
+      untold = { isFirst: true, changes };
+      for (const view of views) {
+        const { resource } = view.resource;
+        removals.push(
+          view.onChange((type, object) => {
+            const key = objectKey(object);
+            changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
+            sending.soon(GATHER_MS);
+          }),
+        );
+      }
+      sending.soon(GATHER_MS);
+    }
 
   function end(): void {
     for (const remove of removals) remove();
@@ -255,23 +276,7 @@ function createMirror(options: {
       sending.stop();
       for (const view of views) view.stop();
     },
-    lead(leads) {
-      end();
-      if (!leads) return;
-      const changes: Untold['changes'] = new Map();
-      untold = { isFirst: true, changes };
-      for (const view of views) {
-        const { resource } = view.resource;
-        removals.push(
-          view.onChange((type, object) => {
-            const key = objectKey(object);
-            changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
-            sending.soon(GATHER_MS);
-          }),
-        );
-      }
-      sending.soon(GATHER_MS);
-    },
+    lead,
   };
 }
 

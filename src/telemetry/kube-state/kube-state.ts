@@ -7,6 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Metadata } from '../scrape/exposition.ts';
 import { STALE, type Labels, type Sample } from '../series/series.ts';
 import * as cluster from './cluster.ts';
+import { RANKS, rankOf } from './rank.ts';
 import { tellIngress, tellNetworkPolicy, tellService } from './services.ts';
 import { type Tell, isTrue, secondsOf, tellOwners, tellResources, tellStates } from './samples.ts';
 import * as workloads from './workloads.ts';
@@ -127,47 +128,130 @@ export interface ObjectChange {
   object?: KubeObject;
 }
 
+/** The most series of objects. It leaves room in the store for other series, and keeps the process within its heap. */
+export const STATE_SERIES_MAX = 80_000;
+
+interface Kept extends Sample {
+  /** A series that was never stored needs no end. */
+  isStored: boolean;
+}
+
 export class KubeState {
   readonly #common: Labels;
-  readonly #objects = new Map<string, Map<string, Sample>>();
+  readonly #seriesMax: number;
+  /** For each rank, the series of its objects. An object has all of its series or none. */
+  readonly #ranks = Array.from({ length: RANKS }, () => new Map<string, Map<string, Kept>>());
+  #series = 0;
+  /** Objects that had no room, with the number of their series. */
+  readonly #omitted = new Map<string, number>();
+  #omittedSeries = 0;
   #ended: Sample[] = [];
 
   /** `metadata` is told at once of all series that there can be: who asks for their types need not wait for the first object. */
-  constructor(common: Labels, metadata: (name: string, about: Partial<Metadata>) => void = () => undefined) {
+  constructor(
+    common: Labels,
+    metadata: (name: string, about: Partial<Metadata>) => void = () => undefined,
+    seriesMax = STATE_SERIES_MAX,
+  ) {
     this.#common = common;
+    this.#seriesMax = seriesMax;
     explainAll(metadata);
   }
 
   take({ resource, key, object }: ObjectChange): void {
     const name = `${resource}/${key}`;
-    const before = this.#objects.get(name);
-    const now = new Map<string, Sample>();
-    if (object !== undefined)
+    const before = this.#remove(name);
+    const now = new Map<string, Kept>();
+    if (object !== undefined) {
+      const told: Parameters<Tell>[] = [];
       TELLERS[resource]?.(object as never, (metric, own, value) => {
-        if (value === undefined || Number.isNaN(value)) return;
-        // The store recognizes a series by its labels object, so the old sample is used again.
-        const text = `${metric}${JSON.stringify(own)}`;
-        const sample = before?.get(text) ?? { labels: this.#labelsOf(metric, own), value };
-        sample.value = value;
-        now.set(text, sample);
+        if (value !== undefined && !Number.isNaN(value)) told.push([metric, own, value]);
       });
-    for (const [text, sample] of before ?? [])
-      if (!now.has(text)) this.#ended.push({ labels: sample.labels, value: STALE });
-    if (object === undefined) this.#objects.delete(name);
-    else this.#objects.set(name, now);
+      const rank = rankOf(resource, object);
+      if (this.#makeRoom(told.length, rank)) {
+        for (const [metric, own, value = 0] of told) {
+          // The store recognizes a series by its labels object, so the old sample is used again.
+          const text = `${metric}${JSON.stringify(own)}`;
+          const sample = before?.get(text) ?? { labels: this.#labelsOf(metric, own), value, isStored: false };
+          sample.value = value;
+          now.set(text, sample);
+        }
+        this.#ranks[rank]?.set(name, now);
+        this.#series += now.size;
+      } else this.#omit(name, told.length);
+    }
+    for (const [text, sample] of before ?? []) if (!now.has(text)) this.#end(sample);
+  }
+
+  /** Names the objects that have no series for lack of room; undefined when all have theirs. */
+  omitted(): string | undefined {
+    if (this.#omitted.size === 0) return undefined;
+    const counts = new Map<string, number>();
+    for (const name of this.#omitted.keys()) {
+      const resource = name.slice(0, name.indexOf('/'));
+      counts.set(resource, (counts.get(resource) ?? 0) + 1);
+    }
+    const list = [...counts].map(([resource, count]) => `${count} ${resource}`).join(', ');
+    return `the limit of ${this.#seriesMax} series of objects is reached; left out: ${list}`;
+  }
+
+  /** True when the objects that were left out would all fit now. They come back when they are told again. */
+  get hasRoomAgain(): boolean {
+    return this.#omitted.size > 0 && this.#series + this.#omittedSeries <= this.#seriesMax;
   }
 
   /** Forgets all objects without an end to their series: another node stores them from now on, or this one is told all anew. */
   clear(): void {
-    this.#objects.clear();
+    for (const objects of this.#ranks) objects.clear();
+    this.#omitted.clear();
+    this.#series = 0;
+    this.#omittedSeries = 0;
     this.#ended = [];
   }
 
-  /** The samples to store now: the present state, and the ends of series since the last call. */
+  /** The samples to store now: the ends of series since the last call, and the present state, the most important first. */
   *samples(): Generator<Sample> {
     yield* this.#ended;
     this.#ended = [];
-    for (const samples of this.#objects.values()) yield* samples.values();
+    for (const objects of this.#ranks)
+      for (const samples of objects.values())
+        for (const sample of samples.values()) {
+          sample.isStored = true;
+          yield sample;
+        }
+  }
+
+  /** Returns the series that the object had. */
+  #remove(name: string): Map<string, Kept> | undefined {
+    this.#omittedSeries -= this.#omitted.get(name) ?? 0;
+    this.#omitted.delete(name);
+    const objects = this.#ranks.find((one) => one.has(name));
+    const samples = objects?.get(name);
+    objects?.delete(name);
+    this.#series -= samples?.size ?? 0;
+    return samples;
+  }
+
+  /** Leaves out less important objects until so many series fit. Returns false if they do not. */
+  #makeRoom(count: number, rank: number): boolean {
+    const fits = (): boolean => this.#series + count <= this.#seriesMax;
+    for (let lower = RANKS - 1; lower > rank && !fits(); lower -= 1)
+      for (const [name, samples] of this.#ranks[lower] ?? []) {
+        this.#remove(name);
+        this.#omit(name, samples.size);
+        for (const sample of samples.values()) this.#end(sample);
+        if (fits()) break;
+      }
+    return fits();
+  }
+
+  #omit(name: string, count: number): void {
+    this.#omitted.set(name, count);
+    this.#omittedSeries += count;
+  }
+
+  #end({ labels, isStored }: Kept): void {
+    if (isStored) this.#ended.push({ labels, value: STALE });
   }
 
   #labelsOf(metric: string, own: Labels): Labels {

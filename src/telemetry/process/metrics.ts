@@ -4,6 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { messageOf } from '#src/base/fault.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
 import type { ClusterView, Problems } from '#src/telemetry/cluster/watch.ts';
 import { everywhere } from '../api/everywhere.ts';
 import { packJson } from '../api/pack.ts';
@@ -22,6 +24,12 @@ import type { GivenGroup, GivenRule } from '#src/telemetry/settings-object.ts';
 
 const OTHERS_MS_MAX = 15_000;
 const STATE_LABELS = { job: 'kube-state-metrics', instance: 'kontiki' };
+const OBJECTS_OMITTED: ProblemKind = {
+  part: 'metric-history',
+  effect: 'These objects have no kube_* series, so sums over them are too low. Nodes, workloads and failing Pods are kept first.',
+  remedy: 'For a cluster of this size, run kube-state-metrics and a Prometheus of your own.',
+  afterMs: 0,
+};
 
 export function createMetricsPart(options: PartOptions): Part {
   const { clock, log, askOthers } = options;
@@ -35,6 +43,7 @@ export function createMetricsPart(options: PartOptions): Part {
   });
   const collecting = startCollecting(options, {
     after(atMs) {
+      observe(log.problems, OBJECTS_OMITTED, state.omitted());
       if (view.rules !== undefined)
         append(atMs, [...state.samples(), { labels: { ...STATE_LABELS, __name__: 'up' }, value: 1 }]);
     },
@@ -97,6 +106,7 @@ export function createMetricsPart(options: PartOptions): Part {
         const { isFirst, changes } = body as { isFirst: boolean; changes: ObjectChange[] };
         if (isFirst) state.clear();
         for (const change of changes) state.take(change);
+        return { wantsAll: state.hasRoomAgain };
       },
       'metrics.groups': () => packJson(groups()),
     },

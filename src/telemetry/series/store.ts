@@ -45,6 +45,14 @@ const HOUR_MS = 3_600_000;
 /** The most samples of closed windows that wait for the next check. */
 const LATE_MAX = 50_000;
 export const STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
+/** Room beyond `seriesMax` for essential series, so that Pods that come and go cannot blind the alerts. */
+const RESERVE_SHARE = 0.1;
+/** The health of targets, machines, Kontiki, Nodes and workloads, and the reasons why containers fail. */
+const ESSENTIAL =
+  /^(up$|ALERTS|kontiki_|node_|kube_(node|deployment|statefulset|daemonset|persistentvolume)|kube_pod_container_status_waiting_reason$)/;
+
+const isEssential = ({ __name__: name = '', reason }: Labels): boolean =>
+  ESSENTIAL.test(name) && reason !== 'ContainerCreating' && reason !== 'PodInitializing';
 
 export function openSeriesStore(options: StoreOptions): SeriesStore {
   return new Store({ ...STORE_DEFAULTS, ...options });
@@ -108,7 +116,9 @@ class Store implements SeriesStore {
     const known = this.#catalog.find(labels);
     if (known !== undefined) return known;
     const { seriesMax, log } = this.#options;
-    if (this.#catalog.size < seriesMax) return this.#catalog.create(labels, timeMs);
+    const { size } = this.#catalog;
+    if (size < seriesMax || (size - seriesMax < Math.floor(seriesMax * RESERVE_SHARE) && isEssential(labels)))
+      return this.#catalog.create(labels, timeMs);
     this.#refused++;
     if (!this.#saidRefused)
       log.warn(`no more than ${seriesMax} series are kept: samples of new ones are dropped`, {
@@ -118,7 +128,10 @@ class Store implements SeriesStore {
     // Thousands of samples are refused at one time, and each report is a message to the node.
     if (Math.abs(timeMs - this.#refusedMs) > REPORT_MS) {
       this.#refusedMs = timeMs;
-      log.problems.failed(TOO_MANY_SERIES, `the limit of ${seriesMax} series is reached`);
+      log.problems.failed(
+        TOO_MANY_SERIES,
+        `the limit of ${seriesMax} series is reached; dropped, for example: ${labels['__name__']}`,
+      );
     }
     return undefined;
   }

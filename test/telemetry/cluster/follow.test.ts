@@ -23,7 +23,7 @@ async function lab() {
   const random = createSimRandom(createPrng(3));
   const views: ClusterView[] = [];
   const objects = new Map<string, KubeObject>();
-  const process = { isBusy: false };
+  const process = { isBusy: false, wantsAll: false };
   let handle: (term: number | undefined) => void = () => undefined;
   const follower = followCluster({
     ...{ clock, log, random, nodeName: 'n1' },
@@ -44,7 +44,9 @@ async function lab() {
           if (object === undefined) objects.delete(`${resource}/${key}`);
           else objects.set(`${resource}/${key}`, object);
       }
-      return Promise.resolve({});
+      const wantsAll = question === 'metrics.state' && process.wantsAll;
+      if (wantsAll) process.wantsAll = false;
+      return Promise.resolve({ wantsAll });
     },
   });
   follower.start();
@@ -417,3 +419,14 @@ for (const [text, want] of [
     );
     t.regex(items.map(({ message }) => message).join(), want);
   });
+
+test('a process that has room again is told all objects anew', async (t) => {
+  const c = await lab();
+  c.lead(1);
+  await c.pass(3000);
+  t.true(c.objects.delete('namespaces/default'));
+  c.process.wantsAll = true;
+  await c.settings('');
+  await c.pass(5000);
+  t.true(c.objects.has('namespaces/default'));
+});

@@ -276,3 +276,28 @@ test('types and help of all series are told before there is an object, and of no
   const names = new Set([...state.samples()].map(({ labels }) => labels['__name__'] ?? ''));
   t.deepEqual([...explained.keys()].toSorted(), [...names].toSorted());
 });
+
+test('beyond its limit it keeps Nodes and failing Pods, names what it leaves out, and notices when there is room again', (t) => {
+  const state = new KubeState({}, undefined, 100);
+  const take = (name: string, object?: KubeObject): void =>
+    state.take({ resource: 'pods', key: name, ...(object && { object: { ...object, metadata: { name } } }) });
+  const healthy = { status: { phase: 'Running' } } as KubeObject;
+  const names = Array.from({ length: 50 }, (_, at) => `web-${at}`);
+  for (const name of names) take(name, healthy);
+  take('broken', pod('Running', 'CrashLoopBackOff'));
+  state.take({ resource: 'nodes', key: 'n1', object: { metadata: { name: 'n1' } } });
+
+  const samples = [...state.samples()];
+  t.true(samples.length <= 100, 'series that were never stored have no end');
+  t.true(samples.some(({ labels }) => labels['__name__'] === 'kube_node_info'));
+  t.true(samples.some(({ labels }) => labels['reason'] === 'CrashLoopBackOff'));
+  const kept = new Set(samples.flatMap(({ labels }) => labels['pod'] ?? []));
+  t.regex(state.omitted() ?? '', new RegExp(`left out: ${51 - kept.size} pods$`));
+  t.false(state.hasRoomAgain);
+
+  const left = names.find((name) => !kept.has(name));
+  for (const name of names) if (name !== left) take(name);
+  t.true(state.hasRoomAgain);
+  take(left!);
+  t.is(state.omitted(), undefined);
+});
