@@ -26,6 +26,7 @@ export interface Programs {
 export interface RunningCluster {
   /** The path of the administrator's kubeconfig. */
   kubeconfig: string;
+  pids?: number[];
   stop(): Promise<void>;
 }
 
@@ -46,8 +47,16 @@ function findOrInstall(program: keyof typeof PACKAGES): string {
   return path;
 }
 
-/** Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. */
-export async function startControlPlane(programs: Programs, directory: string, port: number): Promise<RunningCluster> {
+/**
+ * Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. For a benchmark it has three members of
+ * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits.
+ */
+export async function startControlPlane(
+  programs: Programs,
+  directory: string,
+  port: number,
+  { isBenchmark = false } = {},
+): Promise<RunningCluster> {
   mkdirSync(directory, { recursive: true });
   const kubeconfig = await writeCredentials(directory, port);
   const server = connect(kubeconfig);
@@ -55,10 +64,10 @@ export async function startControlPlane(programs: Programs, directory: string, p
   const logOf = (name: string) => join(directory, `${name}.log`);
 
   const start = (name: string, flags: Record<string, string | number | boolean>) => {
-    const path = name === 'etcd' ? programs.etcd : join(programs.kubernetes, name);
+    const path = name.startsWith('etcd') ? programs.etcd : join(programs.kubernetes, name);
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const log = openSync(logOf(name), 'w');
-    const env = { ...process.env, GOGC: '400', ETCD_UNSAFE_NO_FSYNC: 'true' };
+    const env = isBenchmark ? process.env : { ...process.env, GOGC: '400', ETCD_UNSAFE_NO_FSYNC: 'true' };
     started.push({ name, child: spawn(path, args, { cwd: directory, env, stdio: ['ignore', log, log] }) });
   };
   const hasExited = ({ child }: { child: ChildProcess }) => child.exitCode !== null || child.signalCode !== null;
@@ -79,21 +88,32 @@ export async function startControlPlane(programs: Programs, directory: string, p
     }
   };
 
-  const [clients, peers] = [`http://127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
-  start('etcd', {
-    'data-dir': 'etcd',
-    'listen-client-urls': clients,
-    'advertise-client-urls': clients,
-    'listen-peer-urls': peers,
-    'initial-advertise-peer-urls': peers,
-    'initial-cluster': `default=${peers}`,
+  const members = (isBenchmark ? ['etcd', 'etcd2', 'etcd3'] : ['etcd']).map((name, at) => ({
+    name,
+    clients: `http://127.0.0.1:${port + 2 * at + 1}`,
+    peers: `http://127.0.0.1:${port + 2 * at + 2}`,
+  }));
+  for (const { name, clients, peers } of members)
+    start(name, {
+      name,
+      'data-dir': name,
+      'listen-client-urls': clients,
+      'advertise-client-urls': clients,
+      'listen-peer-urls': peers,
+      'initial-advertise-peer-urls': peers,
+      'initial-cluster': members.map((one) => `${one.name}=${one.peers}`).join(),
+    });
+  start('kube-apiserver', {
+    ...API_SERVER_FLAGS,
+    'etcd-servers': members.map(({ clients }) => clients).join(),
+    'secure-port': port,
   });
-  start('kube-apiserver', { ...API_SERVER_FLAGS, 'etcd-servers': clients, 'secure-port': port });
   await waitFor('/readyz');
-  start('kube-controller-manager', CONTROLLER_FLAGS);
-  start('kube-scheduler', CLIENT_FLAGS);
+  const rates = isBenchmark && { 'kube-api-qps': 5000, 'kube-api-burst': 5000 };
+  start('kube-controller-manager', { ...CONTROLLER_FLAGS, ...rates });
+  start('kube-scheduler', { ...CLIENT_FLAGS, ...rates });
   await waitFor('/api/v1/namespaces/default/serviceaccounts/default');
-  return { kubeconfig, stop };
+  return { kubeconfig, stop, pids: started.flatMap(({ child }) => child.pid ?? []) };
 }
 
 const API_SERVER_FLAGS = {

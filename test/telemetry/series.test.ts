@@ -501,7 +501,10 @@ test('a full store still takes the series that alerts need, up to a bound, and n
   const { open, log } = lab(t);
   const store = open({ seriesMax: 100 });
   const add = (name: string, count: number): void =>
-    store.append(START_MS, Array.from({ length: count }, (_, at) => ({ labels: { __name__: name, at: `${at}` }, value: 1 })));
+    store.append(
+      START_MS,
+      Array.from({ length: count }, (_, at) => ({ labels: { __name__: name, at: `${at}` }, value: 1 })),
+    );
   add('kube_pod_info', 200);
   add('kube_node_status_condition', 5);
   t.is(store.stats().series, 105);

@@ -244,22 +244,22 @@ function createMirror(options: {
   }
 
   function lead(leads: boolean): void {
-      end();
-      if (!leads) return;
-      const changes: Untold['changes'] = new Map();
-      untold = { isFirst: true, changes };
-      for (const view of views) {
-        const { resource } = view.resource;
-        removals.push(
-          view.onChange((type, object) => {
-            const key = objectKey(object);
-            changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
-            sending.soon(GATHER_MS);
-          }),
-        );
-      }
-      sending.soon(GATHER_MS);
+    end();
+    if (!leads) return;
+    const changes: Untold['changes'] = new Map();
+    untold = { isFirst: true, changes };
+    for (const view of views) {
+      const { resource } = view.resource;
+      removals.push(
+        view.onChange((type, object) => {
+          const key = objectKey(object);
+          changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
+          sending.soon(GATHER_MS);
+        }),
+      );
     }
+    sending.soon(GATHER_MS);
+  }
 
   function end(): void {
     for (const remove of removals) remove();

@@ -18,6 +18,7 @@ export function rankOf(resource: string, object: KubeObject): number {
 function isInTrouble({ status }: Pod): boolean {
   if (status?.phase === 'Failed' || status?.conditions?.some(({ reason }) => reason === 'Unschedulable')) return true;
   return [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])].some(
-    ({ restartCount, state }) => restartCount > 0 || (state?.waiting?.reason !== undefined && !STARTING.has(state.waiting.reason)),
+    ({ restartCount, state }) =>
+      restartCount > 0 || (state?.waiting?.reason !== undefined && !STARTING.has(state.waiting.reason)),
   );
 }

@@ -26,7 +26,8 @@ const OTHERS_MS_MAX = 15_000;
 const STATE_LABELS = { job: 'kube-state-metrics', instance: 'kontiki' };
 const OBJECTS_OMITTED: ProblemKind = {
   part: 'metric-history',
-  effect: 'These objects have no kube_* series, so sums over them are too low. Nodes, workloads and failing Pods are kept first.',
+  effect:
+    'These objects have no kube_* series, so sums over them are too low. Nodes, workloads and failing Pods are kept first.',
   remedy: 'For a cluster of this size, run kube-state-metrics and a Prometheus of your own.',
   afterMs: 0,
 };
