@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- consensus [--quick]`: three processes of Kontiki against three members of etcd on the
  * same disk, in turns. Ratios and bars are printed, nothing is asserted: other work on the machine moves
- * absolute figures, and the ratio of interleaved rounds far less. docs/speed.md has the tables.
+ * absolute figures, and the ratio of interleaved rounds far less. docs/reference/benchmarks.md has the tables.
  *
  *   --only writes,reads     the replicated store beside etcd's
  *   --only failover         the leader is killed, stopped, or asked to end; handover: of these only the last
