@@ -1,14 +1,14 @@
 /**
  * Takes replicated volumes into backups, and new ones out of them. To a bucket a server with a copy of the volume carries the bytes; to a
  * directory the node that has it, whose volume process reads the content from the others.
- * Read next: volumes.ts (the format), src/volumes/records/carrier.ts (moments of a volume).
+ * Read next: volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots of a volume).
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import type { VolumeContent } from '#src/volumes/records/carrier.ts';
+import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
 import type { Coverage } from './coverage.ts';
 import type { VolumeContents } from './restore-executor.ts';

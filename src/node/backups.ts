@@ -7,7 +7,7 @@ import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
-import { ASK_METHOD } from '#src/volumes/records/records.ts';
+import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { Ground } from './ground.ts';

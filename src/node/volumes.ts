@@ -21,18 +21,12 @@ import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { isText, misfit, optional } from '#src/base/shape.ts';
-import { createCarrier, createVolumeContent, type Carrier, type VolumeContent } from '#src/volumes/records/carrier.ts';
+import { createCarrier, type Carrier } from '#src/volumes/records/carrier.ts';
+import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { createVolumesKeeper } from '#src/volumes/records/keeper.ts';
-import {
-  ASK_METHOD,
-  ROOM_METHOD,
-  createVolumeRecords,
-  costOfLoss,
-  type Question,
-  type VolumesCluster,
-  type VolumesState,
-  UNUSED,
-} from '#src/volumes/records/records.ts';
+import { createVolumeRecords, type VolumesState } from '#src/volumes/records/records.ts';
+import { ASK_METHOD, ROOM_METHOD, type Question, type VolumesCluster, UNUSED } from '#src/volumes/records/messages.ts';
+import { costOfLoss } from '#src/volumes/records/placement.ts';
 import { volumeNamed } from '#src/volumes/names.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';

@@ -45,7 +45,7 @@ export interface Lineage {
   earlier: { epoch: string; even: number }[];
 }
 
-/** The content of a volume at one moment: a cut. */
+/** The content of a volume at one moment. Messages between nodes and the folders of copies call it `cut`. */
 export interface VolumeSnapshot {
   id: string;
   /** ISO 8601. */

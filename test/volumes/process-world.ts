@@ -16,9 +16,10 @@ import type { VolumeState } from '#src/volumes/process/control.ts';
 import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';
 import type { Certificates } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createVolumeContent, createCarrier, type VolumeContent } from '#src/volumes/records/carrier.ts';
+import { createCarrier } from '#src/volumes/records/carrier.ts';
+import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { ROOM_MS, SERVES } from '#src/volumes/records/keeper.ts';
-import type { VolumesCluster } from '#src/volumes/records/records.ts';
+import type { VolumesCluster } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { PREFIX } from '../support/reap.ts';
 

@@ -4,19 +4,17 @@ import { createProblems } from '#src/base/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createCarrier } from '#src/volumes/records/carrier.ts';
 import { createVolumesKeeper } from '#src/volumes/records/keeper.ts';
+import { createVolumeRecords } from '#src/volumes/records/records.ts';
+import { UNUSED, type News, type Room } from '#src/volumes/records/messages.ts';
 import {
-  createVolumeRecords,
   choosePlaces,
   costOfLoss,
   mendedCopies,
   orderedCopies,
-  refusalOf,
   REPLACE_MS,
-  UNUSED,
   type CopiesOrder,
-  type News,
-  type Room,
-} from '#src/volumes/records/records.ts';
+} from '#src/volumes/records/placement.ts';
+import { refusalOf } from '#src/volumes/records/allowed-changes.ts';
 import { lostWith, viewOf } from '#src/volumes/records/reports.ts';
 import { Fault } from '#src/base/fault.ts';
 import { byHand } from '../support/hand-clock.ts';

@@ -1,10 +1,10 @@
 /** Volumes that several nodes use at once: their locks, and the home's answers, without a file system. shared-mounts.ts has real mounts. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { FileError } from '#src/volumes/shared/files.ts';
+import { FileError } from '#src/volumes/shared/libc.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
-import { Memory } from '#src/volumes/shared/memory.ts';
+import { Cache } from '#src/volumes/shared/cache.ts';
 import {
   ALONE_AT,
   ATTRIBUTES,
@@ -339,7 +339,7 @@ for (const [order, indexes] of [
   ['its files were made', listed.toSorted((a, b) => a - b)],
 ] as const)
   test(`a program that reads a large folder as ${order} finds its files here`, (t) => {
-    const memory = new Memory();
+    const memory = new Cache();
     for (const index of listed) {
       memory.learnName(FOLDER, `${index}`, handleOf(index));
       memory.learn(handleOf(index), ATTRIBUTES_OF_A_FILE, FOLDER);

@@ -22,7 +22,7 @@ export interface VolumeProcess {
    */
   connect(on: { message: (message: unknown) => void; closed: () => void }): Promise<VolumeProcessLink>;
   /**
-   * Asks for work with the content of volumes (src/volumes/process/cuts.ts): takes and gives pieces, and returns the result. Who reads slowly
+   * Asks for work with the content of volumes (src/volumes/process/content.ts): takes and gives pieces, and returns the result. Who reads slowly
    * slows it down. Faults: those of the work; VOLUME_PROCESS when the process is not there, or ends meanwhile.
    */
   exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;

@@ -15,10 +15,10 @@ import { readFlags } from '../usage.ts';
 
 export async function volumesCommand(args: string[]): Promise<number> {
   // This process starts it for the files of a shared volume.
-  if (args[0] === '--home') return await (await import('#src/volumes/shared/shares.ts')).serveHome(args.slice(1));
+  if (args[0] === '--home') return await (await import('#src/volumes/shared/home-process.ts')).serveHome(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
-  const { answerFor } = await import('#src/volumes/process/cuts.ts');
+  const { answerFor } = await import('#src/volumes/process/content.ts');
   const { inherit } = await import('#src/volumes/process/succession.ts');
   const { positionals } = readFlags(args, {}, 1);
   const directory = resolve(positionals[0]!);

@@ -28,7 +28,7 @@ import type { PodNetwork } from '#src/network/policy-enforcer.ts';
 import type { Proxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Carrier } from '#src/volumes/records/carrier.ts';
-import { ASK_METHOD } from '#src/volumes/records/records.ts';
+import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import type { AgentReport, Servers } from '../agent-report.ts';
 import { firstStartSucceeded } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';

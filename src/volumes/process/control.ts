@@ -7,7 +7,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { chmod, rm } from 'node:fs/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { AgentRight, CopyState } from '#src/volumes/records/records.ts';
+import type { AgentRight, CopyState } from '#src/volumes/records/messages.ts';
 import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
 import type { Certificates } from './links.ts';
 

@@ -5,7 +5,7 @@ import type { Lineage, VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
 import { CopyFiles } from './copy-files.ts';
-import { cutNamesIn } from './cut-files.ts';
+import { snapshotNamesIn } from './snapshot-files.ts';
 
 export interface CopyLabel {
   volume: string;
@@ -50,5 +50,5 @@ export function factsFrom(
 export async function factsIn(folder: string): Promise<CopyFacts> {
   const head = await CopyFiles.headIn<CopyHead>(folder);
   const bytes = head === undefined ? 0 : (await stat(join(folder, 'data'))).size;
-  return factsFrom(await readLabel(folder), { head, bytes, cuts: await cutNamesIn(folder) });
+  return factsFrom(await readLabel(folder), { head, bytes, cuts: await snapshotNamesIn(folder) });
 }

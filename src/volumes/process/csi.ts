@@ -12,7 +12,7 @@ import { FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
 import { cloneName, isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { copy, drop, lostSnapshot, snapshot } from './cuts.ts';
+import { copy, drop, lostSnapshot, snapshot } from './content.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const DRIVER = 'replicated.kontiki';

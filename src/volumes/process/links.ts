@@ -420,7 +420,7 @@ const decodeToCopy = (frame: Buffer): { volume: string; message: ToCopy } =>
 const decodeFromCopy = (frame: Buffer): { volume: string; message: FromCopy } =>
   decode(FROM_COPY, frame) as { volume: string; message: FromCopy };
 
-/** Cuts a stream of bytes into frames, without their length. Faults: VOLUME_FRAME. */
+/** Snapshots a stream of bytes into frames, without their length. Faults: VOLUME_FRAME. */
 function createCutter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
   let chunks: Buffer[] = [];
   let have = 0;

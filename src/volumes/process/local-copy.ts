@@ -3,7 +3,7 @@ import { readFileSync, close, open, readSync, writeSync } from 'node:fs';
 import { Copy, type CopyHead } from '#src/volumes/replication/copy.ts';
 import { REGION_BYTES, type FromCopy, type ToCopy } from '#src/volumes/replication/core.ts';
 import { CopyFiles, reuse } from './copy-files.ts';
-import { CutFiles } from './cut-files.ts';
+import { SnapshotFiles } from './snapshot-files.ts';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -20,7 +20,7 @@ const CHECK_EVERY = 64;
 
 export class LocalCopy {
   readonly files: CopyFiles<CopyHead>;
-  readonly cuts: CutFiles;
+  readonly cuts: SnapshotFiles;
   readonly #copy: Copy;
   /** The newest way to each writer. */
   readonly #ways = new Map<string, Answer>();
@@ -31,7 +31,11 @@ export class LocalCopy {
   #working = 0;
   #idle: (() => void) | undefined;
 
-  private constructor(files: CopyFiles<CopyHead>, { sums, cuts }: { sums: BlockSums; cuts: CutFiles }, bytes: number) {
+  private constructor(
+    files: CopyFiles<CopyHead>,
+    { sums, cuts }: { sums: BlockSums; cuts: SnapshotFiles },
+    bytes: number,
+  ) {
     this.files = files;
     this.cuts = cuts;
     this.#sums = sums;
@@ -49,7 +53,7 @@ export class LocalCopy {
     const sums = await BlockSums.open(folder);
     const regions = Math.ceil(bytes / REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
-    const cuts = await CutFiles.open({ files, isRight, regions, log });
+    const cuts = await SnapshotFiles.open({ files, isRight, regions, log });
     return new LocalCopy(files, { sums, cuts }, bytes);
   }
 

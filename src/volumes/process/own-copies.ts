@@ -11,7 +11,7 @@ import { createSequences } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { CopyState } from '#src/volumes/records/records.ts';
+import type { CopyState } from '#src/volumes/records/messages.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
 import { LocalCopy } from './local-copy.ts';
@@ -306,7 +306,7 @@ export class OwnCopies {
       return { ...(copy && { copy }) };
     }
     const { usedBytes: used } = await held.copy.files.measure();
-    // A cut may be removed meanwhile.
+    // A snapshot may be removed meanwhile.
     const cuts = await held.copy.cuts.usedBytes().catch(() => ({}));
     return { ...compared, used, copy: await this.#factsOf(held), ...(Object.keys(cuts).length > 0 && { cuts }) };
   }

@@ -1,6 +1,6 @@
 /**
  * Snapshots that were taken before this copy was whole, and that it has fetched from another node. They share nothing with the copy's own
- * data, whose regions have other marks than they had there (cut-files.ts keeps the snapshots that were taken here).
+ * data, whose regions have other marks than they had there (snapshot-files.ts keeps the snapshots that were taken here).
  *
  *   snapshots/MARK/head     JSON, written last
  *   snapshots/MARK/REGION   1 MiB, sparse, then its CRC-32 (u32, little endian). No file: all zeros.
@@ -126,7 +126,7 @@ export class ReceivedSnapshots {
     }
   }
 
-  /** As `CutFiles.read`. If the older snapshot is not among these, the answer is the whole device, zeros too. */
+  /** As `SnapshotFiles.read`. If the older snapshot is not among these, the answer is the whole device, zeros too. */
   async *read(name: string, since?: string): AsyncGenerator<Piece, void, void> {
     const head = this.#heads.get(name);
     if (head === undefined) throw gone(name);

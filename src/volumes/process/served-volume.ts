@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
-import { Writer, type Answer, type CutAnswer } from '#src/volumes/replication/writer.ts';
+import { Writer, type Answer, type SnapshotAnswer } from '#src/volumes/replication/writer.ts';
 import { reuse } from './copy-files.ts';
 import { ERRNO, FuseFile } from './fuse.ts';
 
@@ -130,8 +130,8 @@ export class ServedVolume {
     await this.#ask((request) => this.#writer.flush(request, performance.now()));
   }
 
-  /** Returns which copies keep the cut. */
-  async cut(about: Uint8Array): Promise<CutAnswer> {
+  /** Returns which copies keep the snapshot. */
+  async cut(about: Uint8Array): Promise<SnapshotAnswer> {
     return (await this.#ask((request) => this.#writer.cut(request, about, performance.now()))).cut!;
   }
 

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { SetAside } from '#src/volumes/records/records.ts';
+import type { SetAside } from '#src/volumes/records/messages.ts';
 import { factsIn, readLabel } from './copy-label.ts';
 import { deleteCopy, namesIn, syncFolder } from './folders.ts';
 

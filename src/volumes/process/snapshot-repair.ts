@@ -7,7 +7,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { CutFiles } from './cut-files.ts';
+import type { SnapshotFiles } from './snapshot-files.ts';
 
 /** After a change of a record, and after a failure. */
 const [SOON_MS, RETRY_MS] = [500, 10_000];
@@ -15,7 +15,7 @@ const [SOON_MS, RETRY_MS] = [500, 10_000];
 export interface SnapshotRepairOptions {
   records: ReadonlyMap<string, VolumeRecord>;
   /** Of the copy on this node; undefined: it has none that is open. */
-  snapshotsOf: (id: string) => CutFiles | undefined;
+  snapshotsOf: (id: string) => SnapshotFiles | undefined;
   read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<Piece>;
   problems: ProcessProblems;
   changed: () => void;

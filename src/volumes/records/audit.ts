@@ -16,7 +16,8 @@ import {
   withSetAside,
   type CopyFacts,
 } from './lineage.ts';
-import { REPLACE_MS, type VolumeRecords } from './records.ts';
+import type { VolumeRecords } from './records.ts';
+import { REPLACE_MS } from './placement.ts';
 import { factsOf, lateNodes, setAsideOf, type Rooms } from './reports.ts';
 
 /** In place of the cluster, in a record that the copies have shown to be old. */

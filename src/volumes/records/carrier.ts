@@ -2,11 +2,11 @@
  * A node's side of its volume process: starts it once the cluster has replicated volumes, tells it the records, and takes its questions to
  * the cluster. The process goes on without the node.
  */
-import { createLoop, pause } from '#src/base/loop.ts';
+import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
-import { messageOf, Fault, isFault } from '#src/base/fault.ts';
-import type { Piece, VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
-import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
   UNUSED,
   type VolumePlace,
@@ -15,8 +15,7 @@ import {
   type Question,
   type Room,
   type VolumesCluster,
-  type VolumeRecords,
-} from './records.ts';
+} from './messages.ts';
 import { applyReport, type ProblemReport } from './process-problems.ts';
 import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -286,122 +285,6 @@ export function createCarrier(options: {
         ],
       );
       return { freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
-    },
-  };
-}
-
-/** The process starts when the first volume is recorded. */
-const READY_MS = 30_000;
-const POLL_MS = 250;
-const ATTEMPTS_MAX = 5;
-
-export interface VolumeContent {
-  /**
-   * The content at one moment during the call: with all that was written before, in the order of writes, and ready to be mounted. The same
-   * name again returns the snapshot that is there.
-   */
-  snapshot(volume: string, name: string): Promise<VolumeSnapshot>;
-  /**
-   * In order of their offsets, and only what is not all zeros. With `since`, an older snapshot: what may differ from it, zeros too. At most
-   * 1 MiB a piece; who reads slowly holds nothing up.
-   */
-  read(of: { volume: string; name: string; since?: string }): AsyncIterable<Piece>;
-  /**
-   * Makes a volume with this content. Offsets and lengths are multiples of 4096. No Pod gets the volume before all is there, on all copies
-   * and their disks. After a failure it can be called again with the same id, and all of the content.
-   */
-  fill(
-    volume: { id: string; bytes: number; copies: number; node?: string; shared?: boolean },
-    content: AsyncIterable<Piece>,
-  ): Promise<void>;
-  drop(volume: string, name: string): Promise<void>;
-  /** `bytes`: size of the volume then. `usedBytes`: what each node keeps beside the volume for it. */
-  list(volume: string): Promise<VolumeSnapshot[]>;
-}
-
-/**
- * The content of replicated volumes, for a server's own work such as backups: snapshots are made, read and dropped, and new volumes are filled.
- * A volume may be on any nodes; the volume process of this node does the work, or asks those of others (../process/cuts.ts).
- */
-export function createVolumeContent(options: {
-  process: VolumeProcess;
-  cluster: VolumesCluster;
-  records: VolumeRecords;
-  clock: Clock;
-}): VolumeContent {
-  const { process, cluster, records, clock } = options;
-
-  async function resultOf(asked: object, given?: AsyncIterable<Piece>): Promise<unknown> {
-    const pieces = process.exchange(asked, given);
-    for (;;) {
-      const next = await pieces.next();
-      if (next.done === true) return next.value;
-    }
-  }
-
-  /** Nothing that is given is taken before the process can use it. */
-  async function ready(volume: string): Promise<VolumeRecord> {
-    const untilMs = clock.monotonicMs() + READY_MS;
-    for (;;) {
-      try {
-        return (await resultOf({ look: { volume } })) as VolumeRecord;
-      } catch (error) {
-        if (!(error instanceof Fault) || error.retry === 'never' || clock.monotonicMs() > untilMs) throw error;
-        await pause(clock, POLL_MS);
-      }
-    }
-  }
-
-  /** In a cluster that had no volumes the processes are only just starting. */
-  async function create(asked: Extract<Question, { create: object }>['create']): Promise<void> {
-    const untilMs = clock.monotonicMs() + READY_MS;
-    for (;;) {
-      try {
-        return void (await cluster.ask({ create: asked }));
-      } catch (error) {
-        if (!isFault(error, 'VOLUME_NO_NODE') || clock.monotonicMs() > untilMs) throw error;
-        await pause(clock, POLL_MS);
-      }
-    }
-  }
-
-  return {
-    async snapshot(volume, name) {
-      await ready(volume);
-      return (await resultOf({ make: { volume, name } })) as VolumeSnapshot;
-    },
-    async *read(of) {
-      await ready(of.volume);
-      yield* process.exchange({ read: of });
-    },
-    async fill(volume, content) {
-      await create({ ...volume, source: {} });
-      await ready(volume.id);
-      await resultOf({ fill: { volume: volume.id } }, content);
-    },
-    async drop(volume, name) {
-      for (let attempt = 1; ; attempt += 1) {
-        const { records: all } = await records.confirmed();
-        const record = all.find(({ id }) => id === volume);
-        const snapshots = record?.snapshots.filter(({ id }) => id !== name);
-        if (record === undefined || snapshots?.length === record.snapshots.length) return;
-        try {
-          await records.change({
-            id: volume,
-            revision: record.revision ?? 0,
-            to: { ...record, snapshots: snapshots! },
-          });
-          return;
-        } catch (error) {
-          if (!isFault(error, 'VOLUME_CHANGED') || attempt === ATTEMPTS_MAX) throw error;
-        }
-      }
-    },
-    async list(volume) {
-      const { records: all } = await records.confirmed();
-      const record = all.find(({ id }) => id === volume);
-      if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${volume}`, 'never');
-      return record.snapshots.filter(({ nodes = [] }) => nodes.length > 0);
     },
   };
 }

@@ -4,24 +4,12 @@ import type { Log } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
-import {
-  ROOM_METHOD,
-  choosePlaces,
-  COPIES_MAX,
-  mendedCopies,
-  orderedCopies,
-  refusalOfAgent,
-  type AgentRight,
-  type CopiesOrder,
-  type News,
-  type Question,
-  type Room,
-  type VolumeRecords,
-  type VolumesState,
-  type Place,
-} from './records.ts';
+import type { VolumeRecords, VolumesState } from './records.ts';
+import { COPIES_MAX, audited, isOfEarlierCluster } from './lineage.ts';
+import { ROOM_METHOD, type AgentRight, type News, type Question, type Room } from './messages.ts';
+import { choosePlaces, mendedCopies, orderedCopies, type CopiesOrder, type Place } from './placement.ts';
+import { refusalOfAgent } from './allowed-changes.ts';
 import { createAudit, type Audit } from './audit.ts';
-import { audited, isOfEarlierCluster } from './lineage.ts';
 import { confirmedCopies, factsOf, SERVES, type Rooms } from './reports.ts';
 
 export { SERVES };

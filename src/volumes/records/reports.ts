@@ -8,7 +8,8 @@ import {
 } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 import { audited, isKnown, isOfEarlierCluster, type CopyFacts, type Facts } from './lineage.ts';
-import { costOfLoss, lastSnapshotsOn, type Room } from './records.ts';
+import type { Room } from './messages.ts';
+import { costOfLoss, lastSnapshotsOn } from './placement.ts';
 
 /** By node. Nodes that do not answer are missing. */
 export type Rooms = ReadonlyMap<string, Room>;

@@ -3,7 +3,7 @@
  * and tells its results with `finished`.
  */
 import { LEASE_MS, regionsOf, type DiskError, type FromCopy, type ToCopy } from './core.ts';
-import { grown } from './cuts.ts';
+import { grown } from './snapshot-chain.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
 /** What a copy keeps on its disk beside the data. */
@@ -23,11 +23,11 @@ const SMALL_BYTES = 64 * 1024;
 
 /**
  * `note`: on the disk when it has finished, the marks of regions too. Those that are `fresh` had none, and get small writes: the disk may
- * make room for them ahead. With `cut`, the cut is made before; its result has data if
+ * make room for them ahead. With `cut`, the snapshot is made before; its result has data if
  * the copy keeps it. `sync`: all writes that have finished are on the disk.
  */
 export type DiskWork = { id: number } & (
-  | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; cut?: NewCut }
+  | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; cut?: NewSnapshot }
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
   | { type: 'read'; at: number; length: number }
@@ -35,7 +35,7 @@ export type DiskWork = { id: number } & (
 );
 
 /** `about`: what its keeper has to know of it. */
-export interface NewCut {
+export interface NewSnapshot {
   mark: number;
   about: Uint8Array;
 }
@@ -256,7 +256,7 @@ export class Copy {
     const messages = this.#unnoted;
     this.#unnoted = [];
     const marks = new Map<number, number>();
-    let cut: NewCut | undefined;
+    let cut: NewSnapshot | undefined;
     const fresh = new Set<number>();
     for (const message of messages) {
       if (message.type === 'even') {

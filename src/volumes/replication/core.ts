@@ -1,6 +1,6 @@
 /**
  * What the writer of a volume knows: the record, its copies, and the work under way. The other files change it: operations.ts (requests and
- * their order), copies.ts (who is here, and who is left out), marks.ts (what is equal everywhere, and who lacks what), copies.ts (until it
+ * their order), copies.ts (who is here, and who is left out), marks.ts (what is equal everywhere, and who lacks what), takeover.ts (until it
  * serves). They call each other in this order only; what an earlier one leaves for a later one is due (`isDue`), and writer.ts sees to it.
  */
 import type { Safeguards } from './safeguards.ts';
@@ -19,11 +19,11 @@ export interface Answer {
   request: number;
   data?: Uint8Array;
   error?: DiskError | 'ended';
-  cut?: CutAnswer;
+  cut?: SnapshotAnswer;
 }
 
-/** The copies that keep a cut, and its mark. */
-export interface CutAnswer {
+/** The copies that keep a snapshot, and its mark. */
+export interface SnapshotAnswer {
   nodes: string[];
   mark: number;
 }
@@ -37,6 +37,7 @@ export interface WriterOutput<R extends WriterRecord> {
   change?: { revision: number; to: R };
 }
 
+/** `evening`: it resyncs the copies. Nodes of different releases exchange these words. */
 export type WriterState = 'greeting' | 'evening' | 'serving' | 'ended';
 /** `empty`: the files of all whole copies are gone. */
 export type EndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
@@ -50,8 +51,8 @@ export interface Peer {
   link: 'none' | 'greeted' | 'here';
   /** By the record. */
   isWhole: boolean;
-  /** A copy that has been filled: all writes wait for it from `evening` on, and after `asked` the record may call it whole. */
-  joining?: 'evening' | 'ready' | 'asked' | undefined;
+  /** A copy that has been filled: all writes wait for it from `marking` on, and after `asked` the record may call it whole. */
+  joining?: 'marking' | 'ready' | 'asked' | undefined;
   /** `lost`: acknowledged writes, or all files, are missing there. `failed`: its disk refused something. */
   trouble?: 'lost' | 'failed' | undefined;
   retryMs: number;
@@ -130,7 +131,7 @@ export class Core {
   /** Something was written under this mark. */
   isDirty = false;
   /** What the beginning of a new mark waits for: older writes, then the disks, then that the copies know of it. */
-  evening: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
+  markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
   /** Being made. It has all writes with a mark below the next one that begins, and others wait until the copies know of it. */
   cut: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
   /** Regions that are copied to those that lack them. */
@@ -203,8 +204,8 @@ export type ToCopy = { generation: number; session: number } & (
   | { type: 'read'; id: number; at: number; length: number }
   | { type: 'flush'; id: number }
   /**
-   * `hot`: so many regions that were written last are about to be written again. `data`: begins a cut, which has all writes with this mark and
-   * older ones (cuts.ts). The copy that keeps it answers with data.
+   * `hot`: so many regions that were written last are about to be written again. `data`: begins a snapshot, which has all writes with this mark and
+   * older ones (snapshot-chain.ts). The copy that keeps it answers with data.
    */
   | { type: 'even'; id: number; even: number; hot: number; data?: Uint8Array }
   | { type: 'bye'; id: number }

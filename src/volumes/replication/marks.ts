@@ -10,14 +10,14 @@ const FILLS_IDLE = 4;
 
 /** New writes get a new mark at once. Those with an older one are finished and flushed, and then known to be equal everywhere. */
 export function beginMark(core: Core, nowMs: number): void {
-  if (core.evening !== undefined) return;
+  if (core.markPhase !== undefined) return;
   core.mark += 1;
   core.markedMs = nowMs;
   core.isDirty = false;
   if (core.cut !== undefined) core.cut.hasBegun = true;
-  for (const peer of core.peers.values()) if (mayJoin(peer)) peer.joining = 'evening';
+  for (const peer of core.peers.values()) if (mayJoin(peer)) peer.joining = 'marking';
   core.count();
-  core.evening = 'writes';
+  core.markPhase = 'writes';
   core.isDue = true;
 }
 
@@ -34,29 +34,29 @@ export function tickMarks(core: Core, nowMs: number): void {
 
 /** The next step of a new mark, if nothing holds it up. */
 export function stepMark(core: Core, nowMs: number): void {
-  if (core.evening === 'writes' && isOlderDone(core)) {
-    core.evening = 'flush';
+  if (core.markPhase === 'writes' && isOlderDone(core)) {
+    core.markPhase = 'flush';
     begin(core, { type: 'flush', at: 0, length: 0 }, nowMs);
-  } else if (core.evening === 'flushed') {
+  } else if (core.markPhase === 'flushed') {
     core.even = core.mark;
-    core.evening = 'even';
+    core.markPhase = 'even';
     const cut = core.cut?.hasBegun === true ? core.cut : undefined;
     begin(core, { type: 'even', at: 0, length: 0, data: cut?.about }, nowMs);
-  } else if (core.evening === 'evened') {
-    core.evening = undefined;
+  } else if (core.markPhase === 'evened') {
+    core.markPhase = undefined;
     core.evened = core.even;
     settleFlushes(core, nowMs);
-    for (const peer of core.peers.values()) if (peer.joining === 'evening') peer.joining = 'ready';
-    if (core.cut?.hasBegun === true) endCut(core, core.cut, nowMs);
+    for (const peer of core.peers.values()) if (peer.joining === 'marking') peer.joining = 'ready';
+    if (core.cut?.hasBegun === true) endSnapshot(core, core.cut, nowMs);
     core.isDue = true;
-  } else if (core.evening === undefined && core.state === 'serving' && isMarkAwaited(core)) beginMark(core, nowMs);
+  } else if (core.markPhase === undefined && core.state === 'serving' && isMarkAwaited(core)) beginMark(core, nowMs);
 }
 
 const isMarkAwaited = ({ cut, behindWrites, evened, evenNeeded }: Core): boolean =>
   cut?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
-/** The content of the volume at one moment is kept: copies tell old and new writes apart by their marks (cuts.ts). */
-export function askCut(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
+/** The content of the volume at one moment is kept: copies tell old and new writes apart by their marks (snapshot-chain.ts). */
+export function askSnapshot(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
   else if (core.cut !== undefined) core.out.answers.push({ request, error: 'failed' });
   else {
@@ -65,7 +65,7 @@ export function askCut(core: Core, { request, about }: { request: number; about:
   }
 }
 
-function endCut(core: Core, { request, nodes }: NonNullable<Core['cut']>, nowMs: number): void {
+function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['cut']>, nowMs: number): void {
   core.cut = undefined;
   core.requests -= 1;
   // Regions that were repaired meanwhile have the last mark already. New writes get one of their own, so that copies tell them apart.

@@ -139,7 +139,7 @@ export function sendOperation(
     });
   else if (type === 'read' || type === 'fill') core.send(peer, { type: 'read', id, at, length });
   else if (type === 'even') {
-    // A cut would have to keep them at once, while writes wait for it.
+    // A snapshot would have to keep them at once, while writes wait for it.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
     core.send(peer, { type, id, even: mark, hot, ...(data && { data }) });
   } else core.send(peer, { type, id });
@@ -196,13 +196,13 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
   }
   if (type === 'write' || type === 'fill') {
     if (core.held.length > 0) release(core, nowMs);
-    if (core.evening === 'writes') core.isDue = true;
+    if (core.markPhase === 'writes') core.isDue = true;
   }
   if (type === 'fill') {
     core.filling.delete(operation.at / REGION_BYTES);
     core.isDue = true;
   } else if ((type === 'flush' && request === undefined) || type === 'even') {
-    core.evening = type === 'even' ? 'evened' : 'flushed';
+    core.markPhase = type === 'even' ? 'evened' : 'flushed';
     core.isDue = true;
   } else if (type === 'bye') end(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;

@@ -59,11 +59,11 @@ export const SAFEGUARDS = {
   /** A copy counts as whole only when its node has confirmed that. */
   confirmed: (nodes: string[], _record: { copies: { node: string; state: string }[] }): string[] => nodes,
 
-  // ── cuts ────────────────────────────────────────────────────────────────────────────────────
+  // ── snapshots ────────────────────────────────────────────────────────────────────────────────────
 
-  /** While the copies begin a cut, new writes wait: they would be in it on some copies only. */
+  /** While the copies begin a snapshot, new writes wait: they would be in it on some copies only. */
   mustWaitForCut: (): boolean => true,
-  /** What a cut needs is kept before it is overwritten. */
+  /** What a snapshot needs is kept before it is overwritten. */
   toKeep: (regions: number[]): number[] => regions,
 };
 export type Safeguards = typeof SAFEGUARDS;

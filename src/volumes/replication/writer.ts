@@ -6,7 +6,8 @@
  * Read next: core.ts (what it knows, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
-import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, wishedCopies, Takeover } from './copies.ts';
+import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, wishedCopies } from './copies.ts';
+import { Takeover } from './takeover.ts';
 import {
   Core,
   LEASE_MARGIN_MS,
@@ -22,11 +23,11 @@ import {
   type WriterState,
   type FromCopy,
 } from './core.ts';
-import { askCut, beginMark, fill, stepMark, tickMarks } from './marks.ts';
+import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks.ts';
 import { answerLeased, ask, begin, done, end, forget, settleAll } from './operations.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
-export type { Answer, CutAnswer, EndReason, WriterOutput, WriterRecord, WriterState } from './core.ts';
+export type { Answer, SnapshotAnswer, EndReason, WriterOutput, WriterRecord, WriterState } from './core.ts';
 
 /** What may be under way before `isFull` says so: requests, and bytes of writes. */
 export const REQUESTS_MAX = 256;
@@ -104,9 +105,9 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     ask(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
   }
 
-  /** Answered when the copies have a cut with all writes that were asked for before, and none that came later. One is made at a time. */
+  /** Answered when the copies have a snapshot with all writes that were asked for before, and none that came later. One is made at a time. */
   cut(request: number, about: Uint8Array, nowMs: number): void {
-    askCut(this.#core, { request, about });
+    askSnapshot(this.#core, { request, about });
     this.#advance(nowMs, true);
   }
 
@@ -265,7 +266,8 @@ export class Writer<R extends WriterRecord = WriterRecord> {
 
   #finish(nowMs: number): void {
     const core = this.#core;
-    if (core.closing !== 'asked' || core.state !== 'serving' || core.requests > 0 || core.evening !== undefined) return;
+    if (core.closing !== 'asked' || core.state !== 'serving' || core.requests > 0 || core.markPhase !== undefined)
+      return;
     if (core.isDirty) beginMark(core, nowMs);
     else {
       core.closing = 'bye';

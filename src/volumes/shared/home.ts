@@ -6,17 +6,15 @@
  * twice. After a change of the home, machines say what they had. Until all can have done so, nobody gets a lock that may be theirs. What their
  * programs have written and closed may not be here yet: nobody opens a file before those machines are back that the others know of.
  *
- * Machines rely on what they were told (told.ts). A request that changes something waits until the others have let go of it.
+ * Machines cache answers (leases.ts). A request that changes something waits until the others have let go of it.
  */
 import { END, LockTable, wholeFile, type Lock } from './locks.ts';
 import {
   ALONE_AT,
   answerTo,
-  ATTRIBUTES,
   bytesOf,
   CHANGES_NAMES,
   ENTRY,
-  entriesIn,
   ERRNO,
   FRAME,
   frame,
@@ -29,7 +27,6 @@ import {
   O,
   OFFSET_MAX,
   OP,
-  OUT_HEAD,
   requestIn,
   together,
   type HeldLock,
@@ -38,7 +35,8 @@ import {
   type Request,
   type Welcome,
 } from './protocol.ts';
-import { Told } from './told.ts';
+import { Leases } from './leases.ts';
+import { isOnce, repeatable, writtenBy, foundIn } from './operations.ts';
 
 /** A machine without a link loses its locks after this time. */
 export const SESSION_MS = 30_000;
@@ -85,19 +83,14 @@ export interface HomeOptions {
   nowMs: number;
 }
 
-/** The answer to OPEN with the file's attributes. */
-const OPENED_BYTES = 16 + ATTRIBUTES;
-
 const EMPTY = Buffer.alloc(0);
-/** FATTR_SIZE. */
-const SETS_SIZE = 8;
 const errnoOf = (error: unknown): number => (error as { errno?: number }).errno ?? ERRNO.EIO;
 
 export class Home {
   readonly #options: HomeOptions;
   readonly #sessions = new Map<string, Session>();
   readonly #locks: LockTable;
-  readonly #told = new Told((client, nodes) => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes))));
+  readonly #leases = new Leases((client, nodes) => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes))));
   /** Requests for locks that wait, by ticket: the machine and the number of its request. */
   readonly #tickets = new Map<string, { client: string; unique: bigint }>();
   /** Until then only the locks of before are given. */
@@ -169,7 +162,7 @@ export class Home {
         return;
       }
       case FRAME.RECALLED:
-        this.#told.confirmed(client, nodesIn(content));
+        this.#leases.confirmed(client, nodesIn(content));
         return;
       default:
     }
@@ -190,7 +183,7 @@ export class Home {
   tick(nowMs: number): void {
     for (const [client, { silentSinceMs }] of this.#sessions)
       if (silentSinceMs !== undefined && nowMs - silentSinceMs > SESSION_MS) this.#forget(client);
-    this.#told.tick(nowMs);
+    this.#leases.tick(nowMs);
     while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= DOUBT_MS) this.#failed.shift()!.answer();
     if (nowMs < this.#graceUntilMs) return;
     this.#awaited.clear();
@@ -216,7 +209,7 @@ export class Home {
         for (const other of others) if (!this.#sessions.has(other)) this.#awaited.add(other);
     } else this.#retain(session, quiet);
     session.silentSinceMs = undefined;
-    if (remembers) this.#told.begin(client, nowMs);
+    if (remembers) this.#leases.begin(client, nowMs);
     const welcome: Welcome = { mounted: this.#options.mounted, lost: [...lost] };
     this.#send(client, frame(FRAME.WELCOME, welcome));
     if (isNew) this.#tellOthers();
@@ -255,7 +248,7 @@ export class Home {
     if (this.#sessions.get(client)?.remembers !== true) return;
     // What it had written before came first.
     if (this.#awaited.delete(client)) this.#goOn();
-    this.#told.asked(client, nowMs);
+    this.#leases.asked(client, nowMs);
     const answer = Buffer.alloc(16);
     content.copy(answer, 0, 0, 8);
     answer.writeDoubleLE(this.#options.files.freeBytes / (2 * this.#sessions.size), 8);
@@ -268,7 +261,7 @@ export class Home {
     this.#sessions.delete(client);
     for (const [ticket, { client: other }] of this.#tickets) if (other === client) this.#tickets.delete(ticket);
     this.#locks.forget(client);
-    this.#told.forget(client);
+    this.#leases.forget(client);
     for (const [node, count] of session.open) this.#options.files.release(node, count);
     this.#tellOthers();
   }
@@ -309,7 +302,7 @@ export class Home {
         return;
       }
       if (isEarly(request)) {
-        if (this.#told.isOvertaken(client, request.node)) {
+        if (this.#leases.isOvertaken(client, request.node)) {
           this.#answer(client, request, ERRNO.ESTALE);
           return;
         }
@@ -337,7 +330,7 @@ export class Home {
   /** True: others have to let go of these files before. */
   #waits(client: string, session: Session, request: Request, changed: bigint[], read: bigint[]): boolean {
     if (this.#sessions.size === 1) return false;
-    const waits = this.#told.waits(client, changed, read, () => {
+    const waits = this.#leases.waits(client, changed, read, () => {
       if (this.#sessions.get(client) === session) this.#perform(client, session, request, changed);
     });
     if (waits) session.answers.set(request.unique, undefined);
@@ -349,7 +342,7 @@ export class Home {
     const { operation, unique, node } = request;
     try {
       const answer = this.#options.files.answer(request);
-      for (const written of writtenBy(request, changed)) this.#told.wrote(client, written);
+      for (const written of writtenBy(request, changed)) this.#leases.wrote(client, written);
       if (answer instanceof Promise) {
         // Writes and syncs: done twice they do no harm, except at the end of a file.
         session.answers.set(unique, undefined);
@@ -367,7 +360,7 @@ export class Home {
       }
       // Only the answer says which files these are.
       const others = this.#sessions.size > 1 ? foundIn(operation, answer) : [];
-      if (others.some((other) => this.#told.isAloneElsewhere(client, other)))
+      if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
         if (this.#waits(client, session, request, [], others)) return;
       if (operation === OP.OPEN) keepOpen(session, node);
       if (operation === OP.CREATE) keepOpen(session, answer.readBigUInt64LE(0));
@@ -376,7 +369,7 @@ export class Home {
     } catch (error) {
       const errno = errnoOf(error);
       const isNoName = session.remembers && operation === OP.LOOKUP && errno === ERRNO.ENOENT;
-      if (isNoName) this.#answer(client, request, errno, undefined, this.#told.tell(client, [node]));
+      if (isNoName) this.#answer(client, request, errno, undefined, this.#leases.tell(client, [node]));
       else this.#refuse(client, session, request, errno);
     }
   }
@@ -396,7 +389,7 @@ export class Home {
   /** Answers a machine that remembers what it hears. Its kernel asks for the attributes of a folder after each change there: they come along. */
   #tell(client: string, request: Request, answer: Buffer, changed: readonly bigint[]): void {
     const { operation, node, body } = request;
-    const told = this.#told;
+    const told = this.#leases;
     const folder = CHANGES_NAMES.has(operation) ? this.#options.files.attributes(node) : EMPTY;
     switch (operation) {
       case OP.GETATTR:
@@ -490,7 +483,7 @@ export class Home {
     if (count > 1) session.open.set(node, count - 1);
     else {
       session.open.delete(node);
-      this.#told.closed(client, node);
+      this.#leases.closed(client, node);
     }
     this.#answer(client, request, 0);
   }
@@ -577,57 +570,6 @@ export class Home {
     const answer = answerTo(unique, errno);
     this.#sessions.get(client)?.answers.set(unique, answer);
     this.#send(client, frame(FRAME.ANSWER, answer));
-  }
-}
-
-const isOnce = (operation: number): boolean =>
-  CHANGES_NAMES.has(operation) ||
-  operation === OP.OPEN ||
-  operation === OP.RELEASE ||
-  operation === OP.WRITE ||
-  operation === OP.SETLK ||
-  operation === OP.SETLKW;
-
-/** What is said again to a machine that asks again: it is not alone with a file any more, and can read again what was in it. */
-function repeatable(operation: number, answer: Buffer): Buffer {
-  const at = operation === OP.OPEN ? OUT_HEAD : operation === OP.CREATE ? OUT_HEAD + ENTRY : 0;
-  if (at === 0 || answer.length === OUT_HEAD) return answer;
-  const again = Buffer.from(answer.subarray(0, at + OPENED_BYTES));
-  again.writeUInt32LE(0, at + ALONE_AT);
-  again.writeUInt32LE(again.length, 0);
-  return again;
-}
-
-/** Of the files that this request changes, those whose content is another one. */
-function writtenBy({ operation, body }: Request, changed: readonly bigint[]): readonly bigint[] {
-  switch (operation) {
-    case OP.WRITE:
-    case OP.OPEN:
-    case OP.FALLOCATE:
-    case OP.COPY_FILE_RANGE:
-      return changed;
-    case OP.CREATE:
-      return changed.slice(1);
-    case OP.SETATTR:
-      return (body.readUInt32LE(0) & SETS_SIZE) === 0 ? [] : changed;
-    default:
-      return [];
-  }
-}
-
-/** The files whose names were asked for. */
-function foundIn(operation: number, answer: Buffer): bigint[] {
-  switch (operation) {
-    case OP.LOOKUP:
-    case OP.SYMLINK:
-    case OP.MKNOD:
-    case OP.MKDIR:
-    case OP.LINK:
-      return [answer.readBigUInt64LE(0)];
-    case OP.READDIRPLUS:
-      return [...entriesIn(answer)].map(({ node }) => node);
-    default:
-      return [];
   }
 }
 

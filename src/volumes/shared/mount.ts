@@ -1,16 +1,16 @@
 /**
  * A shared volume as a file system of this machine: takes what the kernel asks (kernel.ts) to the home of the volume, and brings the answers back.
- * Keeps what it takes to go on with the next home: requests without an answer, open files and locks (held.ts), and which files have changes that
+ * Keeps what it takes to go on with the next home: requests without an answer, open files and locks (open-state.ts), and which files have changes that
  * are on no disk (unsynced.ts). Who the home is, and the way to it, is the work of shares.ts.
  *
  * The kernel keeps names, attributes and data, and believes them for a second. Opening a file always asks this process, so that a program sees
- * all that was written before the file was closed elsewhere; so does taking a lock. Much is answered here: known.ts keeps what the home has
- * told and not recalled, and a machine that is alone with a file need not wait for what it writes (told.ts).
+ * all that was written before the file was closed elsewhere; so does taking a lock. Much is answered here: local-answers.ts keeps what the home has
+ * told and not recalled, and a machine that is alone with a file need not wait for what it writes (leases.ts).
  */
 import { randomInt, randomUUID } from 'node:crypto';
-import { Held } from './held.ts';
+import { OpenState } from './open-state.ts';
 import { Kernel } from './kernel.ts';
-import { Known } from './known.ts';
+import { LocalAnswers } from './local-answers.ts';
 import {
   ALONE_AT,
   ATTRIBUTES,
@@ -18,7 +18,6 @@ import {
   CHANGES_NAMES,
   EARLY_AT,
   ENTRY,
-  entriesIn,
   ERRNO,
   FRAME,
   frame,
@@ -40,6 +39,8 @@ import {
   type Welcome,
 } from './protocol.ts';
 import { Unsynced } from './unsynced.ts';
+import { changesOf } from './operations.ts';
+import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
 /** Requests under way, and their bytes. More wait in the kernel. Whoever waits for a lock does not count. */
 const [REQUESTS_MAX, REQUEST_BYTES_MAX] = [256, 16 * 1024 * 1024];
@@ -57,7 +58,6 @@ const OWN_FROM = 2n ** 62n;
 
 /** What the home answers. The kernel does without the others once it has heard ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(OP));
-const MAKES_NAMES: ReadonlySet<number> = new Set([OP.SYMLINK, OP.MKNOD, OP.MKDIR, OP.LINK, OP.CREATE]);
 
 interface Pending {
   bytes: Buffer;
@@ -86,9 +86,9 @@ export class SharedMount {
   readonly #pending = new Map<bigint, Pending>();
   #pendingBytes = 0;
   #lockWaits = 0;
-  readonly #held: Held;
+  readonly #held: OpenState;
   readonly #unsynced: Unsynced;
-  readonly #known: Known;
+  readonly #known: LocalAnswers;
   /** Until then it may be used. 0: the home does not say when something changes. */
   #trustedUntilMs = 0;
   /** Files that nobody else knows, as the home says: writes are answered here. */
@@ -115,9 +115,9 @@ export class SharedMount {
   /** `descriptor` is mounted already. `ended`: it was unmounted. */
   constructor(descriptor: number, ended: () => void, before?: MountState) {
     this.#kernel = new Kernel(descriptor, { take: (request, bytes) => this.#take(request, bytes), ended });
-    this.#held = new Held(before?.hello);
+    this.#held = new OpenState(before?.hello);
     this.#unsynced = new Unsynced(before?.unsynced.map(BigInt));
-    this.#known = new Known({
+    this.#known = new LocalAnswers({
       held: this.#held,
       bring: (folder, files) => this.#ask(OP.BRING, folder, files),
     });
@@ -572,59 +572,5 @@ export class SharedMount {
     this.#known.opened(node, flags, answer, at);
     giveHandle(answer, at);
     return shortened(answer, at + 16);
-  }
-}
-
-/** The number of the request that opened a file is its handle: no other open file of this mount has it. `at`: of fuse_open_out. */
-const giveHandle = (answer: Buffer, at: number): void => void answer.writeBigUInt64LE(answer.readBigUInt64LE(8), at);
-
-/** Without what is for this process alone. */
-function shortened(answer: Buffer, length: number): Buffer {
-  if (answer.length <= length) return answer;
-  answer.writeUInt32LE(length, 0);
-  return answer.subarray(0, length);
-}
-
-/** Nobody will say when this changes: the kernel has to ask each time. */
-function askAgain(operation: number, answer: Buffer): void {
-  // The validity of a name and of its attributes.
-  const forget = (entry: number): void => void answer.fill(0, entry + 16, entry + 32);
-  if (operation === OP.LOOKUP || MAKES_NAMES.has(operation)) forget(OUT_HEAD);
-  else if (operation === OP.GETATTR || operation === OP.SETATTR) answer.fill(0, OUT_HEAD, OUT_HEAD + 8);
-  else if (operation === OP.READDIRPLUS)
-    for (const { at } of entriesIn(answer.subarray(OUT_HEAD))) forget(OUT_HEAD + at);
-}
-
-function writtenAll({ body }: Request): Buffer {
-  const answer = Buffer.alloc(8);
-  body.copy(answer, 0, 16, 20);
-  return answer;
-}
-
-/** Files of which this request changes the attributes or the content. */
-function changesOf({ operation, node, body }: Request): bigint[] {
-  switch (operation) {
-    case OP.SETATTR:
-    case OP.WRITE:
-    case OP.FALLOCATE:
-    case OP.SETXATTR:
-    case OP.REMOVEXATTR:
-    case OP.SYMLINK:
-    case OP.MKNOD:
-    case OP.MKDIR:
-    case OP.CREATE:
-    case OP.UNLINK:
-    case OP.RMDIR:
-      return [node];
-    case OP.OPEN:
-      return (body.readUInt32LE(0) & O.TRUNC) === 0 ? [] : [node];
-    case OP.RENAME:
-    case OP.RENAME2:
-    case OP.LINK:
-      return [node, body.readBigUInt64LE(0)];
-    case OP.COPY_FILE_RANGE:
-      return [body.readBigUInt64LE(16)];
-    default:
-      return [];
   }
 }

@@ -84,7 +84,7 @@ export const OUT_HEAD = 16;
 export const ATTRIBUTES = 88;
 export const ENTRY = 40 + ATTRIBUTES;
 export const ROOT = 1n;
-/** Behind the open file in an answer of the home: this machine may answer writes before the home does (told.ts). */
+/** Behind the open file in an answer of the home: this machine may answer writes before the home does (leases.ts). */
 export const ALONE_AT = 12;
 /** In the padding of WRITE: the program has its answer already, and may have closed the file. */
 export const EARLY_AT = 36;

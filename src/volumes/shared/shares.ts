@@ -5,12 +5,12 @@
  *
  * The home answers in a process of its own (`kontiki volumes --home`): whoever reads the file system waits for the bytes of the volume, which
  * this process carries.
- * Read next: protocol.ts (what is said), home.ts with told.ts and files.ts, mount.ts with memory.ts; src/volumes/process/process.ts (who calls).
+ * Read next: protocol.ts (what is said), home.ts with leases.ts and files.ts, mount.ts with cache.ts; src/volumes/process/process.ts (who calls).
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
-import { Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -19,10 +19,9 @@ import { openFuse } from '#src/volumes/process/fuse.ts';
 import { bind } from '#src/volumes/process/mount-points.ts';
 import { Mounts, type StagedVolume } from '#src/volumes/process/mounts.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { Files } from './files.ts';
-import { Home } from './home.ts';
 import { SharedMount, type MountState } from './mount.ts';
 import { FRAME, frame } from './protocol.ts';
+import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
 
 const TICK_MS = 1000;
 /** A home that says nothing for so long is gone, or its machine. */
@@ -39,10 +38,6 @@ const READ_AHEAD_KB = 1024;
 const LET_GO_MS = 5000;
 /** The whole process has 4 s to end its volumes. */
 const STOP_MS = 1000;
-/** A home that nobody uses goes on for so long. */
-const IDLE_MS = 3000;
-/** As a frame's kind, between this process and that of the home: the link of a machine is closed; nobody uses the volume. */
-const [CLOSED, IDLE, READY, FINISH, FINISHED] = [100, 101, 102, 103, 104];
 
 /** What a StorageClass may name in `mountOptions`. */
 export const MOUNT_OPTIONS: readonly string[] = ['ro', 'noatime', 'nodiratime', 'noexec', 'nosuid', 'nodev', 'sync'];
@@ -592,67 +587,4 @@ async function endOf({ child }: RunningHome): Promise<void> {
   child.kill('SIGKILL');
   // It may wait in the kernel for the bytes of the volume.
   await Promise.race([ended, sleep(START_MS, undefined, { ref: false })]);
-}
-
-/** Between this process and that of the home: length of the rest (u32), length of the machine's name (u16), the name, the frame. */
-function writeTo(channel: Socket, client: string, bytes: Uint8Array): void {
-  if (channel.destroyed) return;
-  const length = Buffer.byteLength(client);
-  const head = Buffer.allocUnsafe(6 + length);
-  head.writeUInt32LE(2 + length + bytes.length, 0);
-  head.writeUInt16LE(length, 4);
-  head.write(client, 6);
-  channel.cork();
-  channel.write(head);
-  channel.write(bytes);
-  channel.uncork();
-}
-
-function readFrom(channel: Socket, take: (client: string, frame: Buffer) => void): void {
-  let chunks: Buffer[] = [];
-  let [have, wanted] = [0, 4];
-  channel.on('data', (chunk: Buffer) => {
-    chunks.push(chunk);
-    have += chunk.length;
-    if (have < wanted) return;
-    let rest = chunks.length === 1 ? chunk : Buffer.concat(chunks, have);
-    for (wanted = 4; rest.length >= 4; rest = rest.subarray(wanted), wanted = 4) {
-      wanted = 4 + rest.readUInt32LE(0);
-      if (rest.length < wanted) break;
-      const client = rest.readUInt16LE(4);
-      take(rest.toString('utf8', 6, 6 + client), rest.subarray(6 + client, wanted));
-    }
-    have = rest.length;
-    chunks = have === 0 ? [] : [rest];
-  });
-}
-
-/** The process of a home: `kontiki volumes --home FOLDER TOKEN new|again NODE used|''`. It ends with the process that started it. */
-export async function serveHome([
-  folder = '',
-  mounted = '',
-  before = '',
-  node = '',
-  isUsed = '',
-]: string[]): Promise<never> {
-  const channel = new Socket({ fd: 3 });
-  const home = new Home({
-    ...{ files: new Files(folder), mounted, hasGrace: before === 'again', nowMs: performance.now() },
-    ...{ node, isUsedHere: isUsed !== '' },
-    send: (client, bytes) => writeTo(channel, client, bytes),
-  });
-  readFrom(channel, (client, bytes) => {
-    if (bytes[0] === CLOSED) home.closed(client, performance.now());
-    else if (bytes[0] === FINISH) home.finish(() => writeTo(channel, '', Buffer.of(FINISHED)));
-    else home.receive(client, bytes, performance.now());
-  });
-  writeTo(channel, '', Buffer.of(READY));
-  let idleMs = 0;
-  setInterval(() => {
-    home.tick(performance.now());
-    idleMs = home.clients === 0 ? idleMs + TICK_MS : 0;
-    if (idleMs >= IDLE_MS) writeTo(channel, '', Buffer.of(IDLE));
-  }, TICK_MS);
-  await new Promise((resolve) => channel.on('error', () => undefined).on('close', resolve));
-  process.exit(0);
 }

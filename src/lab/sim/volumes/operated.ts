@@ -6,7 +6,8 @@
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { corrected } from '#src/volumes/records/audit.ts';
 import { audited, isOfEarlierCluster, isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
-import { mendedCopies, type Place, type Room } from '#src/volumes/records/records.ts';
+import type { Room } from '#src/volumes/records/messages.ts';
+import { mendedCopies, type Place } from '#src/volumes/records/placement.ts';
 import { factsOf, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';

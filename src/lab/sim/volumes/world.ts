@@ -2,7 +2,7 @@
  * A volume in a small world: nodes with disks, links between them, and the record in a cluster that some nodes may not reach. The cores are
  * the real ones. What is sent over a link keeps its order, waits while the link is cut, and may arrive late after the link has ended.
  */
-import { Copy, type CopyHead, type DiskWork, type NewCut } from '#src/volumes/replication/copy.ts';
+import { Copy, type CopyHead, type DiskWork, type NewSnapshot } from '#src/volumes/replication/copy.ts';
 import {
   REGION_BYTES,
   SILENT_MS,
@@ -16,7 +16,7 @@ import { Writer, type Answer, type WriterRecord } from '#src/volumes/replication
 import { createWorld, type NodeClock, type World } from '../clock.ts';
 import { Stage } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { CutChain, type Cut } from '#src/volumes/replication/cuts.ts';
+import { SnapshotChain, type Snapshot } from '#src/volumes/replication/snapshot-chain.ts';
 
 /** How long a link without traffic takes to end, and a node to open the next. */
 const LINK_ENDS_MS = 4000;
@@ -346,7 +346,7 @@ const nothing = new ArrayBuffer(REGION_BYTES);
 export const dataOf = (cells: number[]): CellData =>
   Object.assign(new Uint8Array(nothing, 0, cells.length * CELL_BYTES), { cells });
 
-interface SimCut extends Cut {
+interface SimSnapshot extends Snapshot {
   /** What was overwritten since, by region. */
   kept: Map<number, number[]>;
 }
@@ -366,13 +366,13 @@ export class VolumeDisk {
   readonly damaged = new Set<number>();
   /** Added to each work. */
   slowMs = 0;
-  #cuts: CutChain<SimCut>;
+  #cuts: SnapshotChain<SimSnapshot>;
   readonly #safeguards: Safeguards;
 
   constructor(regions: number, prng: Prng, safeguards: Safeguards) {
     this.#prng = prng;
     this.#safeguards = safeguards;
-    this.#cuts = new CutChain(new Float64Array(regions), [], safeguards);
+    this.#cuts = new SnapshotChain(new Float64Array(regions), [], safeguards);
     this.cells = Array.from({ length: regions * CELLS_PER_REGION }, () => 0);
     this.#durable = [...this.cells];
   }
@@ -394,7 +394,7 @@ export class VolumeDisk {
     }
     this.#underWay.clear();
     const marks = this.stored?.marks.slice() ?? new Float64Array(this.cells.length / CELLS_PER_REGION);
-    this.#cuts = new CutChain(marks, this.#cuts.all, this.#safeguards);
+    this.#cuts = new SnapshotChain(marks, this.#cuts.all, this.#safeguards);
   }
 
   cutPower(): void {
@@ -408,7 +408,7 @@ export class VolumeDisk {
   /** The files are gone, as after a replaced disk. The process must have ended. */
   clear(): void {
     this.stored = undefined;
-    this.#cuts = new CutChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
+    this.#cuts = new SnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
     this.damaged.clear();
     this.#unsynced.length = 0;
     this.cells.fill(0);
@@ -456,7 +456,7 @@ export class VolumeDisk {
 
   // ── cuts ────────────────────────────────────────────────────────────────────────────────────
 
-  #keep(marks: [region: number, mark: number][], cut: NewCut | undefined, isDone: () => boolean): boolean {
+  #keep(marks: [region: number, mark: number][], cut: NewSnapshot | undefined, isDone: () => boolean): boolean {
     if (cut !== undefined && !this.#cuts.all.some(({ mark }) => mark === cut.mark)) {
       if (!isDone()) return false;
       const name = new TextDecoder().decode(cut.about);

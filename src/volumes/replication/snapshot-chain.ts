@@ -1,21 +1,21 @@
 /**
- * Cuts of a copy: the content of the volume at one moment, under a name. Pure: which regions have to be kept before they change, and where
- * the content of a cut lies.
+ * Snapshots of a copy: the content of the volume at one moment, under a name. Pure: which regions have to be kept before they change, and where
+ * the content of a snapshot lies.
  *
- * A cut begins a new mark, so it costs no copying: a region with an older mark is still as it was. Before the first write to a region after
- * the newest cut, its old content is kept beside that cut. Other writes are as fast as without a cut, and so are all reads. A chain of files
+ * A snapshot begins a new mark, so it costs no copying: a region with an older mark is still as it was. Before the first write to a region after
+ * the newest snapshot, its old content is kept beside that snapshot. Other writes are as fast as without a snapshot, and so are all reads. A chain of files
  * would spare the copying, but each read would look through the chain, and each write of less than a region would have to say so on the
  * disk.
  */
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
-export interface Cut {
+export interface Snapshot {
   name: string;
   /** All writes with an older mark are in it, and no others. */
   mark: number;
-  /** Of each region when the cut was made; 0: never written. */
+  /** Of each region when the snapshot was made; 0: never written. */
   marks: Float64Array;
-  /** Nobody asks for it any more, but older cuts need what it keeps. */
+  /** Nobody asks for it any more, but older snapshots need what it keeps. */
   isDropped: boolean;
 }
 
@@ -27,7 +27,7 @@ export function grown(marks: Float64Array, regions: number): Float64Array {
   return longer;
 }
 
-export class CutChain<C extends Cut = Cut> {
+export class SnapshotChain<C extends Snapshot = Snapshot> {
   /** The oldest first. */
   #cuts: C[] = [];
   /** The marks that regions have now. */
@@ -55,7 +55,7 @@ export class CutChain<C extends Cut = Cut> {
     this.#cuts.push(cut);
   }
 
-  /** Of the regions that get these marks, those whose content must be kept beside the newest cut first. */
+  /** Of the regions that get these marks, those whose content must be kept beside the newest snapshot first. */
   toKeep(marks: readonly (readonly [region: number, mark: number])[]): number[] {
     const newest = this.#cuts.at(-1);
     if (newest === undefined) return [];
@@ -78,7 +78,7 @@ export class CutChain<C extends Cut = Cut> {
     this.#marks = grown(this.#marks, regions);
   }
 
-  /** Where a region of a cut lies: beside this or a newer cut, or still in the volume itself. Undefined: it is all zeros. */
+  /** Where a region of a snapshot lies: beside this or a newer snapshot, or still in the volume itself. Undefined: it is all zeros. */
   placeOf(cut: C, region: number): C | 'volume' | undefined {
     if (!((cut.marks[region] ?? 0) > 0)) return undefined;
     for (let at = this.#cuts.indexOf(cut); at < this.#cuts.length; at += 1) {
@@ -89,7 +89,7 @@ export class CutChain<C extends Cut = Cut> {
     return 'volume';
   }
 
-  /** The content of a region could not be kept: the cuts that need it are lost. Returns them. */
+  /** The content of a region could not be kept: the snapshots that need it are lost. Returns them. */
   lose(region: number): C[] {
     const lost = this.#cuts.filter((cut) => !cut.isDropped && this.placeOf(cut, region) === 'volume');
     for (const cut of lost) cut.isDropped = true;
@@ -97,7 +97,7 @@ export class CutChain<C extends Cut = Cut> {
   }
 
   /**
-   * A dropped cut that can go, and the older one that first has to get the regions which only the dropped one keeps. The newest cut stays
+   * A dropped snapshot that can go, and the older one that first has to get the regions which only the dropped one keeps. The newest snapshot stays
    * while there are older ones, since it still gets more.
    */
   nextToGo(): { cut: C; into?: C; regions: number[] } | undefined {

@@ -1,18 +1,18 @@
 /**
- * What the home has told to machines, and what they rely on without asking again. Before a file changes, each other machine that was told of it
- * hears so, and the change waits until they have let go of it: a program sees what others have written, and a folder that nobody changes is
- * answered by each machine itself (memory.ts).
+ * Leases: what machines have cached of the home's answers, and use without asking again. Before a file changes, the home recalls the leases of
+ * other machines, and the change waits until they have confirmed: a program sees what others have written, and a folder that nobody changes is
+ * answered by each machine itself (cache.ts).
  *
  * A machine that has opened a file to write, and is the only one that knows it, is alone with it: it answers writes before the home
  * does. Whoever else asks for the file waits until these writes are here, since the machine confirms behind them. If it was silent for too long,
  * they may come after what others have written, and are refused then.
  * Pure: `recall` sends to a machine.
  */
-import { dropOldest } from './memory.ts';
+import { dropOldest } from './cache.ts';
 import { TRUST_MS } from './protocol.ts';
 
 /** More than that, and the first of them are recalled. */
-const TOLD_MAX = 300_000;
+const LEASES_MAX = 300_000;
 const RECALLED_AT_ONCE = 1000;
 /** Files of which the last writer is known. */
 const WRITERS_MAX = 100_000;
@@ -26,7 +26,7 @@ interface Waiting {
   go: () => void;
 }
 
-export class Told {
+export class Leases {
   /** Machines that rely on something of a file. Those with one machine share their list. */
   readonly #knowing = new Map<bigint, readonly string[]>();
   readonly #alone = new Map<bigint, string>();
@@ -68,7 +68,7 @@ export class Told {
       if (known === undefined) this.#knowing.set(node, single);
       else if (!known.includes(client)) this.#knowing.set(node, [...known, client]);
     }
-    if (this.#knowing.size > TOLD_MAX) this.#shrink();
+    if (this.#knowing.size > LEASES_MAX) this.#shrink();
     return true;
   }
 

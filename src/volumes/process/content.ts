@@ -1,5 +1,5 @@
 /**
- * Work with the content of whole volumes: a cut is made by the process that writes the volume, read from any copy that has it, and filled into
+ * Work with the content of whole volumes: a snapshot is made by the process that writes the volume, read from any copy that has it, and filled into
  * a new volume, which the process writes for that time. Questions come from the node, and from the processes of other nodes.
  */
 import type { Piece } from '#src/base/ports/volume-process.ts';
@@ -7,16 +7,16 @@ import { ask, type Answerer } from '#src/drivers/pieces.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { cloneName, isCarrier, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
-import type { CutAbout } from './cut-files.ts';
+import type { SnapshotAbout } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
 
 /** Asked with one of them. The result of `make` is a VolumeSnapshot. */
-export interface CutQuestion {
+export interface ContentQuestion {
   /** Answered with the record, as soon as this process and its node know each other. */
   look?: { volume: string };
   make?: { volume: string; name: string };
-  /** `since`: only what differs from this older cut. */
+  /** `since`: only what differs from this older snapshot. */
   read?: { volume: string; name: string; since?: string };
   /** What is given becomes the content of a new volume. */
   fill?: { volume: string };
@@ -32,11 +32,11 @@ export interface CutQuestion {
 const WRITES_MAX = 8;
 const FLUSH_BYTES = 32 * REGION_BYTES;
 const PAGE_BYTES = 4096;
-const CUTS_MAX = 256;
+const SNAPSHOTS_MAX = 256;
 
 /** `agent`: the name of the node that asks, if it is an agent. */
 export const answerFor = (process: VolumesProcess, agent: string | undefined): Answerer =>
-  async function* (asked: CutQuestion, given) {
+  async function* (asked: ContentQuestion, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
     if (asked.make !== undefined) return yield* make(process, asked);
@@ -51,7 +51,7 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): A
   };
 
 /** An agent reads the snapshots of volumes that it carries. It gets others only to fill a volume, and only while no server can do that. */
-async function refuseAgent(process: VolumesProcess, agent: string, asked: CutQuestion): Promise<void> {
+async function refuseAgent(process: VolumesProcess, agent: string, asked: ContentQuestion): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;
   if (isRead && isCarrier(await process.newest(reading.volume), agent)) return;
@@ -64,7 +64,7 @@ async function refuseAgent(process: VolumesProcess, agent: string, asked: CutQue
 async function* passOn(
   process: VolumesProcess,
   node: string,
-  asked: CutQuestion,
+  asked: ContentQuestion,
 ): AsyncGenerator<Piece, unknown, void> {
   if (asked.isPassedOn === true)
     throw new Fault('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
@@ -83,7 +83,7 @@ export async function snapshot(
   }
 }
 
-async function* make(process: VolumesProcess, asked: CutQuestion): AsyncGenerator<Piece, unknown, void> {
+async function* make(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
   const { volume, name } = asked.make!;
   const { writer } = await process.newest(volume);
   if (writer !== undefined && writer !== process.node) return yield* passOn(process, writer, asked);
@@ -106,10 +106,10 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
   // Copies drop what no record names, so its name is there first.
   const record = await process.change(id, (now) => {
     if (findIn(now, name) !== undefined) return undefined;
-    if (now.snapshots.length >= CUTS_MAX)
+    if (now.snapshots.length >= SNAPSHOTS_MAX)
       throw new Fault(
         'VOLUME_CUTS',
-        `the volume ${id} has ${CUTS_MAX} snapshots, which is the most: delete some`,
+        `the volume ${id} has ${SNAPSHOTS_MAX} snapshots, which is the most: delete some`,
         'never',
       );
     const snapshot = { id: name, at: new Date().toISOString(), bytes: now.bytes };
@@ -121,10 +121,10 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
   if (known?.nodes !== undefined) return known;
   try {
     await process.syncFiles(id);
-    // Little is left to be flushed while writes wait for the cut.
+    // Little is left to be flushed while writes wait for the snapshot.
     await served.flush();
     const at = new Date().toISOString();
-    const about: CutAbout = { name, revision: record.revision ?? 0 };
+    const about: SnapshotAbout = { name, revision: record.revision ?? 0 };
     const { nodes, mark } = await served.cut(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
     const made: VolumeSnapshot = { id: name, at, bytes: record.bytes, nodes, mark };
@@ -136,7 +136,7 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
   }
 }
 
-async function* read(process: VolumesProcess, asked: CutQuestion): AsyncGenerator<Piece, unknown, void> {
+async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.newest(volume);
   const [cut, older] = [findIn(record, name), since === undefined ? undefined : findIn(record, since)];

@@ -1,16 +1,16 @@
 /**
- * The cuts of one copy, beside its files: `cuts/MARK/` has `head`, which is JSON in the first 4096 bytes and then the marks, and `data`, where
- * regions that were overwritten since lie at their places. What is not there is still in the copy itself (../replication/cuts.ts).
+ * The snapshots of one copy, beside its files: `cuts/MARK/` has `head`, which is JSON in the first 4096 bytes and then the marks, and `data`, where
+ * regions that were overwritten since lie at their places. What is not there is still in the copy itself (../replication/snapshot-chain.ts).
  *
- * A cut never stops a write: when the old content cannot be kept, since the disk is full, the cuts that need it are given up on this node.
+ * A snapshot never stops a write: when the old content cannot be kept, since the disk is full, the snapshots that need it are given up on this node.
  */
 import { mkdir, open, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { NewCut } from '#src/volumes/replication/copy.ts';
-import { CutChain, type Cut } from '#src/volumes/replication/cuts.ts';
+import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
+import { SnapshotChain, type Snapshot } from '#src/volumes/replication/snapshot-chain.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
 import type { CopyFiles } from './copy-files.ts';
 import { deleteFolder, namesIn, syncFolder, unlessMissing } from './folders.ts';
@@ -21,21 +21,21 @@ const HEAD_BYTES = 4096;
 /** Regions in memory while they are copied. */
 const KEPT_AT_ONCE = 4;
 
-/** What a copy is told of a new cut. */
-export interface CutAbout {
+/** What a copy is told of a new snapshot. */
+export interface SnapshotAbout {
   name: string;
-  /** Of the record that names the cut for the first time. An older one does not say that it is gone. */
+  /** Of the record that names the snapshot for the first time. An older one does not say that it is gone. */
   revision: number;
 }
 
-interface StoredCut extends Cut, CutAbout {
+interface StoredSnapshot extends Snapshot, SnapshotAbout {
   folder: string;
   data: FileHandle;
 }
 
 type Marks = readonly (readonly [region: number, mark: number])[];
 
-interface CutsOptions {
+interface SnapshotFilesOptions {
   /** Of the copy, in the same folder. */
   files: CopyFiles;
   /** False if a block is not what was written: what is damaged is not kept as if it were right. `marks`: of all regions. */
@@ -43,21 +43,21 @@ interface CutsOptions {
   log: (message: string) => void;
 }
 
-export class CutFiles {
+export class SnapshotFiles {
   /** Those that were taken before this copy was whole. Reads and deletions here cover them, too. */
   readonly received: ReceivedSnapshots;
   readonly #folder: string;
   readonly #files: CopyFiles;
-  readonly #isRight: CutsOptions['isRight'];
-  readonly #chain: CutChain<StoredCut>;
+  readonly #isRight: SnapshotFilesOptions['isRight'];
+  readonly #chain: SnapshotChain<StoredSnapshot>;
   readonly #log: (message: string) => void;
-  /** Cuts are removed one after the other. */
+  /** Snapshots are removed one after the other. */
   #removing: Promise<void> = Promise.resolve();
 
   private constructor(
     folder: string,
-    chain: CutChain<StoredCut>,
-    { files, isRight, log, received }: CutsOptions & { received: ReceivedSnapshots },
+    chain: SnapshotChain<StoredSnapshot>,
+    { files, isRight, log, received }: SnapshotFilesOptions & { received: ReceivedSnapshots },
   ) {
     this.received = received;
     this.#folder = folder;
@@ -67,13 +67,13 @@ export class CutFiles {
     this.#log = log;
   }
 
-  static async open(options: CutsOptions & { regions: number }): Promise<CutFiles> {
+  static async open(options: SnapshotFilesOptions & { regions: number }): Promise<SnapshotFiles> {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
-    const cuts: StoredCut[] = [];
+    const cuts: StoredSnapshot[] = [];
     for (const name of await namesIn(folder)) {
-      // A cut has only what was overwritten since. Beside new files of the copy it would give their content for its own.
-      const cut = files.stored === undefined ? undefined : await openCut(join(folder, name));
+      // A snapshot has only what was overwritten since. Beside new files of the copy it would give their content for its own.
+      const cut = files.stored === undefined ? undefined : await openSnapshot(join(folder, name));
       if (cut !== undefined) cuts.push(cut);
       // It was being made, or removed.
       else await deleteFolder(join(folder, name), 'head');
@@ -81,15 +81,15 @@ export class CutFiles {
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
     const received = await ReceivedSnapshots.open(files.folder, options.log);
-    const opened = new CutFiles(folder, new CutChain(marks, cuts), { ...options, received });
+    const opened = new SnapshotFiles(folder, new SnapshotChain(marks, cuts), { ...options, received });
     opened.#removeDropped();
     return opened;
   }
 
   // ── writes ──────────────────────────────────────────────────────────────────────────────────
 
-  /** Before marks are noted: makes a new cut, and keeps the old content of regions that are about to change. `then` gets data if the cut is made. */
-  before(note: { marks: Marks; cut?: NewCut }, then: (data?: Uint8Array) => void): void {
+  /** Before marks are noted: makes a new snapshot, and keeps the old content of regions that are about to change. `then` gets data if the snapshot is made. */
+  before(note: { marks: Marks; cut?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
     if (note.cut === undefined && this.#chain.toKeep(note.marks).length === 0) {
       then();
       return;
@@ -105,14 +105,14 @@ export class CutFiles {
     this.#chain.grow(regions);
   }
 
-  async #prepare({ marks, cut }: { marks: Marks; cut?: NewCut }): Promise<Uint8Array | undefined> {
+  async #prepare({ marks, cut }: { marks: Marks; cut?: NewSnapshot }): Promise<Uint8Array | undefined> {
     let isMade = false;
     if (cut !== undefined)
       try {
         await this.#make(cut);
         isMade = true;
       } catch (error) {
-        this.#log(`no cut is made in ${this.#folder}: ${messageOf(error)}`);
+        this.#log(`no snapshot is made in ${this.#folder}: ${messageOf(error)}`);
       }
     const regions = this.#chain.toKeep(marks);
     const newest = this.#chain.all.at(-1);
@@ -130,9 +130,9 @@ export class CutFiles {
     return isMade && cut !== undefined ? cut.about : undefined;
   }
 
-  async #make({ mark, about }: NewCut): Promise<void> {
+  async #make({ mark, about }: NewSnapshot): Promise<void> {
     if (this.#chain.all.some((cut) => cut.mark === mark)) return;
-    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as CutAbout;
+    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as SnapshotAbout;
     const folder = join(this.#folder, String(mark));
     await mkdir(folder, { recursive: true, mode: 0o700 });
     const marks = this.#chain.marks.slice();
@@ -149,13 +149,13 @@ export class CutFiles {
     this.#removeDropped();
   }
 
-  async #keep(region: number, cut: StoredCut): Promise<void> {
+  async #keep(region: number, cut: StoredSnapshot): Promise<void> {
     await writeParts(cut.data, differences(await this.#now(region), undefined, region * REGION_BYTES));
   }
 
   async #lose(region: number, why: string): Promise<void> {
     for (const cut of this.#chain.lose(region)) {
-      this.#log(`the cut ${cut.name} is given up on this node: ${why}`);
+      this.#log(`the snapshot ${cut.name} is given up on this node: ${why}`);
       await markDropped(cut).catch((error: unknown) => this.#log(`${cut.folder}: ${messageOf(error)}`));
     }
     this.#removeDropped();
@@ -183,7 +183,7 @@ export class CutFiles {
   }
 
   /**
-   * The content of a cut, in order, without zeros. With `since`: what differs from that older cut, zeros too; `since` is its name if it is
+   * The content of a snapshot, in order, without zeros. With `since`: what differs from that older snapshot, zeros too; `since` is its name if it is
    * still here, and its mark. Faults: VOLUME_CUT when it is not here, or is dropped meanwhile.
    */
   async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<Piece, void, void> {
@@ -200,18 +200,18 @@ export class CutFiles {
     }
   }
 
-  async #content(cut: StoredCut, region: number): Promise<Buffer> {
+  async #content(cut: StoredSnapshot, region: number): Promise<Buffer> {
     for (;;) {
       if (cut.isDropped) throw gone(cut.name);
       const place = this.#chain.placeOf(cut, region);
       if (place === undefined) return Buffer.alloc(REGION_BYTES);
       const content = place === 'volume' ? await this.#now(region) : await readRegion(place.data, region);
-      // It may have been overwritten, or moved to another cut, while it was read.
+      // It may have been overwritten, or moved to another snapshot, while it was read.
       if (this.#chain.placeOf(cut, region) === place) return content;
     }
   }
 
-  /** The room that each cut takes here. */
+  /** The room that each snapshot takes here. */
   async usedBytes(): Promise<Record<string, number>> {
     const used = this.received.usedBytes;
     for (const { name, folder, isDropped } of this.#chain.all)
@@ -221,7 +221,7 @@ export class CutFiles {
 
   // ── removal ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Drops the cuts that the record names no more. */
+  /** Drops the snapshots that the record names no more. */
   learn(record: VolumeRecord): void {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
@@ -254,7 +254,7 @@ export class CutFiles {
           await cut.data.close();
         }
       })
-      .catch((error: unknown) => this.#log(`a cut is not removed from ${this.#folder}: ${messageOf(error)}`));
+      .catch((error: unknown) => this.#log(`a snapshot is not removed from ${this.#folder}: ${messageOf(error)}`));
   }
 
   async close(): Promise<void> {
@@ -264,32 +264,32 @@ export class CutFiles {
   }
 }
 
-const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no cut ${name} on this node`, 'elsewhere');
+const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
 /** Of a copy that is not open. */
-export async function cutNamesIn(copy: string): Promise<string[]> {
+export async function snapshotNamesIn(copy: string): Promise<string[]> {
   const names = await ReceivedSnapshots.namesIn(copy);
   for (const mark of await namesIn(join(copy, 'cuts'))) {
-    const cut = await openCut(join(copy, 'cuts', mark));
+    const cut = await openSnapshot(join(copy, 'cuts', mark));
     await cut?.data.close();
     if (cut?.isDropped === false) names.push(cut.name);
   }
   return names;
 }
 
-async function openCut(folder: string): Promise<StoredCut | undefined> {
+async function openSnapshot(folder: string): Promise<StoredSnapshot | undefined> {
   const whole = await unlessMissing(readFile(join(folder, 'head')));
   const content = whole ?? (await unlessMissing(readFile(join(folder, 'dropped'))));
   if (content === undefined) return undefined;
   const text = content.toString('utf8', 0, content.indexOf(0));
-  const { name, revision, mark } = JSON.parse(text) as CutAbout & { mark: number };
+  const { name, revision, mark } = JSON.parse(text) as SnapshotAbout & { mark: number };
   const marks = new Float64Array(Uint8Array.from(content.subarray(HEAD_BYTES)).buffer);
   const data = await open(join(folder, 'data'), 'r+');
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };
 }
 
 /** A full disk has room for it, too. */
-async function markDropped({ folder }: StoredCut): Promise<void> {
+async function markDropped({ folder }: StoredSnapshot): Promise<void> {
   await rename(join(folder, 'head'), join(folder, 'dropped'));
   await syncFolder(folder);
 }

@@ -1,5 +1,5 @@
 /**
- * What a machine was told of a shared volume, and may rely on until the home recalls it (told.ts): names, attributes, and the content of small
+ * What a machine has cached of a shared volume, and may use until the home recalls it (leases.ts): names, attributes, and the content of small
  * files. Pure; mount.ts asks it before it asks the home.
  */
 import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
@@ -122,7 +122,7 @@ function after(node: bigint, nodes: Iterable<bigint>): Iterator<bigint> {
 
 const isFile = (attributes: Buffer): boolean => (attributes.readUInt32LE(60) & S_IFMT) === S_IFREG;
 
-export class Memory {
+export class Cache {
   /** The one that was told last is the last. */
   readonly #files = new Map<bigint, File>();
   #attributes = new Attributes();

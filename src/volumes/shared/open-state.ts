@@ -9,7 +9,7 @@ const ownerIn = (body: Buffer): string => String(body.readBigUInt64LE(16));
 const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
   [...files].map(([node, count]) => ({ node: String(node), count }));
 
-export class Held {
+export class OpenState {
   readonly #open = new Map<bigint, number>();
   /** Those of them that the home has not heard of. */
   readonly #quiet = new Map<bigint, number>();

@@ -1,9 +1,9 @@
 /**
- * What this machine answers to its kernel without the home: from memory.ts, which has what the home told and did not recall. Knows, too, which
+ * What this machine answers to its kernel without the home: from cache.ts, which has the answers whose leases the home has not recalled. Knows, too, which
  * content of files the kernel still has, so that it need not be sent again.
  */
-import type { Held } from './held.ts';
-import { dropOldest, Memory } from './memory.ts';
+import type { OpenState } from './open-state.ts';
+import { dropOldest, Cache } from './cache.ts';
 import {
   answerTo,
   ATTRIBUTES,
@@ -35,18 +35,18 @@ const NAME_AT: Partial<Record<number, number>> = {
   [OP.CREATE]: 16,
 };
 
-export interface KnownOptions {
-  held: Held;
+export interface LocalAnswersOptions {
+  held: OpenState;
   /** Files of this folder will be read: the home is asked for their content. */
   bring(folder: bigint, files: Buffer): void;
 }
 
-export class Known {
-  readonly memory = new Memory();
-  readonly #options: KnownOptions;
+export class LocalAnswers {
+  readonly memory = new Cache();
+  readonly #options: LocalAnswersOptions;
   readonly #versions = new Map<bigint, string>();
 
-  constructor(options: KnownOptions) {
+  constructor(options: LocalAnswersOptions) {
     this.#options = options;
   }
 

@@ -1,0 +1,429 @@
+/**
+ * The volumes that this node writes: it becomes their writer, makes a block device of each, mounts it, and gives it up when it fails.
+ * Read next: served-volume.ts (one of them), device.ts, mount-points.ts.
+ */
+import { closeSync } from 'node:fs';
+import { rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+import { TICK_MS } from '#src/volumes/replication/core.ts';
+import type { Question } from './control.ts';
+import * as device from './device.ts';
+import { isHalfFormatted } from './formats.ts';
+import { openFuse } from './fuse.ts';
+import type { Links } from './links.ts';
+import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
+import { Mounts, type StagedVolume } from './mounts.ts';
+import type { OwnCopies } from './own-copies.ts';
+import { ServedVolume } from './served-volume.ts';
+import type { Shares } from '#src/volumes/shared/shares.ts';
+import type { Inherited } from './succession.ts';
+
+/** How many generations one call tries, until the copies know none that is newer. The kubelet calls again. */
+const GENERATIONS_MAX = 50;
+/** How often the room of deleted files is given back. */
+const TRIM_MS = 60 * 60 * 1000;
+/** How often file systems that have had errors are tried. */
+const PROBE_MS = 3000;
+/** A writer that is closed waits for its copies; they notice by themselves that it is gone. */
+export const CLOSE_MS = 5000;
+/** A file system begins within it. */
+const FIRST_BYTES = 4096;
+/** In place of the type of a file system: only this process reads and writes the volume. */
+const LENT = 'lent';
+
+interface Served {
+  volume: ServedVolume;
+  /** Undefined while it is made. */
+  device?: string;
+}
+
+const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
+  const nodes = copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : [])).join(' and ');
+  return new Fault(
+    'VOLUME_EMPTY',
+    `the volume ${id} had data, and its files on ${nodes} are gone: put volumes/copies/${id} back into the data directory of one of ` +
+      'these nodes, or delete the claim and restore the data from a backup',
+    'elsewhere',
+  );
+};
+
+/** The kubelet waits 120 s for a call; it should hear the reason. */
+export const SERVE_MS = 90_000;
+/** The rest of the volume process. */
+export interface WritersHost {
+  node(): string;
+  records: ReadonlyMap<string, VolumeRecord>;
+  copies: Pick<OwnCopies, 'open'>;
+  links: Pick<Links, 'isOpen' | 'send'>;
+  shares: Pick<Shares, 'diskEnded' | 'isHomePath'>;
+  problems: ProcessProblems;
+  ask(question: Question): Promise<VolumeRecord | undefined>;
+  change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord>;
+  release(id: string, node: string): Promise<void>;
+  /** Calls for one volume come one after the other. */
+  inTurn<T>(id: string, work: () => Promise<T>): Promise<T>;
+  wantLinks(): void;
+  /** The state of a volume has changed; `busy`: by its writes. */
+  changed(): void;
+  busy(): void;
+  log(message: string): void;
+  /** Also in the log of the node. */
+  warn(message: string): void;
+}
+
+export class Writers {
+  readonly served = new Map<string, Served>();
+  mounts!: Mounts;
+  readonly #folder: string;
+  readonly #host: WritersHost;
+  #ticking: NodeJS.Timeout | undefined;
+  #trimming: NodeJS.Timeout | undefined;
+  #probing: NodeJS.Timeout | undefined;
+  #doing = '';
+
+  /** `folder`: `volumes` in the data directory. */
+  constructor(folder: string, host: WritersHost) {
+    this.#folder = folder;
+    this.#host = host;
+  }
+
+  async open(): Promise<void> {
+    this.mounts = await Mounts.open(join(this.#folder, 'mounts.json'));
+  }
+
+  start(): void {
+    this.#trimming = setInterval(() => void this.#trim(), TRIM_MS).unref();
+    this.#probeLater();
+  }
+
+  stopTimers(): void {
+    clearInterval(this.#ticking);
+    clearInterval(this.#trimming);
+    clearTimeout(this.#probing);
+  }
+
+  async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
+    await this.#host.inTurn(wanted.id, async () => {
+      const { id, path } = wanted;
+      const before = this.mounts.of(id);
+      const served = this.served.get(id);
+      const isStaged = before !== undefined && isMounted(before.path);
+      if (served?.device !== undefined && !served.volume.hasEnded && (isStaged || wanted.type === '')) return;
+      if (served !== undefined) await this.#withdraw(id, true);
+      await this.#serve(wanted, before !== undefined);
+      await this.mounts.set({ ...wanted, published: before?.path === path ? before.published : [] });
+    });
+  }
+
+  async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
+    await this.#host.inTurn(id, async () => {
+      const staged = this.mounts.of(id);
+      const served = this.served.get(id);
+      if (staged === undefined || served?.device === undefined || served.volume.hasEnded)
+        throw new Fault('VOLUME_UNSTAGED', `the volume ${id} is not staged on this node`, 'later');
+      await this.#bind(staged, served.device, path, isReadOnly);
+      const others = staged.published.filter((other) => other.path !== path);
+      await this.mounts.set({ ...staged, published: [...others, { path, isReadOnly }] });
+    });
+  }
+
+  async unpublish(id: string, path: string): Promise<void> {
+    await this.#host.inTurn(id, async () => {
+      await this.unbind(id, path);
+      const staged = this.mounts.of(id);
+      if (staged !== undefined)
+        await this.mounts.set({ ...staged, published: staged.published.filter((other) => other.path !== path) });
+    });
+  }
+
+  async unbind(id: string, path: string): Promise<void> {
+    const kept = await unbind(path, join(this.#folder, 'left-over', id));
+    this.#host.problems.ended('mountPoints', path);
+    this.#reportLeftOver(id, kept);
+  }
+
+  /** A path that cannot be blocked is a problem of the node. The volume is withdrawn all the same, unless it is still mounted there. */
+  async seal(id: string, path: string): Promise<void> {
+    try {
+      this.#reportLeftOver(id, await seal(path, join(this.#folder, 'left-over', id)));
+      this.#host.problems.ended('mountPoints', path);
+    } catch (error) {
+      this.#host.log(`failed to block ${path}: ${messageOf(error)}`);
+      this.#host.problems.failed('mountPoints', path, messageOf(error));
+      if (isMounted(path)) throw error;
+    }
+  }
+
+  #reportLeftOver(id: string, kept: string | undefined): void {
+    if (kept === undefined) return;
+    this.#host.warn(
+      `files that were written below the mount point of ${id}, and not to the volume, are kept in ${kept}`,
+    );
+  }
+
+  async unstage(id: string, path: string): Promise<void> {
+    await this.#host.inTurn(id, async () => {
+      await this.#withdraw(id, false);
+      await device.unmount(path);
+      await this.mounts.delete(id);
+      // If this fails, the volume is released when it is detached from this node.
+      await this.#host
+        .release(id, this.#host.node())
+        .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${messageOf(error)}`));
+    });
+  }
+
+  async #trim(): Promise<void> {
+    // What a snapshot has would only move to it.
+    const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
+    for (const { id, path, type } of this.mounts.all)
+      if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
+        await device.trim(path).catch((error: unknown) => this.#host.log(messageOf(error)));
+  }
+
+  #probeLater(): void {
+    this.#probing = setTimeout(() => void this.#probe().finally(() => this.#probeLater()), PROBE_MS).unref();
+  }
+
+  /** Gives up file systems that refuse writes since their disks have failed or were full. */
+  async #probe(): Promise<void> {
+    for (const { id, path, type, flags } of this.mounts.all) {
+      const served = this.served.get(id);
+      if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
+      if (!(await takesWrites(path))) this.#giveUp(served.volume, 'its file system refuses writes');
+    }
+  }
+
+  /**
+   * Unmounts a volume that no longer works. The kubelet notices that, stops the containers, and asks for the volume again if it is still
+   * attached to this node (src/kubelet/pod/mount-watch.ts).
+   */
+  #giveUp(volume: ServedVolume, why: string): void {
+    const { id } = volume;
+    this.#host.log(`${id} can no longer be written here: ${why}`);
+    this.#host.shares.diskEnded(id);
+    if (this.#host.records.get(id)?.shared === true) return;
+    this.#host
+      .inTurn(id, async () => {
+        if (this.served.get(id)?.volume === volume) await this.#withdraw(id, true);
+      })
+      .catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
+  }
+
+  /** What the Pods of this node have written to the volume, and not synced, goes to the copies. */
+  async syncFiles(id: string): Promise<void> {
+    const [staged, served] = [this.mounts.of(id), this.served.get(id)];
+    if (staged === undefined || served?.device === undefined) return;
+    await device.command('sync', staged.type === '' ? [served.device] : ['-f', staged.path]);
+  }
+
+  /** For work with a volume that is written here, or by nobody: then this process writes it meanwhile. */
+  async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
+    return await this.#host.inTurn(id, async () => {
+      const known = this.served.get(id);
+      if (known?.device !== undefined && !known.volume.hasEnded) return await work(known.volume);
+      if (known !== undefined) await this.#withdraw(id, true);
+      await this.#serve({ id, path: '', type: LENT, flags: [] }, false);
+      try {
+        return await work(this.served.get(id)!.volume);
+      } finally {
+        await this.#withdraw(id, false);
+        await this.#host.release(id, this.#host.node());
+      }
+    });
+  }
+
+  // ── serving ─────────────────────────────────────────────────────────────────────────────────
+
+  fileFolder(id: string): string {
+    return join(this.#folder, 'files', id);
+  }
+
+  /** `isUsed`: a Pod has had the volume, whatever an older record says. */
+  async #serve(wanted: Omit<StagedVolume, 'published'>, isUsed: boolean, attempt = 1): Promise<void> {
+    const { id, path, type, flags } = wanted;
+    const record = await this.#claim(id, isUsed, type === LENT);
+    const folder = this.fileFolder(id);
+    const descriptor = openFuse();
+    await device.mountFuse(descriptor, folder);
+    const volume = this.#begin(descriptor, record);
+    const served: Served = { volume };
+    try {
+      await volume.file.serve();
+      const late = Promise.withResolvers<never>();
+      const timer = setTimeout(
+        () =>
+          late.reject(
+            new Fault('VOLUME_LATE', `the copies of ${id} do not answer: ${this.#whoIsSilent(record)}`, 'later'),
+          ),
+        SERVE_MS,
+      );
+      const first = await Promise.race([volume.read(0, FIRST_BYTES), late.promise]).finally(() => clearTimeout(timer));
+      if (type === LENT) return;
+      const loop = await device.attach(folder);
+      if (type !== '') {
+        const isBlank = first.every((byte) => byte === 0);
+        if (isBlank && record.formatted === true) throw emptyFault(record);
+        if (isBlank || (record.formatted !== true && isHalfFormatted(first, type))) await device.format(loop, type);
+        else await device.growUnmounted(loop, type, Buffer.from(first), record.bytes);
+      }
+      // From here on new, empty copies are a loss.
+      await this.#host.change(id, (now) => (now.formatted === true ? undefined : { ...now, formatted: true }));
+      if (type !== '') await device.mountDevice(loop, type, path, flags);
+      served.device = loop;
+      this.served.set(id, served);
+    } catch (error) {
+      const { state } = volume;
+      await this.#withdraw(id, true);
+      const now = this.#host.records.get(id);
+      const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
+      // Nobody has replaced it: the record of a restored cluster is older than the copies.
+      if (state !== 'replaced' || !isOurs || attempt === GENERATIONS_MAX)
+        throw state === 'empty' ? emptyFault(record) : error;
+      await this.#serve(wanted, isUsed, attempt + 1);
+    }
+  }
+
+  /** This node becomes the writer. */
+  async #claim(id: string, isUsed: boolean, isLent = false): Promise<VolumeRecord> {
+    return await this.#host.change(id, ({ isLent: wasLent, ...now }) => {
+      if (now.writer !== undefined && now.writer !== this.#host.node() && wasLent !== true && now.shared !== true)
+        throw new Fault('VOLUME_IN_USE', `the volume ${id} is written by the node ${now.writer}`, 'later');
+      if (now.source !== undefined && !isLent)
+        throw new Fault('VOLUME_UNFILLED', `the volume ${id} does not have all of its content yet`, 'later');
+      const claimed = { ...now, generation: now.generation + 1, writer: this.#host.node() };
+      return { ...claimed, ...(isUsed && { formatted: true }), ...(isLent && { isLent }) };
+    });
+  }
+
+  #whoIsSilent({ copies }: VolumeRecord): string {
+    return copies
+      .filter(({ node, state }) => state === 'whole' && node !== this.#host.node() && !this.#host.links.isOpen(node))
+      .map(({ node }) => `no link to ${node}`)
+      .join(', ');
+  }
+
+  #begin(descriptor: number, record: VolumeRecord): ServedVolume {
+    const { id } = record;
+    const volume = new ServedVolume(descriptor, {
+      node: this.#host.node(),
+      record: this.#host.records.get(id) ?? record,
+      send: (to, message) => {
+        if (to === this.#host.node())
+          this.#host.copies.open.get(id)?.receive(to, message, (answer) => volume.receive(to, answer));
+        else this.#host.links.send(to, id, message);
+      },
+      change: (revision, to) => {
+        this.#host
+          .ask({ change: { id, revision, to } })
+          .catch((error: unknown) => this.#host.log(`${id}: ${messageOf(error)}`));
+      },
+      ended: (reason) => {
+        if (reason !== 'closed') this.#giveUp(volume, reason);
+      },
+    });
+    this.served.set(id, { volume });
+    this.#host.wantLinks();
+    for (const { node } of record.copies)
+      if (node === this.#host.node() ? this.#host.copies.open.has(id) : this.#host.links.isOpen(node))
+        volume.linked(node);
+    this.#ticking ??= setInterval(() => {
+      let doing = '';
+      for (const served of this.served.values()) {
+        served.volume.tick();
+        doing += served.volume.doing;
+      }
+      if (doing !== this.#doing) this.#host.busy();
+      this.#doing = doing;
+    }, TICK_MS);
+    return volume;
+  }
+
+  /** Ends to write a volume here. `isForced`: also if somebody still uses it, who then gets errors. */
+  async #withdraw(id: string, isForced: boolean): Promise<void> {
+    const served = this.served.get(id);
+    const staged = this.mounts.of(id);
+    const folder = this.fileFolder(id);
+    // Nobody can flush to a writer that has ended.
+    const isDead = served === undefined || served.volume.hasEnded;
+    if (isDead) served?.volume.file.close();
+    // An unmount writes nothing while others still have the file system (device.ts).
+    else if (!isForced) await this.syncFiles(id);
+    if (isForced || isDead) for (const { path } of staged?.published ?? []) await this.seal(id, path);
+    if (staged !== undefined) await device.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
+    if (isForced || isDead) await device.cleanUp(folder);
+    else await device.detach(folder);
+    await rmdir(folder).catch(() => undefined);
+    if (served === undefined) return;
+    served.volume.closeWriter();
+    const until = performance.now() + CLOSE_MS;
+    while (!served.volume.hasEnded && performance.now() < until)
+      await new Promise((resolve) => setTimeout(resolve, 10));
+    served.volume.file.close();
+    this.served.delete(id);
+    this.#host.changed();
+    this.#host.wantLinks();
+    if (this.served.size > 0) return;
+    clearInterval(this.#ticking);
+    this.#ticking = undefined;
+  }
+
+  async #bind({ path, type }: StagedVolume, loop: string, target: string, isReadOnly: boolean): Promise<void> {
+    await bind(type === '' ? loop : path, target, { isReadOnly, isFile: type === '' });
+    this.#host.problems.ended('mountPoints', target);
+  }
+
+  /** What was asked meanwhile waits in the kernel. */
+  async goOn(inherited: readonly Inherited[]): Promise<void> {
+    await Promise.all(
+      inherited
+        .filter(({ device: loop }) => loop !== '')
+        .map(({ id, descriptor, device: loop }) =>
+          this.#host
+            .inTurn(id, async () => {
+              const volume = this.#begin(descriptor, await this.#claim(id, true));
+              this.served.set(id, { volume, device: loop });
+              await volume.file.serve();
+            })
+            .catch((error: unknown) => {
+              this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
+              // Whoever waits for it gets errors. It is mounted again below.
+              closeSync(descriptor);
+            }),
+        ),
+    );
+  }
+
+  /** A process before this one was killed: its volumes are mounted again. The kubelet restarts their containers. */
+  async mountAgain(): Promise<void> {
+    // The homes of shared volumes begin again when somebody asks for their files.
+    for (const { id } of this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path)))
+      await this.#host
+        .inTurn(id, async () => {
+          // The kubelet may have unstaged it meanwhile.
+          const staged = this.mounts.of(id);
+          if (staged === undefined || this.served.has(id)) return;
+          await this.#serve(staged, true);
+          const loop = this.served.get(staged.id)!.device!;
+          for (const { path, isReadOnly } of staged.published) {
+            await this.seal(id, path);
+            await this.#bind(staged, loop, path, isReadOnly);
+          }
+        })
+        .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${messageOf(error)}`));
+  }
+
+  /** Writes what the Pods have left, and unmounts all. */
+  async endAll(): Promise<void> {
+    const end = async (id: string): Promise<void> => {
+      await this.syncFiles(id).catch((error: unknown) => this.#host.log(`${id} was not synced: ${messageOf(error)}`));
+      await this.#host
+        .inTurn(id, () => this.#withdraw(id, true))
+        .catch((error: unknown) => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`));
+    };
+    await Promise.all([...this.served.keys()].map(end));
+  }
+}

@@ -1,0 +1,57 @@
+/** Which changes of a volume's record a volume process, and one on an agent, may make. Pure. */
+import type { VolumeRecord, VolumeCopy } from '#src/volumes/record.ts';
+
+const isCount = (value: unknown, least: number): value is number =>
+  Number.isSafeInteger(value) && Number(value) >= least;
+
+/** Why a process may not change the record so; undefined: it may. The cluster alone gives and takes copies. */
+export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | undefined {
+  if (to.id !== before.id || to.wanted !== before.wanted || to.shared !== before.shared)
+    return 'the id of a volume, its number of copies and who may use it stay';
+  const historyOf = ({ cluster, lineage, discarded, isFound }: VolumeRecord): string =>
+    JSON.stringify([cluster, lineage, discarded, isFound]);
+  if (historyOf(to) !== historyOf(before)) return 'the history of a volume stays';
+  if (!isCount(to.bytes, before.bytes)) return `a volume of ${before.bytes} bytes only grows`;
+  if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
+    return `the generation does not follow ${before.generation}`;
+  const isNewWriter = to.writer !== undefined && to.writer !== before.writer;
+  // The files of a shared volume go on elsewhere: the copies then refuse the writer of before.
+  const isHeld = before.writer !== undefined && before.isLent !== true && before.shared !== true;
+  if (isNewWriter && isHeld) return `${before.writer} writes it`;
+  if (isNewWriter && to.generation === before.generation) return 'a new writer needs a new generation';
+  if (before.formatted === true && to.formatted !== true) return 'a volume that was used is never new again';
+  const nodesOf = ({ copies }: VolumeRecord): string =>
+    copies
+      .map(({ node }) => node)
+      .toSorted()
+      .join();
+  if (!Array.isArray(to.copies) || nodesOf(to) !== nodesOf(before)) return `the copies are on ${nodesOf(before)}`;
+  const isChosen = ({ node, from }: VolumeCopy): boolean =>
+    from !== undefined && !before.copies.some((copy) => copy.node === node && copy.from === from);
+  if (to.copies.some(isChosen)) return 'an administrator chooses a copy that was set aside';
+  if (!to.copies.some(({ state }) => state === 'whole')) return 'one copy must stay whole';
+  return undefined;
+}
+
+/**
+ * Why an agent may not change the record so; undefined: it may. It writes the volumes that are attached to its node. What the cluster does
+ * with volumes is done by servers, as long as one of them can (`isNeeded`: none can).
+ */
+export function refusalOfAgent(
+  node: string,
+  { before, to }: { before: VolumeRecord | undefined; to: VolumeRecord },
+  { isAttached, isNeeded, isClaimed }: { isAttached: boolean; isNeeded: boolean; isClaimed: boolean },
+): string | undefined {
+  if (before === undefined) return undefined;
+  if (isNeeded) {
+    if (isClaimed && to.isDeleted === true && before.isDeleted !== true) return 'a claim has the volume';
+    const isTaken = to.writer !== undefined && to.writer !== before.writer && to.isLent !== true;
+    return isTaken && !(isAttached && to.writer === node) ? `the volume is not attached to ${node}` : undefined;
+  }
+  const fixed = ({ bytes, isDeleted, source, shared }: VolumeRecord): string =>
+    JSON.stringify([bytes, isDeleted, source, shared]);
+  if (fixed(to) !== fixed(before)) return 'servers resize, fill and delete volumes';
+  if (before.writer === node) return undefined;
+  if (to.writer !== node) return `the volume is not written on ${node}`;
+  return isAttached ? undefined : `the volume is not attached to ${node}`;
+}

@@ -1,0 +1,141 @@
+/** Which nodes get the copies of a volume, which copies may be removed, and what the loss of a node would cost. Pure. */
+import { Fault } from '#src/base/fault.ts';
+import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
+import { COPIES_MAX } from './lineage.ts';
+
+/** A copy whose node is away for so long is made anew on another one. */
+export const REPLACE_MS = 600_000;
+
+/** A node whose process can carry copies. */
+export interface Place {
+  node: string;
+  /** Of its disk, without what its other copies may still take. */
+  freeBytes: number;
+  zone?: string | undefined;
+}
+
+/**
+ * The best places for further copies: first the node of the Pod, then one in each zone, then the emptiest disks. Fewer than `count` where
+ * others have no room.
+ */
+export function choosePlaces(
+  places: readonly Place[],
+  wanted: { bytes: number; count: number; first?: string | undefined; taken?: readonly Place[] },
+): Place[] {
+  const { bytes, count, first, taken = [] } = wanted;
+  const chosen: Place[] = [];
+  const left = places.filter(
+    ({ node, freeBytes }) => freeBytes >= bytes && !taken.some((other) => other.node === node),
+  );
+  while (chosen.length < count && left.length > 0) {
+    const zones = new Set([...taken, ...chosen].map(({ zone }) => zone));
+    const cost = ({ node, zone }: Place): number =>
+      node === first ? 0 : zone !== undefined && zones.has(zone) ? 2 : 1;
+    left.sort((a, b) => cost(a) - cost(b) || b.freeBytes - a.freeBytes || (a.node < b.node ? -1 : 1));
+    chosen.push(left.shift()!);
+  }
+  return chosen;
+}
+
+/**
+ * The copies of a volume after a look at its nodes; undefined: they stay. `awayMs`: 0 for a node that is there, Infinity for one that has
+ * left the cluster. A copy that may come back stays until there is another in its place.
+ */
+export function mendedCopies(
+  record: VolumeRecord,
+  { awayMs, places }: { awayMs: (node: string) => number; places: readonly Place[] },
+): VolumeCopy[] | undefined {
+  const { copies, wanted, writer, bytes } = record;
+  const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= REPLACE_MS;
+  // What only lost copies have is waited for.
+  if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
+  // A writer waits for whole copies, until it has said itself that one is behind.
+  const mayGo = (copy: VolumeCopy): boolean => isLost(copy) && (copy.state === 'behind' || writer === undefined);
+  const firm = copies.filter((copy) => !mayGo(copy));
+  // It stays beside its replacement, which fetches these snapshots when it is back.
+  const staying = new Set(firm.map(({ node }) => node));
+  const isNeeded = ({ node }: VolumeCopy): boolean =>
+    awayMs(node) !== Infinity &&
+    record.snapshots.some(
+      ({ id, nodes = [] }) => !isForBackup(id) && nodes.includes(node) && !nodes.some((one) => staying.has(one)),
+    );
+  const kept = copies.filter((copy) => mayGo(copy) && isNeeded(copy));
+  const count = Math.min(wanted, COPIES_MAX - kept.length) - firm.length;
+  const taken = copies.map(({ node }) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
+  const added = choosePlaces(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
+    node,
+    state: 'behind',
+  }));
+  const spare = copies.filter((copy) => mayGo(copy) && awayMs(copy.node) !== Infinity && !kept.includes(copy));
+  const needed = [...firm, ...added, ...kept];
+  const next = [...needed, ...spare].slice(0, Math.max(wanted, needed.length));
+  const isSame = next.length === copies.length && next.every((copy) => copies.includes(copy));
+  return isSame ? undefined : next;
+}
+
+/** What an administrator wants of a volume: a further copy on a node (empty: the best one), or one less; with `force` also if snapshots go with it. */
+export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
+
+/** Snapshots of users that no other copy has on a node that `isThere`. Backups need theirs only to send less. */
+export function lastSnapshotsOn(
+  { copies, snapshots }: VolumeRecord,
+  node: string,
+  isThere: (node: string) => boolean,
+): string[] {
+  const isOther = (name: string): boolean =>
+    name !== node && isThere(name) && copies.some((copy) => copy.node === name);
+  return snapshots.flatMap(({ id, nodes = [] }) =>
+    !isForBackup(id) && nodes.includes(node) && !nodes.some(isOther) ? [id] : [],
+  );
+}
+
+/** The record that follows. `places`: the nodes that answer. Faults: VOLUME_COPIES says what is in the way. */
+export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: readonly Place[]): VolumeRecord {
+  const { copies, wanted, bytes, snapshots } = record;
+  const refuse = (why: string): never => {
+    throw new Fault('VOLUME_COPIES', why, 'never');
+  };
+  const here = copies.map(({ node }) => node);
+  if (order.remove !== undefined) {
+    const { remove } = order;
+    if (!here.includes(remove)) refuse(`${remove} has no copy of it; they are on ${here.join(', ')}`);
+    const left = copies.filter(({ node }) => node !== remove);
+    if (!left.some(({ node, state }) => state === 'whole' && places.some((place) => place.node === node)))
+      refuse(`no other node that answers has a whole copy, so the one on ${remove} stays: add another first`);
+    const only = lastSnapshotsOn(record, remove, (node) => places.some((place) => place.node === node));
+    if (only.length > 0 && order.force !== true)
+      refuse(
+        `only ${remove} has its snapshot ${only.join(' and ')}: wait until another copy has fetched it, or add --force to lose it`,
+      );
+    const without = snapshots.map((one) => ({
+      ...one,
+      ...(one.nodes && { nodes: one.nodes.filter((node) => node !== remove) }),
+    }));
+    const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
+    return { ...record, copies: left, wanted: left.length, snapshots: kept };
+  }
+  if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the most: remove one first`);
+  const { add } = order;
+  if (here.includes(add)) refuse(`${add} has a copy of it already`);
+  const possible = places.filter(({ node }) => add === '' || node === add);
+  const taken = here.map((node) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
+  const [place] = choosePlaces(possible, { bytes, count: 1, taken });
+  if (place === undefined)
+    return refuse(
+      add === '' ? 'no further node has room for a copy' : `${add} does not answer, or has no room for a copy`,
+    );
+  const next = [...copies, { node: place.node, state: 'behind' as const }];
+  return { ...record, copies: next, wanted: Math.max(wanted, next.length) };
+}
+
+/** What people should know of a volume's copies. `isThere`: the node answers for its copy. */
+export function costOfLoss({ copies, wanted }: VolumeRecord, isThere: (node: string) => boolean): string {
+  const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
+  if (whole.length === 0)
+    return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;
+  const there = whole.filter(({ node }) => isThere(node));
+  if (there.length === 0) return `cannot be used until ${whole.map(({ node }) => node).join(' or ')} is back`;
+  if (there.length === 1)
+    return `the loss of ${there[0]!.node} loses the data${wanted === 1 ? ' (it has one copy)' : ''}`;
+  return there.length === 2 ? 'any node may be lost' : `any ${there.length - 1} nodes may be lost`;
+}

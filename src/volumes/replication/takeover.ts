@@ -1,0 +1,102 @@
+/** How a writer begins: all whole copies greet it, it resyncs what the last writer may have left different, and then it serves. */
+import { firstMark, type Core, type Peer, type FromCopy } from './core.ts';
+import { end, release } from './operations.ts';
+import { beginMark } from './marks.ts';
+import { greet, beat, mayLackAll } from './copies.ts';
+
+/** The marks of this generation are in use already: the record is older than the copies, as after a restore of the cluster. */
+const isNewer = (core: Core, { welcome }: Peer): boolean => {
+  const first = firstMark(core.record.generation);
+  return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
+};
+
+export class Takeover {
+  readonly #core: Core;
+  /** Before this time another writer may still believe that it is the only one. */
+  #serveMs = 0;
+  /** Copies may have marks of this writer. */
+  #hasResynced = false;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  welcomed(peer: Peer, { busyMs }: Extract<FromCopy, { type: 'welcome' }>, nowMs: number): void {
+    const core = this.#core;
+    if (core.state === 'greeting') {
+      this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(busyMs));
+      beat(core, peer, nowMs);
+      core.isDue = true;
+    } else if (peer.isWhole) this.restart(nowMs);
+  }
+
+  /** A copy went or came in the middle of it. The sessions are new ones, since writes that are under way must end first. */
+  restart(nowMs: number): void {
+    const core = this.#core;
+    core.state = 'greeting';
+    core.operations.clear();
+    core.behindWrites = [];
+    core.held = core.held.filter(({ type }) => type !== 'fill');
+    core.filling.clear();
+    core.markPhase = undefined;
+    if (core.cut !== undefined) core.cut = { ...core.cut, nodes: [], hasBegun: false };
+    for (const peer of core.peers.values()) if (peer.isWhole) greet(core, peer, nowMs);
+  }
+
+  /** The next step, if nothing holds it up. */
+  step(nowMs: number): void {
+    if (this.#core.state === 'greeting') this.#evenOut();
+    if (this.#core.state === 'evening') this.#serve(nowMs);
+  }
+
+  /** When all whole copies have answered. */
+  #evenOut(): void {
+    const core = this.#core;
+    const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
+    if (whole.length === 0 || whole.some(({ link }) => link !== 'here')) return;
+    const empty = whole.filter((peer) => mayLackAll(core, peer));
+    if (empty.length === whole.length) {
+      end(core, 'empty');
+      return;
+    }
+    if (empty.length > 0) {
+      // They leave the record first, and are filled while the volume is used.
+      for (const peer of empty) peer.trouble = 'lost';
+      return;
+    }
+    if (!this.#hasResynced && whole.some((peer) => isNewer(core, peer))) {
+      end(core, 'replaced');
+      return;
+    }
+    this.#hasResynced = true;
+    core.state = 'evening';
+    core.isDue = true;
+    // A record from an older backup may also call a copy whole that has missed writes since: they are newer than what it knows to be even.
+    core.even = Math.min(...whole.map(({ welcome }) => welcome!.even));
+    const regions: number[] = [];
+    for (let region = 0; region < core.marks.length; region += 1) {
+      for (const { welcome } of whole) core.marks[region] = Math.max(core.marks[region]!, welcome!.marks[region] ?? 0);
+      if (core.marks[region]! >= core.even && core.marks[region]! > 0) regions.push(region);
+    }
+    // Writes that were acknowledged without a flush survive if one copy has not lost power.
+    const rank = ({ node, welcome }: Peer): number => (welcome!.lost ? 0 : 2) + (node === core.node ? 1 : 0);
+    const source = whole.reduce((best, peer) => {
+      const ahead = peer.welcome!.even - best.welcome!.even;
+      return ahead > 0 || (ahead === 0 && rank(peer) > rank(best)) ? peer : best;
+    });
+    for (const peer of whole) peer.todo = new Set(peer === source ? [] : core.safe.toEven(regions));
+  }
+
+  #serve(nowMs: number): void {
+    const core = this.#core;
+    if (core.markPhase !== undefined) return;
+    const peers = [...core.peers.values()];
+    if (peers.some(({ isWhole, todo }) => isWhole && todo!.size > 0)) return;
+    if (core.even < firstMark(core.record.generation)) beginMark(core, nowMs);
+    else if (nowMs >= this.#serveMs) {
+      core.state = 'serving';
+      for (const peer of peers) if (!peer.isWhole) greet(core, peer, nowMs);
+      release(core, nowMs);
+    }
+  }
+}

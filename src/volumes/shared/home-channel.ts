@@ -1,0 +1,37 @@
+/** The pipe between the volume process and the process of a home. */
+import type { Socket } from 'node:net';
+
+/** As a frame's kind: the link of a machine is closed; nobody uses the volume. */
+export const [CLOSED, IDLE, READY, FINISH, FINISHED] = [100, 101, 102, 103, 104];
+/** Length of the rest (u32), length of the machine's name (u16), the name, the frame. */
+export function writeTo(channel: Socket, client: string, bytes: Uint8Array): void {
+  if (channel.destroyed) return;
+  const length = Buffer.byteLength(client);
+  const head = Buffer.allocUnsafe(6 + length);
+  head.writeUInt32LE(2 + length + bytes.length, 0);
+  head.writeUInt16LE(length, 4);
+  head.write(client, 6);
+  channel.cork();
+  channel.write(head);
+  channel.write(bytes);
+  channel.uncork();
+}
+
+export function readFrom(channel: Socket, take: (client: string, frame: Buffer) => void): void {
+  let chunks: Buffer[] = [];
+  let [have, wanted] = [0, 4];
+  channel.on('data', (chunk: Buffer) => {
+    chunks.push(chunk);
+    have += chunk.length;
+    if (have < wanted) return;
+    let rest = chunks.length === 1 ? chunk : Buffer.concat(chunks, have);
+    for (wanted = 4; rest.length >= 4; rest = rest.subarray(wanted), wanted = 4) {
+      wanted = 4 + rest.readUInt32LE(0);
+      if (rest.length < wanted) break;
+      const client = rest.readUInt16LE(4);
+      take(rest.toString('utf8', 6, 6 + client), rest.subarray(6 + client, wanted));
+    }
+    have = rest.length;
+    chunks = have === 0 ? [] : [rest];
+  });
+}

@@ -1,0 +1,74 @@
+/** The functions of libc for files that Node does not offer. */
+import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
+
+const FUNCTIONS = {
+  open_by_handle_at: ['i32', 'buffer', 'i32'],
+  name_to_handle_at: ['i32', 'buffer', 'buffer', 'buffer', 'i32'],
+  statx: ['i32', 'buffer', 'i32', 'u32', 'buffer'],
+  openat: ['i32', 'buffer', 'i32', 'u32'],
+  mkdirat: ['i32', 'buffer', 'u32'],
+  mknodat: ['i32', 'buffer', 'u32', 'u64'],
+  symlinkat: ['buffer', 'i32', 'buffer'],
+  unlinkat: ['i32', 'buffer', 'i32'],
+  renameat2: ['i32', 'buffer', 'i32', 'buffer', 'u32'],
+  linkat: ['i32', 'buffer', 'i32', 'buffer', 'i32'],
+  readlinkat: ['i32', 'buffer', 'buffer', 'u64'],
+  fchownat: ['i32', 'buffer', 'u32', 'u32', 'i32'],
+  fchmodat: ['i32', 'buffer', 'u32', 'i32'],
+  utimensat: ['i32', 'buffer', 'buffer', 'i32'],
+  truncate: ['buffer', 'i64'],
+  setxattr: ['buffer', 'buffer', 'buffer', 'u64', 'i32'],
+  getxattr: ['buffer', 'buffer', 'buffer', 'u64'],
+  listxattr: ['buffer', 'buffer', 'u64'],
+  removexattr: ['buffer', 'buffer'],
+  getdents64: ['i32', 'buffer', 'u64'],
+  lseek: ['i32', 'i64', 'i32'],
+  pread: ['i32', 'buffer', 'u64', 'i64'],
+  pwrite: ['i32', 'buffer', 'u64', 'i64'],
+  fallocate: ['i32', 'i32', 'i64', 'i64'],
+  posix_fadvise: ['i32', 'i64', 'i64', 'i32'],
+  copy_file_range: ['i32', 'buffer', 'i32', 'buffer', 'u64', 'u32'],
+} as const;
+/** Those that return a count of bytes, or a place. */
+const LONG: ReadonlySet<string> = new Set([
+  'readlinkat',
+  'getxattr',
+  'listxattr',
+  'getdents64',
+  'lseek',
+  'pread',
+  'pwrite',
+  'copy_file_range',
+]);
+
+type Libc = Record<keyof typeof FUNCTIONS, (...args: unknown[]) => number>;
+
+export class FileError extends Error {
+  readonly errno: number;
+  constructor(errno: number) {
+    super(`errno ${errno}`);
+    this.errno = errno;
+  }
+}
+
+/** Each function throws a FileError where C returns -1. Throws where this Node cannot call them. */
+export function loadLibc(): Libc {
+  const ffi = loadFfi();
+  const wanted = Object.entries(FUNCTIONS).map(([name, parameters]) => [
+    name,
+    { arguments: parameters, return: LONG.has(name) ? 'i64' : 'i32' },
+  ]);
+  const { functions } = ffi.dlopen(null, {
+    ...Object.fromEntries(wanted),
+    __errno_location: { arguments: [], return: 'pointer' },
+  });
+  const errno = BigInt(functions['__errno_location']!());
+  const checked =
+    (call: ForeignFunction) =>
+    (...args: unknown[]) => {
+      const result = Number(call(...args));
+      if (result < 0) throw new FileError(ffi.getInt32(errno, 0));
+      return result;
+    };
+  return Object.fromEntries(Object.keys(FUNCTIONS).map((name) => [name, checked(functions[name]!)])) as Libc;
+}

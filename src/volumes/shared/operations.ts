@@ -1,0 +1,86 @@
+/** What each operation of FUSE changes and finds, and which must not be carried out twice. Pure. */
+import { ALONE_AT, ATTRIBUTES, CHANGES_NAMES, ENTRY, entriesIn, OP, OUT_HEAD, type Request, O } from './protocol.ts';
+
+/** FATTR_SIZE. */
+const SETS_SIZE = 8;
+/** The answer to OPEN with the file's attributes. */
+const OPENED_BYTES = 16 + ATTRIBUTES;
+
+export const isOnce = (operation: number): boolean =>
+  CHANGES_NAMES.has(operation) ||
+  operation === OP.OPEN ||
+  operation === OP.RELEASE ||
+  operation === OP.WRITE ||
+  operation === OP.SETLK ||
+  operation === OP.SETLKW;
+
+/** What is said again to a machine that asks again: it is not alone with a file any more, and can read again what was in it. */
+export function repeatable(operation: number, answer: Buffer): Buffer {
+  const at = operation === OP.OPEN ? OUT_HEAD : operation === OP.CREATE ? OUT_HEAD + ENTRY : 0;
+  if (at === 0 || answer.length === OUT_HEAD) return answer;
+  const again = Buffer.from(answer.subarray(0, at + OPENED_BYTES));
+  again.writeUInt32LE(0, at + ALONE_AT);
+  again.writeUInt32LE(again.length, 0);
+  return again;
+}
+
+/** Of the files that this request changes, those whose content is another one. */
+export function writtenBy({ operation, body }: Request, changed: readonly bigint[]): readonly bigint[] {
+  switch (operation) {
+    case OP.WRITE:
+    case OP.OPEN:
+    case OP.FALLOCATE:
+    case OP.COPY_FILE_RANGE:
+      return changed;
+    case OP.CREATE:
+      return changed.slice(1);
+    case OP.SETATTR:
+      return (body.readUInt32LE(0) & SETS_SIZE) === 0 ? [] : changed;
+    default:
+      return [];
+  }
+}
+
+/** The files whose names were asked for. */
+export function foundIn(operation: number, answer: Buffer): bigint[] {
+  switch (operation) {
+    case OP.LOOKUP:
+    case OP.SYMLINK:
+    case OP.MKNOD:
+    case OP.MKDIR:
+    case OP.LINK:
+      return [answer.readBigUInt64LE(0)];
+    case OP.READDIRPLUS:
+      return [...entriesIn(answer)].map(({ node }) => node);
+    default:
+      return [];
+  }
+}
+
+/** Files of which this request changes the attributes or the content. */
+export function changesOf({ operation, node, body }: Request): bigint[] {
+  switch (operation) {
+    case OP.SETATTR:
+    case OP.WRITE:
+    case OP.FALLOCATE:
+    case OP.SETXATTR:
+    case OP.REMOVEXATTR:
+    case OP.SYMLINK:
+    case OP.MKNOD:
+    case OP.MKDIR:
+    case OP.CREATE:
+    case OP.UNLINK:
+    case OP.RMDIR:
+      return [node];
+    case OP.OPEN:
+      return (body.readUInt32LE(0) & O.TRUNC) === 0 ? [] : [node];
+    case OP.RENAME:
+    case OP.RENAME2:
+    case OP.LINK:
+      return [node, body.readBigUInt64LE(0)];
+    case OP.COPY_FILE_RANGE:
+      return [body.readBigUInt64LE(16)];
+    default:
+      return [];
+  }
+}
