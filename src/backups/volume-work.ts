@@ -32,7 +32,7 @@ import {
   type VolumeKey,
   type VolumeStore,
 } from './volumes.ts';
-import type { VolumeView } from '#src/volumes/record.ts';
+import type { VolumeSnapshot, VolumeView } from '#src/volumes/record.ts';
 
 const CARRY_METHOD = 'backups.volume';
 /** As for a whole backup. */
@@ -86,6 +86,8 @@ export interface VolumeWork {
   contents(of: { place: BackupPlace; clusterId: string; clusterKey: string; time: string }): VolumeContents;
 }
 
+const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0;
+
 const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-volumes`;
 
 export function createVolumeWork(options: {
@@ -125,7 +127,9 @@ export function createVolumeWork(options: {
       await able().drop(volume, cut.name);
       return { usedBytes: (await readHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
     }
-    const pending = (await able().list(volume)).findLast(({ id }) => names.includes(`${id}.partial`));
+    const pending = (await able().list(volume)).findLast(
+      (one) => isReadable(one) && names.includes(`${one.id}.partial`),
+    );
     if (pending === undefined || pending.id === cut.name) return await carryOne(place, task);
     const earlier = { name: pending.id, at: pending.at, bytes: pending.bytes };
     const before = await carryOne(place, { ...task, cut: earlier, time: timeText(cutMs(pending.id) ?? 0) });
@@ -139,7 +143,9 @@ export function createVolumeWork(options: {
     const newest = await indexAt(place, folder, '~');
     const known = newest === undefined ? undefined : await readHeader(store, newest);
     const isUsable =
-      known?.keyId === key.keyId && known.cut !== cut.name && snapshots.some(({ id }) => id === known.cut);
+      known?.keyId === key.keyId &&
+      known.cut !== cut.name &&
+      snapshots.some((one) => one.id === known.cut && isReadable(one));
     const older = isUsable ? await readIndex(store, newest!) : undefined;
     // The list of a volume that is written here and there grows, until it begins anew.
     const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;

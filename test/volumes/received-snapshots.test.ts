@@ -60,4 +60,6 @@ test('a transfer that breaks off, or loses its base, leaves nothing; damage is a
   t.deepEqual([readdirSync(join(folder, 'snapshots')), await ReceivedSnapshots.namesIn(folder)], [['3'], ['wxyz']]);
   writeFileSync(join(folder, 'snapshots/3/1'), 'other', { flag: 'r+' });
   await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
+  writeFileSync(join(folder, 'snapshots/3/head'), '?');
+  t.deepEqual((await ReceivedSnapshots.open(folder, () => undefined)).names, [], 'the copy opens all the same');
 });

@@ -1,6 +1,7 @@
 /** Reading, syncing and deleting the folders of copies, so that neither an error nor a crash is mistaken for missing data. */
 import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isFault } from '#src/base/fault.ts';
 
 /** Undefined if the path does not exist. Any other error is thrown: callers delete or overwrite what they take for missing. */
 export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
@@ -9,6 +10,16 @@ export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined>
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+    throw error;
+  }
+}
+
+/** Undefined if the files are damaged. An error that may pass is thrown. */
+export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined> {
+  try {
+    return await work;
+  } catch (error) {
+    if (isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError) return undefined;
     throw error;
   }
 }

@@ -14,6 +14,7 @@ import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopyState } from '#src/volumes/records/messages.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
+import { namesIn, unlessDamaged } from './folders.ts';
 import { LocalCopy } from './local-copy.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
@@ -101,7 +102,7 @@ export class OwnCopies {
   }
 
   async #compareEach(attempt: (id: string, work: Promise<unknown>) => Promise<unknown>): Promise<void> {
-    const stored = [...(await readdir(this.#folder).catch(() => [])), ...(await this.#setAside.list()).keys()];
+    const stored = [...(await namesIn(this.#folder)), ...(await this.#setAside.list()).keys()];
     for (const id of new Set([...stored, ...this.#compared.keys()])) {
       if (this.#isNamed(this.#on.recordOf(id))) await this.#settle(id);
       if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
@@ -269,7 +270,7 @@ export class OwnCopies {
       this.#unnamedMs.delete(id);
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
       if (!existsSync(join(this.#folder, id))) return;
-      const facts = await factsIn(join(this.#folder, id)).catch(() => undefined);
+      const facts = await unlessDamaged(factsIn(join(this.#folder, id)));
       // The cluster finds it by this node's report (../records/audit.ts).
       const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
       if (isOfOther && facts?.even !== 0) return;

@@ -14,7 +14,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/core.ts';
-import { deleteFolder, namesIn, syncFolder, unlessMissing } from './folders.ts';
+import { deleteFolder, namesIn, syncFolder, unlessDamaged, unlessMissing } from './folders.ts';
 import { differences, writeParts } from './regions.ts';
 
 /** A snapshot leaves this much of the disk, or a tenth of it if that is less, to the volumes in use. */
@@ -54,8 +54,9 @@ export class ReceivedSnapshots {
     const heads: Head[] = [];
     for (const mark of await namesIn(folder)) {
       const head = await headIn(join(folder, mark));
-      if (head === undefined) await deleteFolder(join(folder, mark), 'head');
-      else heads.push(head);
+      if (head !== undefined) heads.push(head);
+      // One with a damaged head stays until it is fetched again.
+      else if (!(await namesIn(join(folder, mark))).includes('head')) await deleteFolder(join(folder, mark), 'head');
     }
     return new ReceivedSnapshots(folder, heads, log);
   }
@@ -206,8 +207,8 @@ export class ReceivedSnapshots {
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
 async function headIn(folder: string): Promise<Head | undefined> {
-  const text = await unlessMissing(readFile(join(folder, 'head'), 'utf8'));
-  return text === undefined ? undefined : (JSON.parse(text) as Head);
+  const parsed = readFile(join(folder, 'head'), 'utf8').then((text) => JSON.parse(text) as Head);
+  return await unlessDamaged(unlessMissing(parsed));
 }
 
 /** No piece of a snapshot crosses the border of a region. */

@@ -2,12 +2,11 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rename, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isFault } from '#src/base/fault.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
 import { CopyFiles } from './copy-files.ts';
-import { deleteCopy, namesIn, unlessMissing } from './folders.ts';
+import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** Below this part of the disk, the oldest ones go earlier. */
@@ -93,11 +92,7 @@ async function freePartOf(folder: string): Promise<number> {
 }
 
 const headOf = async (folder: string): Promise<CopyHead | undefined> =>
-  await CopyFiles.headIn<CopyHead>(folder).catch((error: unknown) => {
-    // Another error may pass, and an empty copy must not take the place of this one meanwhile.
-    if (isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError) return undefined;
-    throw error;
-  });
+  await unlessDamaged(CopyFiles.headIn<CopyHead>(folder));
 
 /** Nothing is there, or files that were never filled. Damaged ones may still have the data. */
 const isIncomplete = async (folder: string): Promise<boolean> =>

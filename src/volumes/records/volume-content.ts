@@ -35,7 +35,7 @@ export interface VolumeContent {
     content: AsyncIterable<Piece>,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
-  /** `bytes`: size of the volume then. `usedBytes`: what each node keeps beside the volume for it. */
+  /** Also those that a failure has left unfinished, and lost ones: they have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshot[]>;
 }
 
@@ -117,7 +117,7 @@ export function createVolumeContent(options: {
       const { records: all } = await records.confirmed();
       const record = all.find(({ id }) => id === volume);
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${volume}`, 'never');
-      return record.snapshots.filter(({ nodes = [] }) => nodes.length > 0);
+      return record.snapshots;
     },
   };
 }

@@ -1,0 +1,30 @@
+/** The snapshots that backups leave on volumes which are no longer backed up. */
+import test from 'ava';
+import { createVolumeWork } from '#src/backups/volume-work.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import { createVolumeContent } from '#src/volumes/records/volume-content.ts';
+import { byHand } from '../support/hand-clock.ts';
+
+test("a deleted volume loses a backup's snapshot that a crash has left unfinished; a failure to delete it is reported", async (t) => {
+  const { clock } = byHand();
+  let record = { id: 'pvc-1', snapshots: [{ id: 'backup-1' }, { id: 'monday', nodes: ['a'] }] } as VolumeRecord;
+  let isRefused = true;
+  const records = {
+    confirmed: () => Promise.resolve({ records: [record] }),
+    change: ({ to }: { to: VolumeRecord }) =>
+      isRefused ? Promise.reject(new Error('no leader')) : Promise.resolve((record = to)),
+  };
+  const work = createVolumeWork({
+    ...{ wire: { onRequest: () => undefined }, ports: { clock } },
+    content: createVolumeContent({ records, clock } as never),
+    list: () => Promise.resolve([{ id: 'pvc-1', snapshots: 2 }]),
+    coverage: () => Promise.resolve({ directories: [] }),
+  } as never);
+  t.regex((await work.cut()).trouble ?? '', /snapshot of pvc-1: no leader$/);
+  isRefused = false;
+  t.is((await work.cut()).trouble, undefined);
+  t.deepEqual(
+    record.snapshots.map(({ id }) => id),
+    ['monday'],
+  );
+});
