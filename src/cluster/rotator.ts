@@ -200,13 +200,17 @@ export function createRotator(options: {
     async finish(names) {
       let client = '';
       await change(async (trust) => {
-        client = names.includes('client') ? formerOf(crypto, trust) : '';
+        // The former roots of the links end by themselves, so `--all` names some that have ended.
+        const left = names.filter((name) =>
+          name === 'serviceAccount' ? (trust.formerAccounts ?? []).length > 0 : trust.rotations?.[name] !== undefined,
+        );
+        const early = left.filter((name) => name !== 'serviceAccount' && trust.rotations?.[name]?.state !== 'signing');
+        if (left.length === 0 || early.length > 0)
+          throw new Fault('CLUSTER_ROTATING', `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to end: no former one is trusted`, 'never');
+        client = left.includes('client') ? formerOf(crypto, trust) : '';
         const known = { ...(await facts(trust)), isFinal: true };
         let next = trust;
-        for (const name of names) {
-          const isLeft = name === 'serviceAccount' ? (trust.formerAccounts ?? []).length > 0 : undefined;
-          if (!(isLeft ?? trust.rotations?.[name as Root]?.state === 'signing'))
-            throw new Fault('CLUSTER_ROTATING', `nothing of ${name} is left to end: no former one is trusted`, 'never');
+        for (const name of left) {
           const ready = name === 'serviceAccount' ? undefined : nextStep(crypto, next, name, known);
           if (ready !== undefined && 'waitsFor' in ready)
             throw new Fault(
