@@ -502,6 +502,23 @@ real(
   },
 );
 
+real('a node that loses the volume to another while it mounts it leaves nothing mounted', (t) =>
+  inWorld(t, ['n1'], async (node) => {
+    await create(node!, 'raced', 1);
+    const { world } = node!;
+    const answer = world.answer.bind(world);
+    world.answer = (question) => {
+      const claimed = answer(question);
+      if (claimed?.writer !== 'n1') return claimed;
+      const to = { ...claimed, writer: 'n2', generation: claimed.generation + 1 };
+      answer({ change: { id: 'raced', revision: claimed.revision, to } });
+      return claimed;
+    };
+    await t.throwsAsync(node!.stage('raced')).finally(() => (world.answer = answer));
+    t.deepEqual(world.left(), []);
+  }),
+);
+
 real('a copy whose files are made again does not pass off its new content as that of a snapshot', (t) =>
   inWorld(t, ['n1', 'n2'], async (first, second) => {
     await create(first!, 'anew', 2);

@@ -289,7 +289,7 @@ export class Writers {
 
   /** This node becomes the writer. */
   async #claim(id: string, isUsed: boolean, isLent = false): Promise<VolumeRecord> {
-    return await this.#host.change(id, ({ isLent: wasLent, ...now }) => {
+    const record = await this.#host.change(id, ({ isLent: wasLent, ...now }) => {
       if (now.writer !== undefined && now.writer !== this.#host.node() && wasLent !== true && now.shared !== true)
         throw new Fault('VOLUME_IN_USE', `the volume ${id} is written by the node ${now.writer}`, 'later');
       if (now.source !== undefined && !isLent)
@@ -297,6 +297,9 @@ export class Writers {
       const claimed = { ...now, generation: now.generation + 1, writer: this.#host.node() };
       return { ...claimed, ...(isUsed && { formatted: true }), ...(isLent && { isLent }) };
     });
+    // The answer is the newest record, which may be later than this change.
+    if (record.writer === this.#host.node()) return record;
+    throw new Fault('VOLUME_IN_USE', `another node has just claimed the volume ${id}`, 'later');
   }
 
   #whoIsSilent({ copies }: VolumeRecord): string {
@@ -308,9 +311,12 @@ export class Writers {
 
   #begin(descriptor: number, record: VolumeRecord): ServedVolume {
     const { id } = record;
+    const newest = this.#host.records.get(id) ?? record;
+    // Another node may have claimed the volume since this one did.
+    const isReplaced = newest.writer !== record.writer || newest.generation !== record.generation;
     const volume = new ServedVolume(descriptor, {
       node: this.#host.node(),
-      record: this.#host.records.get(id) ?? record,
+      record: isReplaced ? record : newest,
       send: (to, message) => {
         if (to === this.#host.node())
           this.#host.copies.open.get(id)?.receive(to, message, (answer) => volume.receive(to, answer));
@@ -326,6 +332,7 @@ export class Writers {
       },
     });
     this.served.set(id, { volume });
+    if (isReplaced) volume.learn(newest);
     this.#host.wantLinks();
     for (const { node } of record.copies)
       if (node === this.#host.node() ? this.#host.copies.open.has(id) : this.#host.links.isOpen(node))
