@@ -15,7 +15,7 @@ import { hex, unhex } from './join.ts';
 import { nodeOf } from './member-names.ts';
 import { openOwnTrust, openWithAny } from './own-key.ts';
 import type { OwnKeyRotation, OwnKeyView } from './own-key-rotation.ts';
-import { FIRST_NAMES, publicTrust, sealTrust, TRUST_NAMES, type Root, type Trust, type TrustName } from './pki.ts';
+import { FIRST_NAMES, publicTrust, sealTrust, TRUST_NAMES, type Trust, type TrustName } from './pki.ts';
 import type { Records } from './records.ts';
 import {
   authorityName,
@@ -206,7 +206,11 @@ export function createRotator(options: {
         );
         const early = left.filter((name) => name !== 'serviceAccount' && trust.rotations?.[name]?.state !== 'signing');
         if (left.length === 0 || early.length > 0)
-          throw new Fault('CLUSTER_ROTATING', `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to end: no former one is trusted`, 'never');
+          throw new Fault(
+            'CLUSTER_ROTATING',
+            `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to end: no former one is trusted`,
+            'never',
+          );
         client = left.includes('client') ? formerOf(crypto, trust) : '';
         const known = { ...(await facts(trust)), isFinal: true };
         let next = trust;
