@@ -30,8 +30,13 @@ export function cordonWarnings(
   });
   for (const volume of cluster.volumes) {
     const { driver, volumeAttributes } = volume.spec?.csi ?? {};
-    if (driver === LOCAL_PATH && volumeAttributes?.[NODE_ATTRIBUTE] === node && volume.status?.phase === 'Bound')
-      warnings.push(`${node} has the local-path volume of ${claimOf(volume)}: its Pods cannot run on another node`);
+    if (driver !== LOCAL_PATH || volumeAttributes?.[NODE_ATTRIBUTE] !== node) continue;
+    const name = claimOf(volume) ?? volume.metadata.name;
+    if (volume.status?.phase === 'Bound')
+      warnings.push(`${node} has the local-path volume of ${name}: its Pods cannot run on another node`);
+    // As those that a restore has saved.
+    else if (volume.spec?.persistentVolumeReclaimPolicy === 'Retain')
+      warnings.push(`${node} has the retained local-path volume of ${name}`);
   }
   if (warnings.length <= WARNINGS_MAX) return warnings;
   return [

@@ -1,6 +1,7 @@
 /** Who drains a node hears of the data that no node in service has. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
+import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { cordonWarnings } from '#src/node/cordon-warnings.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
@@ -27,3 +28,23 @@ for (const [title, change, other, wanted] of CASES)
     const cluster = { records: [{ ...RECORD, ...change }], volumes: [], nodes: [node('a'), other] };
     t.regex(cordonWarnings('a', cluster).join(), wanted);
   });
+
+test('local-path volumes are named if they are bound or retained', (t) => {
+  const volume = (name: string, phase: string, policy: string): object => ({
+    ...{ metadata: { name }, status: { phase } },
+    spec: {
+      persistentVolumeReclaimPolicy: policy,
+      csi: { driver: LOCAL_PATH, volumeAttributes: { [NODE_ATTRIBUTE]: 'a' } },
+    },
+  });
+  const volumes = [
+    volume('used', 'Bound', 'Delete'),
+    volume('saved', 'Available', 'Retain'),
+    volume('going', 'Released', 'Delete'),
+  ];
+  const warnings = cordonWarnings('a', { records: [], volumes: volumes as never, nodes: [] });
+  t.deepEqual(
+    warnings.map((text) => /volume of (\w+)/.exec(text)?.[1]),
+    ['used', 'saved'],
+  );
+});

@@ -196,6 +196,9 @@ function forgetting(namespace: string, { saved, volumes }: NonNullable<Plan['for
   return [
     `the saved states of ${namespace} are deleted (${saved.join(', ') || 'only volumes are left'}); --undo cannot return to them afterwards`,
     ...(rows.length === 0 ? [] : ['', tableOf([['CLAIM', 'FORMER VOLUME', 'CONTENT'], ...rows])]),
+    ...(volumes.some(({ isDeleted }) => isDeleted)
+      ? ['note: a volume with snapshots keeps its space until they are deleted']
+      : []),
   ];
 }
 

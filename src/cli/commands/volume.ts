@@ -79,7 +79,9 @@ async function changeCopies(
   const copyOn = (node: string): CopyView | undefined => volume.copies.find((copy) => copy.node === node);
   if (task === 'remove') {
     const { lastSnapshots = [] } = copyOn(first) ?? {};
-    if (lastSnapshots.length === 0 || given.isForced) return await ask(removal);
+    // The cluster refuses to remove the last copy of the data, whatever the flags.
+    const hasOther = volume.copies.some(({ node, state, isThere }) => node !== first && state === 'whole' && isThere);
+    if (lastSnapshots.length === 0 || given.isForced || !hasOther) return await ask(removal);
     throw new Fault(
       'VOLUME_COPIES',
       `only ${first} has the snapshot ${lastSnapshots.join(' and ')}: 'kontiki volume move' takes it along, and --force loses it`,
