@@ -1,10 +1,10 @@
-/** The differences from Kubernetes in docs/LIMITS.md, and their number in the README, from the accepted ones of test/kubernetes. */
+/** The differences from Kubernetes in docs/reference/differences.md, and their number in the README, from the accepted ones of test/kubernetes. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-const HEADING = '## Differences from Kubernetes';
+const HEADING = '# Differences from Kubernetes';
 const COUNT = /\[\d+ known differences\]/;
 
 interface Accepted {
@@ -33,9 +33,9 @@ export function pagesWithDifferences(): Map<string, string> {
     meant.join('\n'),
     ...(open.length === 0 ? [] : ['These are not fixed yet:', open.join('\n')]),
   ];
-  const [before = ''] = read('docs/LIMITS.md').split(`\n${HEADING}\n`);
+
   return new Map([
-    [join(ROOT, 'docs/LIMITS.md'), `${before}\n${section.join('\n\n')}\n`],
+    [join(ROOT, 'docs/reference/differences.md'), `${section.join('\n\n')}\n`],
     [join(ROOT, 'README.md'), read('README.md').replace(COUNT, `[${meant.length + open.length} known differences]`)],
   ]);
 }
