@@ -63,7 +63,8 @@ const STEPS: [string, Step][] = [
   ['apply that creates', apply(`${MAPS}/judged?fieldManager=bob`, asking('none'))],
   ['delete of a collection', remove(`${MAPS}?fieldSelector=metadata.name=judged`, undefined, { only: ['kind'] })],
   ['create with defaults', post(DEPLOYMENTS, workload('Deployment', 'judged'))],
-  ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } })],
+  // Repeated, since it may race with the controller's first writes to the Deployment.
+  ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } }, { until: '^200' })],
 ];
 
 /** For each step the answer, and as a second answer the reviews that the webhooks got. */
@@ -114,6 +115,7 @@ export async function playWebhooks(to: Server, namespace: string): Promise<Map<s
       const answer = await play(step);
       // Lists and scales have other cases; here only their reviews count.
       const body = step.only || name === 'scale' ? answer.body.kind : answer.body;
+      if (step.until !== undefined) reviews = reviews.slice(-2);
       answers.set(`webhook: ${name}`, { ...answer, body });
       answers.set(`webhook: ${name}: reviews`, {
         status: 200,

@@ -61,6 +61,8 @@ export class SimulatedNodes {
     });
     if (code !== 201) throw new Error(`${this.#cluster.name} refused the node ${name}: ${body.message}`);
     this.#live.add(name);
+    // A Pod may have been bound before the answer came.
+    this.tendAll();
     await this.#cluster.send('POST', pathOf('Lease', { namespace: 'kube-node-lease' }), {
       metadata: { name, ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid: body.metadata.uid }] },
       spec: { holderIdentity: name, leaseDurationSeconds: 40, renewTime: this.#microTime() },
