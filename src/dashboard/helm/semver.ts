@@ -61,7 +61,8 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
   });
   const known = numbers.includes(undefined) ? numbers.indexOf(undefined) : 3;
   const order = byAge(version, from);
-  const isOdd = (known === 0 && !['', '=', '>='].includes(sign)) || (sign === '!=' && known < 3 && version.pre !== '');
+  const isOdd =
+    (known === 0 && !['', '=', '>='].includes(sign)) || (sign === '!=' && known < 3 && version.pre + pre !== '');
   if (
     isOdd ||
     (sign.startsWith('~') && major + minor + patch === 0) ||

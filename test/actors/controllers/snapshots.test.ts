@@ -435,7 +435,7 @@ test('kontiki why leads from a claim over its snapshot to the driver', async (t)
   await l.take('early', { source: { persistentVolumeClaimName: 'filled' } });
   await l.pass(500);
   t.deepEqual(await l.why('vs', 'none'), ['VolumeSnapshot: claim none, which does not exist']);
-  t.is((await l.why('vs', 'early'))[0], 'VolumeSnapshot: claim filled to get its volume');
+  t.is((await l.why('vs', 'early'))[0], 'VolumeSnapshot: claim filled to be bound');
   await l.remove(SNAPSHOTS, 's', place);
   await l.pass(200);
   t.is((await l.why('vs', 's'))[0], 'VolumeSnapshot: claim restored, which is being restored from it, to be bound');
