@@ -101,8 +101,7 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
     old,
     identity,
     dryRun: options.dryRun === true,
-    // Admission sees a patch as the update that it results in.
-    options: optionsOf('UpdateOptions', options),
+    options: optionsOf(isPut ? 'UpdateOptions' : 'PatchOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
     key,

@@ -80,7 +80,7 @@ function requestOf({ attributes, shown }: Call): Record<string, unknown> {
 
 /** The request of a review, without its uid and the objects. */
 export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' | 'shown'>): Record<string, unknown> {
-  const { kind, subresource, identity, operation, body } = attributes;
+  const { kind, subresource, identity, operation, body, options } = attributes;
   const gvk = (one: BodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
   const gvr = (one: Kind) => ({ group: one.group, version: one.version, resource: one.resource });
   return {
@@ -95,7 +95,8 @@ export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' |
     operation,
     userInfo: userInfoOf(identity),
     dryRun: attributes.dryRun,
-    options: attributes.options,
+    // Webhooks and policies see a patch as the update that it results in.
+    options: options['kind'] === 'PatchOptions' ? { ...options, kind: 'UpdateOptions' } : options,
   };
 }
 

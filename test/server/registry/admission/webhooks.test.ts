@@ -618,6 +618,14 @@ for (const [what, ref, answer, code] of [
   });
 }
 
+test('a webhook is shown a patch as an update', async (t) => {
+  const h = await hooks(t, () => ({ allowed: true }));
+  await h.f.admin.create(CONFIGMAPS, configMap('c'));
+  await register(h, VALIDATING, [{}]);
+  await h.f.admin.patch(CONFIGMAPS, 'c', { type: 'merge', body: { data: { z: 'z' } } }, { namespace: 'default' });
+  t.is(h.reviews[0]?.options['kind'], 'UpdateOptions');
+});
+
 test('the causes of a refusal by a webhook reach the client', async (t) => {
   const cause = { field: 'data', reason: 'FieldValueInvalid', message: 'no' };
   const h = await hooks(t, () => ({
