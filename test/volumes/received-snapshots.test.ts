@@ -1,7 +1,9 @@
 /** Snapshots that a copy has fetched: their content, whatever is deleted, interrupted or damaged around them. */
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
@@ -62,4 +64,12 @@ test('a transfer that breaks off, or loses its base, leaves nothing; damage is a
   await t.throwsAsync(applied('....', snapshots.read('wxyz')), { code: 'VOLUME_DAMAGED' });
   writeFileSync(join(folder, 'snapshots/3/head'), '?');
   t.deepEqual((await ReceivedSnapshots.open(folder, () => undefined)).names, [], 'the copy opens all the same');
+});
+
+test('the files of the first release that fetches snapshots open whole', async (t) => {
+  const { folder } = await open(t);
+  const fixture = fileURLToPath(new URL('../fixtures/received-snapshots-1.tgz', import.meta.url));
+  execFileSync('tar', ['-xzf', fixture, '-C', folder]);
+  const snapshots = await ReceivedSnapshots.open(folder, (message) => t.fail(message));
+  for (const name of ['ab.c', 'a.dx']) t.is(await applied('....', snapshots.read(name)), name);
 });
