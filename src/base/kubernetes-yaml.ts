@@ -138,18 +138,20 @@ class Reader {
 
   #map(pairs: readonly { key: unknown; value: unknown }[]): Record<string, unknown> {
     const result = { __proto__: null } as unknown as Record<string, unknown>;
-    const merged: unknown[] = [];
+    const own = new Set<string>();
     for (const { key, value } of pairs) {
       if (isScalar(key) && isPlain(key) && key.source === '<<') {
-        merged.push(value);
+        // Unlike the YAML specification, Go's library lets a merge replace the entries that stand before it.
+        const merged = { __proto__: null } as unknown as Record<string, unknown>;
+        this.#merge(merged, value);
+        Object.assign(result, merged);
         continue;
       }
       const name = this.#key(key);
-      if (name in result) this.#noteDuplicate(name);
+      if (own.has(name)) this.#noteDuplicate(name);
+      own.add(name);
       result[name] = this.#below(name, () => this.#value(value));
     }
-    // Entries of the mapping itself have precedence, then those of the first merged one.
-    for (const value of merged) this.#merge(result, value);
     return result;
   }
 

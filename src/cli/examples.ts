@@ -342,7 +342,7 @@ n2  Node n1  healthy  waits for its Lease to be renewed within 9 s
     text: `
 $ kontiki why deploy/big
 Deployment default/big: waiting
-  waits for ReplicaSet big-855878987c (1 of 1 Pods are available, 1 of them new)
+  waits for ReplicaSet big-855878987c (1 of 1 Pods are available, 1 up to date)
   …
     Pod default/big-855878987c-n9mwb: Pending
       waits for a node

@@ -28,7 +28,7 @@ export function NewView(): JSX.Element {
         <p class="soft">
           {form
             ? 'A form only creates new objects. It never changes existing ones.'
-            : 'Type or paste YAML, with --- between objects. Existing objects are updated, as with kubectl apply.'}
+            : 'Type or paste YAML, with --- between objects. Existing objects are updated, as with kubectl apply --server-side.'}
         </p>
       </header>
       <Tabs

@@ -54,6 +54,7 @@ const BY_KIND: Record<string, (object: KubeObject) => [string, ComponentChildren
   ],
   CronJob: (one) => [
     ['Schedule', text(at(one, 'spec', 'schedule'))],
+    ['Concurrency policy', text(at(one, 'spec', 'concurrencyPolicy'))],
     ['Last run', age(at(one, 'status', 'lastScheduleTime'))],
     ['Suspended', at(one, 'spec', 'suspend') === true ? 'yes' : undefined],
   ],

@@ -8,6 +8,7 @@ import { Sign } from '../parts/state.tsx';
 import { Age } from '../parts/time.tsx';
 import { FactList, factsOf, at } from './facts.tsx';
 import { PodPanel, TemplatePanel } from './pod-panel.tsx';
+import { JobsOfCronJob } from './cron-jobs.tsx';
 import { IngressRules } from './ingress-rules.tsx';
 import { OpenPort } from './open-port.tsx';
 import { podSelectorOf } from './pods-of.ts';
@@ -49,6 +50,7 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
         {is('Pod') && kind.group === '' && <PodPanel pod={object} />}
         {is('Service') && kind.group === '' && <ServicePorts service={object} />}
         {is('Ingress') && kind.group === 'networking.k8s.io' && <IngressRules ingress={object} />}
+        {is('CronJob') && kind.group === 'batch' && <JobsOfCronJob cronJob={object} />}
         {is('ConfigMap', 'Secret') && kind.group === '' && (
           <Later load={async () => (await import('./config-panel.tsx')).ConfigPanel} props={{ kind, object }} />
         )}
@@ -126,7 +128,7 @@ function Labels({ object }: { object: KubeObject }): JSX.Element {
   return (
     <section class="card">
       <h2>Owner</h2>
-      {ownerReferences.length === 0 && <p class="soft">None.</p>}
+      {ownerReferences.length === 0 && <p class="soft">No owner.</p>}
       {ownerReferences.map(({ apiVersion, kind, name, uid }) => (
         <p key={uid}>
           <ObjectLink kind={kind} apiVersion={apiVersion} namespace={namespace} name={name} withKind />

@@ -4,6 +4,8 @@ import { useState } from 'preact/hooks';
 import type { Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
+import { Notice } from '../parts/notice.tsx';
+import { useJobsOf } from './cron-jobs.tsx';
 import { at } from './facts.tsx';
 
 /** With the suffix, the name of the Job still fits into a label value. */
@@ -13,6 +15,7 @@ export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: ()
   const { jobs, cronJob, close } = props;
   const [object] = useState(() => jobOf(cronJob));
   const { namespace, name } = object.metadata;
+  const running = useJobsOf(cronJob)?.find((job) => job.state === 'Running' && job.name !== name);
   return (
     <ChangeDialog
       title={`Run ${cronJob.metadata.name} now`}
@@ -23,6 +26,11 @@ export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: ()
       close={() => close()}
     >
       <p>Creates a Job from the template of this CronJob. The schedule does not change.</p>
+      {running !== undefined && (
+        <Notice tone="wait">
+          Job {running.name} is still running. The concurrency policy does not apply to a manual run, so both will run.
+        </Notice>
+      )}
     </ChangeDialog>
   );
 }

@@ -61,7 +61,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
       <section class="card why calm">
         <State state={wordsOf(first.state)} />{' '}
         <span class="soft">
-          · {first.waitsFor === undefined ? 'No problems found.' : `Waits for ${first.waitsFor}.`}
+          · {first.waitsFor === undefined ? 'No problems found.' : <Code text={`Waits for ${first.waitsFor}.`} />}
         </span>
       </section>
     );
@@ -81,7 +81,11 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
                 tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
               />
             </div>
-            {waitsFor !== undefined && <p>waits for {plainWords(waitsFor)}</p>}
+            {waitsFor !== undefined && (
+              <p>
+                waits for <Code text={plainWords(waitsFor)} />
+              </p>
+            )}
             {warning !== undefined && !isEmptyWarning(warning) && <p class="soft">{plainWords(warning)}</p>}
             {type === 'Pod' && (
               <LastWords namespace={namespace ?? ''} pod={name} state={state} waitsFor={waitsFor ?? ''} />

@@ -20,7 +20,7 @@ template:
   spec:
     hostIPC: no
     activeDeadlineSeconds: 1_000
-    containers: [&first { name: a, image: any, tty: on, env: [{ name: A, value: "no" }, { name: B, value: "0400" }] }, { <<: *first, name: b }]
+    containers: [&first { name: a, image: any, tty: on, env: [{ name: A, value: "no" }, { name: B, value: "0400" }] }, { image: other, <<: *first, name: b }]
     volumes: [{ name: v, secret: { secretName: s, defaultMode: 0400 } }]
 `;
 
@@ -97,6 +97,10 @@ export async function runNow(t: ExecutionContext, lab: Lab, page: Page): Promise
   await agree(page, 'Run now');
   await finish(page, 'Started');
   t.regex(await valueOf(lab, 'jobs', '-o', 'name'), /sweep-manual-/);
+  await page
+    .locator('.card', { has: page.getByRole('heading', { name: 'Jobs' }) })
+    .getByText('sweep-manual-')
+    .waitFor();
 }
 
 /** The Pod of this shell exits at once. */

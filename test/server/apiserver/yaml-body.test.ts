@@ -22,6 +22,7 @@ const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
   ['empties', 'a:\nb: ~\nc: ""', { a: null, b: null, c: '' }],
   ['keys that are numbers', '1: a\n0x10: b', { 1: 'a', 16: 'b' }],
   ['merge keys', 'b: &b {x: 1, z: 2}\nc:\n  <<: *b\n  z: 3', { b: { x: 1, z: 2 }, c: { x: 1, z: 3 } }],
+  ['a merge key after an entry', 'b: &b {x: 1}\nc: {x: 2, <<: *b}', { b: { x: 1 }, c: { x: 1 } }],
   [
     'several merged',
     'a: &a {x: 1}\nb: &b {x: 2, z: 2}\nc: {<<: [*a, *b]}',

@@ -45,7 +45,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   const behind = isNewReady
     ? (sets.find((set) => set !== newest && (set.status?.replicas ?? 0) > 0) ?? newest)
     : newest;
-  const count = `${availableReplicas} of ${replicas} Pods are available, ${updatedReplicas} of them new`;
+  const count = `${availableReplicas} of ${replicas} Pods are available, ${updatedReplicas} up to date`;
   return {
     state: restless(said) ?? 'waiting',
     waitsFor: `ReplicaSet ${behind?.metadata.name ?? 'to be created'} (${count})`,

@@ -88,7 +88,7 @@ test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: 
     found.chain.map(({ kind }) => kind),
     ['Deployment', 'ReplicaSet', 'Pod'],
   );
-  t.regex(found.chain[0]?.waitsFor ?? '', /^ReplicaSet web-\w+ \(0 of 2 Pods are available, 2 of them new\)$/);
+  t.regex(found.chain[0]?.waitsFor ?? '', /^ReplicaSet web-\w+ \(0 of 2 Pods are available, 2 up to date\)$/);
   t.regex(found.chain[2]?.waitsFor ?? '', /container c: ImagePullBackOff: Back-off pulling image "nginx:nope"/);
   t.regex(found.remedy ?? '', /correct the container's `image`/);
   const unasked = { ...container, state: { waiting: { reason: 'ImageInspectError', message: 'no answer' } } };
