@@ -12,7 +12,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import { answeredHeaders, passedOn } from '#src/server/apiserver/far-clusters.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { OtherCluster } from './answers.ts';

@@ -31,7 +31,7 @@ import type { Random } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import {
   type Call,
   type Need,

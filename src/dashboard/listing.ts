@@ -1,6 +1,6 @@
 /** Finds out which objects a user may list, with one check for each namespace. */
 import type { Kind } from '#src/api/kinds.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 

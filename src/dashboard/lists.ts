@@ -1,6 +1,6 @@
 /** Lists for one answer, each with the rights of the user who asks. What the user may not list is left out, and named. */
 import { isApiError } from '#src/api/api-error.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client, Identity } from '#src/client/client.ts';

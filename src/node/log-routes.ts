@@ -6,7 +6,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import { sendReply, type Call, type Route } from '#src/server/apiserver/route.ts';
 import type { Identity } from '#src/client/client.ts';
 import { pause } from '#src/base/loop.ts';

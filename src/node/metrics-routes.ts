@@ -8,10 +8,10 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
+import { consulting } from '#src/server/apiserver/consult.ts';
 import { thePath, type Call, type Permissions, type Reply, type Route } from '#src/server/apiserver/route.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Identity } from '#src/client/client.ts';
-import { consulting } from '#src/server/apiserver/exchange.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 const PATH =

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { Copy, type DiskWork } from '#src/volumes/replication/copy.ts';
-import { LEASE_MS, REGION_BYTES, SILENT_MS, TICK_MS, type DiskError } from '#src/volumes/replication/core.ts';
+import { type DiskError, LEASE_MS, REGION_BYTES, SILENT_MS, TICK_MS } from '#src/volumes/replication/messages.ts';
 import { Writer, type Answer, type WriterRecord } from '#src/volumes/replication/writer.ts';
 
 const REGIONS = 8;

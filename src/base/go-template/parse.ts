@@ -152,9 +152,6 @@ class Reader {
   }
 }
 
-// Reads the pipelines of templates, such as `$free := query "up" | first | value`: each command gets the result of the one before as its last
-// argument.
-
 export type Operand = (
   | { type: 'constant'; value: Value }
   | { type: 'dot' }
@@ -189,7 +186,10 @@ interface Token {
 }
 const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', 'mark'] as const;
 
-/** Reads a pipeline. Variables that it declares are added to `known`. @throws TemplateProblem. */
+/**
+ * Reads a pipeline, such as `$free := query "up" | first | value`: each command gets the result of the one before as its last argument.
+ * Variables that it declares are added to `known`. @throws TemplateProblem.
+ */
 function readPipeline(text: string, reading: Reading): Pipeline {
   const reader = new PipelineReader(tokensOf(text), text, reading);
   const pipeline = reader.pipeline(0);

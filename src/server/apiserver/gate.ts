@@ -23,7 +23,9 @@ import {
   type Caller,
 } from './authenticate.ts';
 import { withBearerInHeader } from './bearer-protocol.ts';
-import { consulting, Deadlines, Exchange } from './exchange.ts';
+import { consulting } from './consult.ts';
+import { Deadlines } from './deadlines.ts';
+import { Exchange } from './exchange.ts';
 import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
 import { widthOf } from './fairness/width.ts';
 import { BodyReader } from './intake.ts';

@@ -8,17 +8,14 @@
  * Read next: open-samples.ts, block.ts, database.ts, upkeep.ts.
  */
 import type { Log } from '#src/base/ports/clock.ts';
+import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { Catalog, type KnownSeries } from './catalog.ts';
 import { History } from './history.ts';
 import { LateSamples } from './late.ts';
-import { type Joined, StoredSeries } from './stored-series.ts';
 import { Scrape } from './open-samples.ts';
-import type { Edges, Labels, Matcher, Refused, Sample, Selection, Series, SeriesStore, StoreStats } from './series.ts';
-import { Batch } from './batch.ts';
-import { COLUMN, ENTRY, VALUES_AT, type Column, type Places } from './block.ts';
-import { BlockReader } from './block-reader.ts';
+import { selectSeries } from './select.ts';
+import type { Edges, Labels, Matcher, Refused, Sample, Selection, SeriesStore, StoreStats } from './series.ts';
 import { inTurns } from './turns.ts';
-import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const REPORT_MS = 10_000;
 const TOO_MANY_SERIES: ExpiringProblemKind = {
@@ -190,95 +187,4 @@ class Store implements SeriesStore {
 /** Turns an exception into a rejection, as callers of a promise expect. */
 async function settled<T>(work: () => T): Promise<T> {
   return work();
-}
-
-/** Finds the samples of a selector, in blocks and in memory. Values are decoded only when they are read. */
-
-interface Wanted {
-  matchers: readonly Matcher[];
-  fromMs: number;
-  toMs: number;
-  edges?: Edges | undefined;
-}
-
-/** Pauses between metrics: each is read at once, so that its blocks fit to its samples in memory. */
-function* selectSeries(
-  catalog: Catalog,
-  history: History,
-  { matchers, fromMs, toMs, edges }: Wanted,
-): Generator<void, Series[]> {
-  const found: Series[] = [];
-  const reader = new BlockReader(edges);
-  const joinedOf = joining(fromMs, toMs);
-  for (const [metric, group] of catalog.select(matchers, fromMs, toMs)) {
-    const blocks = history.blocksOf(metric, group, { fromMs, toMs, reader });
-    const batch = new Batch(blocks);
-    for (let index = 0; index < group.length; index++) {
-      const series = group[index]!;
-      const joined = joinedOf(series, blocks, index);
-      const stored = new StoredSeries(series, joined, batch, index);
-      batch.series.push(stored);
-      if (joined.times.length > 0) found.push(stored);
-    }
-    yield;
-  }
-  return found;
-}
-
-/** Series of one scrape have the same times in all blocks, and get one array for them. */
-function joining(
-  fromMs: number,
-  toMs: number,
-): (series: KnownSeries, blocks: readonly Places[], index: number) => Joined {
-  let last:
-    | { joined: Joined; columns: readonly (Column | undefined)[]; open: Float64Array | undefined; count: number }
-    | undefined;
-  return ({ open: samples }, blocks, index) => {
-    const open = samples?.column.times;
-    const count = samples?.count ?? 0;
-    if (last?.count === count && last.open === open && last.columns.length === blocks.length) {
-      let at = 0;
-      while (at < blocks.length && last.columns[at] === columnIn(blocks[at], index)) at++;
-      if (at === blocks.length) return last.joined;
-    }
-    const columns = blocks.map((block) => columnIn(block, index));
-    const joined = joinedTimes(columns, open?.subarray(0, count), { fromMs, toMs });
-    last = { joined, columns, open, count };
-    return joined;
-  };
-}
-
-function columnIn(block: Places | undefined, index: number): Column | undefined {
-  if (block === undefined || block.only !== undefined) return block?.only;
-  const { entries, columns } = block;
-  return (entries[index * ENTRY + VALUES_AT] ?? -1) < 0 ? undefined : columns[entries[index * ENTRY + COLUMN] ?? 0];
-}
-
-function joinedTimes(
-  columns: readonly (Column | undefined)[],
-  open: Float64Array | undefined,
-  { fromMs, toMs }: { fromMs: number; toMs: number },
-): Joined {
-  const length = columns.reduce((sum, column) => sum + (column?.times.length ?? 0), open?.length ?? 0);
-  const times = new Float64Array(length);
-  const isOutline = columns.some((column) => column?.counts !== undefined);
-  const counts = isOutline ? new Float64Array(length).fill(1) : undefined;
-  let at = 0;
-  for (const column of columns) {
-    if (column === undefined) continue;
-    times.set(column.times, at);
-    if (column.counts !== undefined) counts?.set(column.counts, at);
-    at += column.times.length;
-  }
-  if (open !== undefined) times.set(open, at);
-  let skipped = 0;
-  while (skipped < length && (times[skipped] ?? 0) < fromMs) skipped++;
-  let end = length;
-  while (end > skipped && (times[end - 1] ?? 0) > toMs) end--;
-  return {
-    times: times.subarray(skipped, end),
-    counts: counts?.subarray(skipped, end),
-    whole: { times, counts },
-    skipped,
-  };
 }

@@ -6,7 +6,7 @@ import type { Piece } from '#src/base/ports/volume-process.ts';
 import { ask, type Answerer } from '#src/drivers/pieces.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { cloneName, isCarrier, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/core.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SnapshotAbout } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';

@@ -24,7 +24,7 @@ import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { Fault } from '#src/base/fault.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
-import { REGION_BYTES, regionsOf, type DiskError } from '#src/volumes/replication/core.ts';
+import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replication/messages.ts';
 
 const [openFile, closeFile] = [promisify(open), promisify(close)];
 

@@ -4,7 +4,7 @@
  */
 import { connect, createServer, type ConnectionOptions, type Server, type TLSSocket } from 'node:tls';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { FromCopy, ToCopy, DiskError } from '#src/volumes/replication/core.ts';
+import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 
 const RETRY_MS = 500;
 const CONNECT_MS = 5000;

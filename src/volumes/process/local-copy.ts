@@ -1,7 +1,7 @@
 /** A copy of a volume on this node: what replication/copy.ts decides is done with its files. */
 import { readFileSync, close, open, readSync, writeSync } from 'node:fs';
 import { Copy, type CopyHead } from '#src/volumes/replication/copy.ts';
-import { REGION_BYTES, type FromCopy, type ToCopy } from '#src/volumes/replication/core.ts';
+import { type FromCopy, REGION_BYTES, type ToCopy } from '#src/volumes/replication/messages.ts';
 import { CopyFiles, reuse } from './copy-files.ts';
 import { SnapshotFiles } from './snapshot-files.ts';
 import { join } from 'node:path';

@@ -12,7 +12,7 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopyState } from '#src/volumes/records/messages.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
+import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
 import { namesIn, unlessDamaged } from './folders.ts';
 import { LocalCopy } from './local-copy.ts';

@@ -13,7 +13,7 @@ import { crc32 } from 'node:zlib';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { REGION_BYTES } from '#src/volumes/replication/core.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { deleteFolder, namesIn, syncFolder, unlessDamaged, unlessMissing } from './folders.ts';
 import { differences, writeParts } from './regions.ts';
 

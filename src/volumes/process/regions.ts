@@ -1,7 +1,7 @@
 /** Regions of 1 MiB in sparse files: read one, find the blocks in which two differ, write such blocks. */
 import type { FileHandle } from 'node:fs/promises';
 import type { Piece } from '#src/base/ports/volume-process.ts';
-import { REGION_BYTES } from '#src/volumes/replication/core.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
 /** What is all zeros, or equal in both snapshots, is not sent: so a small change costs no whole region. */
 const BLOCK_BYTES = 64 * 1024;

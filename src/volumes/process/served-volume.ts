@@ -1,7 +1,7 @@
 /** A volume that this node writes: its file for the kernel, and the writer that keeps all copies equal (replication/writer.ts). */
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/core.ts';
+import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import { Writer, type Answer, type SnapshotAnswer } from '#src/volumes/replication/writer.ts';
 import { reuse } from './copy-files.ts';
 import { ERRNO, FuseFile } from './fuse.ts';

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import { TICK_MS } from '#src/volumes/replication/core.ts';
 import type { Question } from './control.ts';
 import * as device from './device.ts';
 import { isHalfFormatted } from './formats.ts';
@@ -18,6 +17,7 @@ import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 import { Mounts, type StagedVolume } from './mounts.ts';
 import type { OwnCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
+import { TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { Shares } from '#src/volumes/shared/shares.ts';
 import type { Inherited } from './succession.ts';
 

@@ -6,7 +6,7 @@
  * Amounts of history are `even` marks (../replication/core.ts): a copy that has a flushed write which another lacks has the higher one.
  */
 import { isForBackup, type Lineage, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
-import { firstMark } from '#src/volumes/replication/core.ts';
+import { firstMark } from '#src/volumes/replication/messages.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 
 export const COPIES_MAX = 3;

@@ -1,15 +1,6 @@
 /** The copies of a volume as its writer sees them: who is greeted, who is left out, and which changes of the record it asks for. */
-import {
-  REGION_BYTES,
-  regionsOf,
-  SILENT_MS,
-  type Core,
-  type Operation,
-  type Peer,
-  type WriterRecord,
-  type DiskError,
-  type FromCopy,
-} from './core.ts';
+import type { Core, Operation, Peer, WriterRecord } from './core.ts';
+import { type DiskError, type FromCopy, REGION_BYTES, regionsOf, SILENT_MS } from './messages.ts';
 import { answer, end, forget, missed, readFromOne, sendOperation, settle } from './operations.ts';
 import { grown } from './snapshot-chain.ts';
 

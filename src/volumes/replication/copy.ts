@@ -2,7 +2,7 @@
  * One copy of a volume. It does what the newest writer says, and refuses all older ones. The caller carries out the work for the disk,
  * and tells its results with `finished`.
  */
-import { LEASE_MS, regionsOf, type DiskError, type FromCopy, type ToCopy } from './core.ts';
+import { type DiskError, type FromCopy, LEASE_MS, regionsOf, type ToCopy } from './messages.ts';
 import { grown } from './snapshot-chain.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 

@@ -1,5 +1,6 @@
 /** Marks say what may differ between copies (core.ts). The writer begins a new one every few seconds, and fills copies that are behind. */
-import { REGION_BYTES, type Core, type Peer } from './core.ts';
+import type { Core, Peer } from './core.ts';
+import { REGION_BYTES } from './messages.ts';
 import { begin, release, settleFlushes } from './operations.ts';
 
 /** Every so often in which something was written, a new mark begins. */

@@ -1,15 +1,6 @@
 /** What a writer is asked for, and its own work with the copies: in which order it is begun, who has to answer, and when it is over. */
-import {
-  REGION_BYTES,
-  regionsOf,
-  type Answer,
-  type Core,
-  type EndReason,
-  type Operation,
-  type Peer,
-  type Wanted,
-  type DiskError,
-} from './core.ts';
+import type { Answer, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
+import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
 
 /** While Pods write, copies note so many regions ahead. A crash makes the next writer compare them, too. */
 const HOT_REGIONS = 256;

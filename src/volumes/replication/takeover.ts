@@ -1,5 +1,6 @@
 /** How a writer begins: all whole copies greet it, it resyncs what the last writer may have left different, and then it serves. */
-import { firstMark, type Core, type Peer, type FromCopy } from './core.ts';
+import type { Core, Peer } from './core.ts';
+import { firstMark, type FromCopy } from './messages.ts';
 import { end, release } from './operations.ts';
 import { beginMark } from './marks.ts';
 import { greet, beat, mayLackAll } from './copies.ts';

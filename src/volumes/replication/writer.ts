@@ -7,27 +7,21 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, wishedCopies } from './copies.ts';
+import { type FromCopy, LEASE_MARGIN_MS, LEASE_MS, REGION_BYTES, regionsOf, SILENT_MS, TICK_MS } from './messages.ts';
 import { Takeover } from './takeover.ts';
 import {
   Core,
-  LEASE_MARGIN_MS,
-  LEASE_MS,
-  REGION_BYTES,
-  regionsOf,
-  SILENT_MS,
-  TICK_MS,
   type EndReason,
   type Operation,
   type WriterOutput,
   type WriterRecord,
   type WriterState,
-  type FromCopy,
 } from './core.ts';
 import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks.ts';
 import { answerLeased, ask, begin, done, end, forget, settleAll } from './operations.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
-export type { Answer, SnapshotAnswer, EndReason, WriterOutput, WriterRecord, WriterState } from './core.ts';
+export type { Answer, SnapshotAnswer, WriterRecord } from './core.ts';
 
 /** What may be under way before `isFull` says so: requests, and bytes of writes. */
 export const REQUESTS_MAX = 256;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Deadlines } from '#src/server/apiserver/exchange.ts';
+import { Deadlines } from '#src/server/apiserver/deadlines.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('each request has its whole time, and all share one timer', (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { parse } from 'yaml';
-import { yamlText } from '#src/server/apiserver/exchange.ts';
+import { yamlText } from '#src/server/apiserver/text-forms.ts';
 
 test('an object reads as kubectl prints it', (t) => {
   const value = {

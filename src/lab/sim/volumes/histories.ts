@@ -3,8 +3,8 @@
  * knew in that cell, and a disk *has* a write if its cell holds that value or a descendant. Every flushed write must be in use or set aside,
  * and each sentence of `kontiki volume` must be true of the disks.
  */
+import { CELL_BYTES } from './disk.ts';
 import { ID, type OperatedVolume, type Stored } from './operated.ts';
-import { CELL_BYTES } from './world.ts';
 
 export class Histories {
   readonly #sim: OperatedVolume;

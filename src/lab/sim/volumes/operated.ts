@@ -11,7 +11,8 @@ import { mendedCopies, type Place } from '#src/volumes/records/placement.ts';
 import { factsOf, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
-import { SimVolume, type VolumeDisk } from './world.ts';
+import type { VolumeDisk } from './disk.ts';
+import { SimVolume } from './world.ts';
 
 export const ID = 'pvc-1';
 const NODE_MS = 400;

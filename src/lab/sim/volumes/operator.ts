@@ -9,7 +9,7 @@ import { ordered } from '#src/volumes/records/keeper.ts';
 import { withSetAside } from '#src/volumes/records/lineage.ts';
 import type { CopiesOrder } from '#src/volumes/records/placement.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
-import { REGION_BYTES } from '#src/volumes/replication/core.ts';
+import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { safeguardsWith, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
 import { Faults, Rounds, type FaultRecord } from '../engine.ts';
 import type { Violation } from '../history.ts';

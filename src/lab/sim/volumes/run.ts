@@ -8,7 +8,8 @@ import { Faults, Rounds, type FaultRecord } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
 import { Cuts, VolumeChecker } from './checker.ts';
-import { CELL_BYTES, dataOf, SimVolume, type CellData, type Process, type SimNode } from './world.ts';
+import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
+import { type Process, type SimNode, SimVolume } from './world.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const REGIONS = 4;

@@ -5,9 +5,10 @@
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
 import { Rounds } from '../engine.ts';
 import type { Prng } from '../random.ts';
+import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
 import type { Histories } from './histories.ts';
 import type { OperatedVolume } from './operated.ts';
-import { CELL_BYTES, dataOf, type CellData, type SimNode } from './world.ts';
+import type { SimNode } from './world.ts';
 
 const STEP_MS = 300;
 /** A writer that does not serve for so long is replaced. */

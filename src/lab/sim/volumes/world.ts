@@ -2,21 +2,14 @@
  * A volume in a small world: nodes with disks, links between them, and the record in a cluster that some nodes may not reach. The cores are
  * the real ones. What is sent over a link keeps its order, waits while the link is cut, and may arrive late after the link has ended.
  */
-import { Copy, type CopyHead, type DiskWork, type NewSnapshot } from '#src/volumes/replication/copy.ts';
-import {
-  REGION_BYTES,
-  SILENT_MS,
-  TICK_MS,
-  type FromCopy,
-  type ToCopy,
-  type DiskError,
-} from '#src/volumes/replication/core.ts';
+import { Copy } from '#src/volumes/replication/copy.ts';
+import { type FromCopy, REGION_BYTES, SILENT_MS, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { Writer, type Answer, type WriterRecord } from '#src/volumes/replication/writer.ts';
+import { type Answer, Writer, type WriterRecord } from '#src/volumes/replication/writer.ts';
 import { createWorld, type NodeClock, type World } from '../clock.ts';
 import { Stage } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { SnapshotChain, type Snapshot } from '#src/volumes/replication/snapshot-chain.ts';
+import { CELL_BYTES, VolumeDisk } from './disk.ts';
 
 /** How long a link without traffic takes to end, and a node to open the next. */
 const LINK_ENDS_MS = 4000;
@@ -329,174 +322,5 @@ export class SimVolume extends Stage {
       if (late.length > 0) this.world.after(this.#prng.below(LATE_MS), () => late.forEach((deliver) => deliver()));
     }
     this.world.after(LINK_OPENS_MS, () => this.#open(link.from, ...link.names));
-  }
-}
-
-// The disk of one copy in the simulator: cells of 64 KiB, each with the number of the write that filled it. A power cut keeps of each
-// cell any of the states since the last sync.
-
-export const CELL_BYTES = 2 ** 16;
-const CELLS_PER_REGION = REGION_BYTES / CELL_BYTES;
-
-/** What the core passes on without looking into it: the numbers of some cells, under the length that their bytes would have. */
-export interface CellData extends Uint8Array {
-  cells: number[];
-}
-const nothing = new ArrayBuffer(REGION_BYTES);
-export const dataOf = (cells: number[]): CellData =>
-  Object.assign(new Uint8Array(nothing, 0, cells.length * CELL_BYTES), { cells });
-
-interface SimSnapshot extends Snapshot {
-  /** What was overwritten since, by region. */
-  kept: Map<number, number[]>;
-}
-
-export class VolumeDisk {
-  /** What a read finds now, and what each cell could be after a power cut. */
-  readonly cells: number[];
-  readonly #unsynced: { cell: number; value: number }[] = [];
-  readonly #durable: number[];
-  readonly #prng: Prng;
-  readonly #underWay = new Set<DiskWork>();
-  stored: { head: CopyHead; marks: Float64Array } | undefined;
-  /** Changes when the machine loses power. */
-  life = 1;
-  isFull = false;
-  /** Cells whose checksum is wrong until they are written again. */
-  readonly damaged = new Set<number>();
-  /** Added to each work. */
-  slowMs = 0;
-  #cuts: SnapshotChain<SimSnapshot>;
-  readonly #safeguards: Safeguards;
-
-  constructor(regions: number, prng: Prng, safeguards: Safeguards) {
-    this.#prng = prng;
-    this.#safeguards = safeguards;
-    this.#cuts = new SnapshotChain(new Float64Array(regions), [], safeguards);
-    this.cells = Array.from({ length: regions * CELLS_PER_REGION }, () => 0);
-    this.#durable = [...this.cells];
-  }
-
-  /** Begins a work. The function that is returned ends it, after `ms`. */
-  begin(work: DiskWork): { ms: number; end: () => { data?: Uint8Array; error?: DiskError } | undefined } {
-    this.#underWay.add(work);
-    const finished = this.#unsynced.length;
-    const syncs = work.type === 'sync' || work.type === 'note';
-    const ms = this.slowMs * this.#prng.below(3) + (syncs ? 1 + this.#prng.below(8) : this.#prng.below(20) / 10);
-    return { ms, end: () => (this.#underWay.delete(work) ? this.#end(work, finished) : undefined) };
-  }
-
-  /** The process dies: what it had begun is done in part, and nothing happens later. */
-  stop(): void {
-    for (const work of this.#underWay) {
-      if (work.type === 'write') this.#write(work, () => this.#prng.chance(0.5));
-      if (work.type === 'note') this.#note(work, () => this.#prng.chance(0.5));
-    }
-    this.#underWay.clear();
-    const marks = this.stored?.marks.slice() ?? new Float64Array(this.cells.length / CELLS_PER_REGION);
-    this.#cuts = new SnapshotChain(marks, this.#cuts.all, this.#safeguards);
-  }
-
-  cutPower(): void {
-    this.stop();
-    this.life += 1;
-    for (const { cell, value } of this.#unsynced) if (this.#prng.chance(0.5)) this.#durable[cell] = value;
-    this.#unsynced.length = 0;
-    this.#durable.forEach((value, cell) => (this.cells[cell] = value));
-  }
-
-  /** The files are gone, as after a replaced disk. The process must have ended. */
-  clear(): void {
-    this.stored = undefined;
-    this.#cuts = new SnapshotChain(new Float64Array(this.cells.length / CELLS_PER_REGION), [], this.#safeguards);
-    this.damaged.clear();
-    this.#unsynced.length = 0;
-    this.cells.fill(0);
-    this.#durable.fill(0);
-  }
-
-  #end(work: DiskWork, finished: number): { data?: Uint8Array; error?: DiskError } {
-    if (work.type === 'read') {
-      const from = work.at / CELL_BYTES;
-      for (let cell = from; cell < from + work.length / CELL_BYTES; cell += 1)
-        if (this.damaged.has(cell)) return { error: 'damaged' };
-      return { data: dataOf(this.cells.slice(from, from + work.length / CELL_BYTES)) };
-    }
-    if (work.type === 'write') {
-      this.#write(work, () => !this.isFull || this.#prng.chance(0.5));
-      return this.isFull ? { error: 'full' } : {};
-    }
-    if (work.type === 'note') {
-      this.#note(work, () => true);
-      this.#cuts.noted(work.marks);
-      return work.cut === undefined ? {} : { data: work.cut.about };
-    }
-    // A sync vouches for what had finished when it began. Only one runs at a time, so nothing was taken out meanwhile.
-    for (const { cell, value } of this.#unsynced.splice(0, finished)) this.#durable[cell] = value;
-    return {};
-  }
-
-  #write({ at, data }: DiskWork & { type: 'write' }, isDone: () => boolean): void {
-    (data as CellData).cells.forEach((value, index) => {
-      if (!isDone()) return;
-      const cell = at / CELL_BYTES + index;
-      this.cells[cell] = value;
-      this.damaged.delete(cell);
-      this.#unsynced.push({ cell, value });
-    });
-  }
-
-  #note({ head, marks, cut }: DiskWork & { type: 'note' }, isDone: () => boolean): void {
-    if (!this.#keep(marks, cut, isDone)) return;
-    const old = this.stored;
-    const stored = { head: isDone() ? head : old?.head, marks: old?.marks ?? new Float64Array(this.cells.length) };
-    for (const [region, mark] of marks) if (isDone()) stored.marks[region] = mark;
-    if (stored.head !== undefined) this.stored = { head: stored.head, marks: stored.marks };
-  }
-
-  // ── cuts ────────────────────────────────────────────────────────────────────────────────────
-
-  #keep(marks: [region: number, mark: number][], cut: NewSnapshot | undefined, isDone: () => boolean): boolean {
-    if (cut !== undefined && !this.#cuts.all.some(({ mark }) => mark === cut.mark)) {
-      if (!isDone()) return false;
-      const name = new TextDecoder().decode(cut.about);
-      const about = { name, mark: cut.mark, marks: this.#cuts.marks.slice(), isDropped: false };
-      this.#cuts.add({ ...about, kept: new Map() });
-    }
-    for (const region of this.#cuts.toKeep(marks)) {
-      if (!isDone()) return false;
-      this.#cuts.all.at(-1)!.kept.set(region, this.#region(region));
-    }
-    return true;
-  }
-
-  #region(region: number): number[] {
-    return this.cells.slice(region * CELLS_PER_REGION, (region + 1) * CELLS_PER_REGION);
-  }
-
-  get cutNames(): string[] {
-    return this.#cuts.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
-  }
-
-  /** Undefined: it is not on this disk. */
-  cutOf(name: string): number[] | undefined {
-    const cut = this.#cuts.find(name);
-    return (
-      cut &&
-      Array.from({ length: this.cells.length / CELLS_PER_REGION }, (_, region) => {
-        const place = this.#cuts.placeOf(cut, region);
-        if (place === undefined) return Array.from({ length: CELLS_PER_REGION }, () => 0);
-        return place === 'volume' ? this.#region(region) : place.kept.get(region)!;
-      }).flat()
-    );
-  }
-
-  dropCut(name: string): void {
-    const dropped = this.#cuts.find(name);
-    if (dropped !== undefined) dropped.isDropped = true;
-    for (let next = this.#cuts.nextToGo(); next !== undefined; next = this.#cuts.nextToGo()) {
-      for (const region of next.regions) next.into!.kept.set(region, next.cut.kept.get(region)!);
-      this.#cuts.delete(next.cut);
-    }
   }
 }

@@ -1,0 +1,30 @@
+/** Asks the webhook authorizer about a request that nothing here allows, and handles the request again if it does. */
+import { ApiError } from '#src/api/api-error.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import { NotPermitted } from '../registry/access-questions.ts';
+
+/** One request may need several permissions: to impersonate a user with many groups, or to update and create. */
+const QUESTIONS_MAX = 32;
+
+/**
+ * `act` runs again after each permission that the webhook has given: permissions are checked before anything is changed or answered.
+ * @throws what `act` throws; the refusal with the webhook's reason.
+ */
+export async function consulting<T>(registry: Pick<Registry, 'webhook'>, act: () => T | Promise<T>): Promise<T> {
+  const { webhook } = registry;
+  for (let asked = 0; ; asked += 1) {
+    try {
+      return await act();
+    } catch (error) {
+      if (webhook === undefined || !(error instanceof NotPermitted) || asked === QUESTIONS_MAX) throw error;
+      const { allowed, reason } = await webhook.ask(error.question);
+      if (allowed) continue;
+      if (reason === '') throw error;
+      const { details } = error;
+      throw new ApiError(error.status, error.reason, `${error.message}: ${reason}`, {
+        cause: error,
+        ...(details === undefined ? {} : { details }),
+      });
+    }
+  }
+}

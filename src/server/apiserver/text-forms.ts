@@ -1,0 +1,111 @@
+/** Answers as indented JSON or as YAML, for clients that ask for a form that people can read. */
+import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
+import type { HttpRequest } from '#src/base/ports/http.ts';
+import { utf8 } from '#src/server/registry/bytes.ts';
+import { prefersProtobuf, prefersYaml, PROTOBUF_TYPE } from './negotiate.ts';
+import { booleanOf } from './query.ts';
+
+/** Formatting decodes and encodes the answer again, which holds the event loop: larger answers stay as they are. */
+const REFORMED_BYTES_MAX = 512 * 1024;
+/** Programs whose output people read, as in Kubernetes. */
+const PEOPLES_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
+
+const LONG_NUMBER = /[:[,]-?[\d.]{16,}/;
+
+/** Sends JSON in the requested form: indented for people (`?pretty=true`, browsers, curl), as YAML or as protobuf. */
+export function inAskedForm(
+  asked: { request: HttpRequest; query: URLSearchParams },
+  contentType: string,
+  body: Uint8Array,
+): { contentType: string; body: Uint8Array } {
+  if (contentType !== 'application/json' || body.length > REFORMED_BYTES_MAX) return { contentType, body };
+  const { request, query } = asked;
+  const yaml = prefersYaml(request.headers['accept']);
+  const agent = request.headers['user-agent'] ?? '';
+  const pretty = booleanOf(query, 'pretty') ?? PEOPLES_AGENTS.some((one) => agent.startsWith(one));
+  const protobuf = prefersProtobuf(request.headers['accept']);
+  if (!yaml && !pretty && !protobuf) return { contentType, body };
+  const text = new TextDecoder().decode(body);
+  // A number that JavaScript cannot hold must not change.
+  if (LONG_NUMBER.test(text)) return { contentType, body };
+  const value = JSON.parse(text) as unknown;
+  if (protobuf) {
+    const encoded = encodeProtobufObject(value as Record<string, unknown>);
+    return encoded === undefined ? { contentType, body } : { contentType: PROTOBUF_TYPE, body: encoded };
+  }
+  if (yaml) return { contentType: 'application/yaml', body: utf8(yamlText(value)) };
+  return { contentType, body: utf8(`${JSON.stringify(value, undefined, 2)}\n`) };
+}
+
+/** Words with single spaces between them; a colon only before a further character of the word. */
+const PLAIN = /^[A-Za-z_/](?:[\w./-]|:(?=[\w/]))*(?: [\w./(),-](?:[\w./(),-]|:(?=[\w/]))*)*$/;
+/** Texts that YAML 1.1 or 1.2 reads as another type than a string, or that some readers take for a number. */
+const TAKEN = /^(?:true|false|null|yes|no|on|off|y|n|e\d+)$/i;
+/** Some readers would fold longer plain texts, and they cost more to check. */
+const PLAIN_CHARACTERS_MAX = 512;
+/** Lines that a literal block preserves. */
+const LITERAL = /^[\x21-\x7e][\x20-\x7e]*(?:\n+ *[\x21-\x7e][\x20-\x7e]*)*\n*$/;
+
+/**
+ * Writes JSON values as YAML in one pass: in block style, with plain words where no reader could misunderstand them, and with
+ * all other strings in JSON quotes. A general library is much slower and would hold the event loop.
+ */
+export function yamlText(value: unknown): string {
+  const out: string[] = [];
+  if (isFilled(value)) block(value, '', out, true);
+  else out.push(scalar(value, ''), '\n');
+  return out.join('');
+}
+
+function isFilled(value: unknown): value is Record<string, unknown> | unknown[] {
+  if (typeof value !== 'object' || value === null) return false;
+  return Array.isArray(value) ? value.length > 0 : Object.keys(value).length > 0;
+}
+
+/** `isInline`: the output already stands where the first entry begins. */
+function block(value: Record<string, unknown> | unknown[], indent: string, out: string[], isInline: boolean): void {
+  let isFirst = isInline;
+  const begin = (): void => {
+    if (!isFirst) out.push(indent);
+    isFirst = false;
+  };
+  if (Array.isArray(value)) {
+    for (const item of value) {
+      begin();
+      out.push('- ');
+      if (isFilled(item)) block(item, `${indent}  `, out, true);
+      else out.push(scalar(item, indent), '\n');
+    }
+    return;
+  }
+  for (const [key, item] of Object.entries(value)) {
+    if (item === undefined) continue;
+    begin();
+    out.push(quoted(key), ':');
+    if (isFilled(item)) {
+      out.push('\n');
+      // A list has the indentation of its key, as in the output of kubectl.
+      block(item, Array.isArray(item) ? indent : `${indent}  `, out, false);
+    } else out.push(' ', scalar(item, indent), '\n');
+  }
+}
+
+function scalar(value: unknown, indent: string): string {
+  if (typeof value === 'string') return value.includes('\n') ? literal(value, indent) : quoted(value);
+  return JSON.stringify(value) ?? 'null';
+}
+
+function quoted(text: string): string {
+  const isPlain = text.length <= PLAIN_CHARACTERS_MAX && PLAIN.test(text) && !TAKEN.test(text);
+  return isPlain ? text : JSON.stringify(text);
+}
+
+/** A text that a block would not preserve is quoted. */
+function literal(text: string, indent: string): string {
+  if (/[ \t]\n|[ \t]$/.test(text) || !LITERAL.test(text)) return JSON.stringify(text);
+  const body = text.replace(/\n+$/, '');
+  const ends = text.length - body.length;
+  const lines = body.split('\n').map((line) => (line === '' ? '' : `${indent}  ${line}`));
+  const chomping = ends === 0 ? '-' : ends === 1 ? '' : '+';
+  return `|${chomping}\n${lines.join('\n')}${'\n'.repeat(Math.max(0, ends - 1))}`;
+}

@@ -1,0 +1,97 @@
+/** Finds the samples of a selector, in blocks and in memory. Values are decoded only when they are read. */
+import { Batch } from './batch.ts';
+import { BlockReader } from './block-reader.ts';
+import { type Column, COLUMN, ENTRY, type Places, VALUES_AT } from './block.ts';
+import type { Catalog, KnownSeries } from './catalog.ts';
+import type { History } from './history.ts';
+import type { Edges, Matcher, Series } from './series.ts';
+import { type Joined, StoredSeries } from './stored-series.ts';
+
+interface Wanted {
+  matchers: readonly Matcher[];
+  fromMs: number;
+  toMs: number;
+  edges?: Edges | undefined;
+}
+
+/** Pauses between metrics: each is read at once, so that its blocks fit to its samples in memory. */
+export function* selectSeries(
+  catalog: Catalog,
+  history: History,
+  { matchers, fromMs, toMs, edges }: Wanted,
+): Generator<void, Series[]> {
+  const found: Series[] = [];
+  const reader = new BlockReader(edges);
+  const joinedOf = joining(fromMs, toMs);
+  for (const [metric, group] of catalog.select(matchers, fromMs, toMs)) {
+    const blocks = history.blocksOf(metric, group, { fromMs, toMs, reader });
+    const batch = new Batch(blocks);
+    for (let index = 0; index < group.length; index++) {
+      const series = group[index]!;
+      const joined = joinedOf(series, blocks, index);
+      const stored = new StoredSeries(series, joined, batch, index);
+      batch.series.push(stored);
+      if (joined.times.length > 0) found.push(stored);
+    }
+    yield;
+  }
+  return found;
+}
+
+/** Series of one scrape have the same times in all blocks, and get one array for them. */
+function joining(
+  fromMs: number,
+  toMs: number,
+): (series: KnownSeries, blocks: readonly Places[], index: number) => Joined {
+  let last:
+    | { joined: Joined; columns: readonly (Column | undefined)[]; open: Float64Array | undefined; count: number }
+    | undefined;
+  return ({ open: samples }, blocks, index) => {
+    const open = samples?.column.times;
+    const count = samples?.count ?? 0;
+    if (last?.count === count && last.open === open && last.columns.length === blocks.length) {
+      let at = 0;
+      while (at < blocks.length && last.columns[at] === columnIn(blocks[at], index)) at++;
+      if (at === blocks.length) return last.joined;
+    }
+    const columns = blocks.map((block) => columnIn(block, index));
+    const joined = joinedTimes(columns, open?.subarray(0, count), { fromMs, toMs });
+    last = { joined, columns, open, count };
+    return joined;
+  };
+}
+
+function columnIn(block: Places | undefined, index: number): Column | undefined {
+  if (block === undefined || block.only !== undefined) return block?.only;
+  const { entries, columns } = block;
+  return (entries[index * ENTRY + VALUES_AT] ?? -1) < 0 ? undefined : columns[entries[index * ENTRY + COLUMN] ?? 0];
+}
+
+function joinedTimes(
+  columns: readonly (Column | undefined)[],
+  open: Float64Array | undefined,
+  { fromMs, toMs }: { fromMs: number; toMs: number },
+): Joined {
+  const length = columns.reduce((sum, column) => sum + (column?.times.length ?? 0), open?.length ?? 0);
+  const times = new Float64Array(length);
+  const isOutline = columns.some((column) => column?.counts !== undefined);
+  const counts = isOutline ? new Float64Array(length).fill(1) : undefined;
+  let at = 0;
+  for (const column of columns) {
+    if (column === undefined) continue;
+    times.set(column.times, at);
+    if (column.counts !== undefined) counts?.set(column.counts, at);
+    at += column.times.length;
+  }
+  if (open !== undefined) times.set(open, at);
+  let skipped = 0;
+  while (skipped < length && (times[skipped] ?? 0) < fromMs) skipped++;
+  let end = length;
+  while (end > skipped && (times[end - 1] ?? 0) > toMs) end--;
+  return {
+    times: times.subarray(skipped, end),
+    counts: counts?.subarray(skipped, end),
+    whole: { times, counts },
+    skipped,
+  };
+}
