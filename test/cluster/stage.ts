@@ -1,7 +1,7 @@
 /** Whole nodes in virtual time, and an operator who asks one of them. */
 import type { AdminClient } from '#src/lab/sim/api-client.ts';
 import { apiPort, describeNodes, type SimNode } from '#src/lab/sim/node.ts';
-import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
+import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { NodeConfig } from '#src/node/config.ts';
@@ -23,9 +23,11 @@ export class Stage {
   /** The kubeconfig of the operator, where it is another than the first of the cluster. */
   credentials: Credentials | undefined;
 
-  constructor(options: { seed: number; nodes: number; late?: number; agents?: number; zones?: string[] }) {
-    const { seed, nodes, late = 0, agents = 0, zones = [] } = options;
-    this.cluster = createSimCluster({ seed, nodes, late, agents, settle: settled });
+  constructor(
+    options: Pick<SimClusterOptions, 'seed' | 'nodes' | 'late' | 'agents' | 'replica'> & { zones?: string[] },
+  ) {
+    const { seed, nodes, late = 0, agents = 0, zones = [], replica } = options;
+    this.cluster = createSimCluster({ seed, nodes, late, agents, settle: settled, ...(replica && { replica }) });
     for (const [i, { config }] of this.cluster.nodes.entries()) {
       config.times = { ...config.times, voterReplaceMs: REPLACE_AFTER_MS };
       const zone = zones[i];
