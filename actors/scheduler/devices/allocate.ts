@@ -17,7 +17,7 @@ import type {
 } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
-import { commonPlace, countersOf, type DevicePools, type PooledDevice } from './pools.ts';
+import { commonPlace, type DevicePools, type PooledDevice } from './pools.ts';
 
 /** Devices of one claim, as in Kubernetes. */
 export const CLAIM_DEVICES_MAX = 32;

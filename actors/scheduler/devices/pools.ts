@@ -85,7 +85,7 @@ function devicesOf({ spec }: ResourceSlice): PooledDevice[] {
     }));
 }
 
-export function countersOf(slices: readonly ResourceSlice[]): Map<string, number> {
+function countersOf(slices: readonly ResourceSlice[]): Map<string, number> {
   const counters = new Map<string, number>();
   for (const { spec } of slices)
     for (const set of spec.sharedCounters ?? [])
