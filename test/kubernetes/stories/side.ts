@@ -182,7 +182,8 @@ export class Side {
 
   #text(text: string): string {
     // Most texts are single words, with nothing to replace.
-    if (text.length < 20 && /^[a-zA-Z]*$/.test(text) && !this.#aliases.has(text)) return text;
+    if (text.length < 20 && /^[a-zA-Z]*$/.test(text) && !this.#aliases.has(text) && text !== this.#namespace)
+      return text;
     if (/^(-----BEGIN|LS0tLS1CRUdJTi|ZXlK)/.test(text)) return '<certificate or token>';
     if (text === btoa(this.#namespace)) return '<namespace>';
     if (!this.#options.alone && /^0\/\d+ nodes are available/.test(text)) return '0/N nodes are available';
