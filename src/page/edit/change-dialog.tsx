@@ -48,7 +48,7 @@ export function ChangeDialog(props: {
   /** Shows what was written, with links to the objects. */
   stays?: boolean;
   /** The Helm release that is changed. Undo is then offered on its page only, as a rollback by `back`. */
-  release?: { key: string; back: readonly Step[] };
+  release?: { key: string; revision: number; back: readonly Step[] };
   /** `outcomes`: what was written. */
   close: (outcomes?: readonly Outcome[]) => void;
   refused?: (refusal: Refusal) => void;
@@ -94,7 +94,7 @@ export function ChangeDialog(props: {
         ...{ atMs: Date.now(), of: written, isQuick: false },
         ...(release === undefined
           ? { back: undoOf(written) }
-          : { release: release.key, back: isComplete ? release.back : [] }),
+          : { release: release.key, revision: release.revision, back: isComplete ? release.back : [] }),
       });
     if (!stays && isComplete) close(found);
   };

@@ -49,7 +49,7 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
         <h1>{name}</h1>
         <State state={newest.status} tone={toneOfRelease(newest.status)} />
       </header>
-      <TakeBack release={`${namespace}/${name}`} />
+      <TakeBack release={`${namespace}/${name}`} revision={newest.version} />
       <Tabs
         label="Views of this release"
         tabs={TABS.map(({ id, title }) => ({

@@ -119,7 +119,7 @@ export const rolledBack = (target: Release): Release => ({
 export interface ReleaseChange {
   steps: Step[];
   /** For Undo: a rollback to the revision that runs now. Empty if that needs hooks, or if none runs. */
-  release: { key: string; back: Step[] };
+  release: { key: string; revision: number; back: Step[] };
 }
 
 export async function changeOf(
@@ -127,8 +127,15 @@ export async function changeOf(
   nowMs: number,
 ): Promise<ReleaseChange> {
   const { now, next } = of;
-  const then = { ...next, version: now.version + 1 };
+  const then = {
+    ...next,
+    version: now.version + 1,
+    info: { ...next.info, last_deployed: new Date(nowMs).toISOString() },
+  };
   const canUndo = now.info.status === 'deployed' && !hasHooks(now, 'rollback');
   const back = canUndo ? await releaseSteps({ now: then, next: rolledBack(now), deployed: [then] }, nowMs) : [];
-  return { steps: await releaseSteps(of, nowMs), release: { key: `${now.namespace}/${now.name}`, back } };
+  return {
+    steps: await releaseSteps(of, nowMs),
+    release: { key: `${now.namespace}/${now.name}`, revision: then.version, back },
+  };
 }

@@ -16,6 +16,8 @@ export interface LastChange {
   isQuick: boolean;
   /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
   release?: string;
+  /** The revision that this change created. Undo is not offered once there is a later one. */
+  revision?: number;
 }
 
 export const lastChange = new Store<LastChange | undefined>(undefined);

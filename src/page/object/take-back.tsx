@@ -13,7 +13,7 @@ import { lastChange, scale, type LastChange } from './last-change.ts';
 const OFFERED_MS = 15 * 60_000;
 
 /** The page that offers Undo: that of a Helm release, of one object (`uid`), or a list of a kind. */
-type Place = { release: string } | { kind: Kind; uid?: string | undefined };
+type Place = { release: string; revision: number } | { kind: Kind; uid?: string | undefined };
 
 export function TakeBack(place: Place): JSX.Element | null {
   const change = useStore(lastChange);
@@ -50,7 +50,10 @@ export function TakeBack(place: Place): JSX.Element | null {
               listsObjects: true,
               close,
             },
-            ...(taken.release !== undefined && { isWhole: true, release: { key: taken.release, back: [] } }),
+            ...(taken.release !== undefined && {
+              isWhole: true,
+              release: { key: taken.release, revision: (taken.revision ?? 0) + 1, back: [] },
+            }),
           }}
         />
       )}
@@ -59,7 +62,7 @@ export function TakeBack(place: Place): JSX.Element | null {
 }
 
 function belongsTo(change: LastChange, place: Place): boolean {
-  if ('release' in place) return change.release === place.release;
+  if ('release' in place) return change.release === place.release && place.revision <= (change.revision ?? 0);
   const { kind, uid } = place;
   return (
     change.release === undefined &&

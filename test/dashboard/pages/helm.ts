@@ -63,6 +63,7 @@ export async function takeTurnsWithHelm(t: ExecutionContext, lab: Lab, page: Pag
     await has('two');
     await helm('upgrade', name, file, '--set=word=three');
     await has('three');
+    await page.getByRole('button', { name: 'Undo' }).waitFor({ state: 'detached' });
     await page.getByRole('link', { name: 'History' }).click();
     await page.getByRole('row', { name: /^3 deployed.*Upgrade complete/ }).waitFor();
     await page.getByRole('button', { name: 'Roll back to revision 1' }).click();
