@@ -75,7 +75,8 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
     const { steps: read, mistakes } = parseObjects(editor.current?.text() ?? '', ns || 'default');
     editor.current?.mark(mistakes);
     setProblem(mistakes[0]?.message ?? '');
-    if (mistakes.length === 0) setSteps(form === undefined ? read : read.map(createOnly));
+    if (mistakes.length === 0)
+      setSteps(form === undefined ? read : [...read.flatMap(claimChecks), ...read.map(createOnly)]);
   }
   latestTry.current = begin;
   const open = async (file: File | undefined): Promise<void> => {
@@ -225,6 +226,24 @@ const stepOf = (kind: Kind, object: KubeObject): Step => {
 /** A form has new passwords and defaults each time, so it must not touch an object that exists. */
 const createOnly = (step: Step): Step =>
   step.does.by === 'apply' ? { ...step, does: { by: 'create', object: step.does.object } } : step;
+
+/** A claim outlives its StatefulSet. A new one of that name would get the old data, which knows only the old password. These steps never write. */
+function claimChecks({ kind, namespace, name, does }: Step): Step[] {
+  const claims = kindOf('', 'persistentvolumeclaims');
+  if (kind.kind !== 'StatefulSet' || does.by !== 'apply' || claims === undefined) return [];
+  const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<KubeObject>[];
+  return templates.map(({ metadata }) => {
+    const claim = `${metadata?.name}-${name}-0`;
+    const taken = `The name is taken: the claim ${claim} still holds the data of an earlier ${name}. Use another name, or delete the claim.`;
+    return {
+      kind: claims,
+      namespace,
+      name: claim,
+      check: (live) => live !== undefined && taken,
+      does: { by: 'merge', patch: {} },
+    };
+  });
+}
 
 /** A form whose answers become objects while somebody types. */
 function FormView(props: {

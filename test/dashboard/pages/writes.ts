@@ -45,12 +45,16 @@ export async function pasteOctal(t: ExecutionContext, lab: Lab, page: Page): Pro
 
 export async function createTwice(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await lab.kubectl('create', 'secret', 'generic', 'database', '--from-literal=password=first');
+  await lab.apply(
+    '{ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "data-database-0" }, "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Mi" } } } }',
+  );
   await goTo(page, '#/new?form=database');
   await page.getByLabel('Engine').selectOption('mariadb');
   await page.getByRole('textbox', { name: 'The object as YAML' }).getByText('mariadb:11').waitFor();
   t.is(await page.getByLabel('Image').inputValue(), 'mariadb:11');
   await preview(page);
   await page.getByText('The name is taken: Secret database already exists.').waitFor();
+  await page.getByText('the claim data-database-0 still holds the data').waitFor();
   await page.getByText('will be created').nth(1).waitFor();
   t.true(await page.getByRole('dialog').getByRole('button', { name: 'Create' }).isDisabled());
   await page.keyboard.press('Escape');
