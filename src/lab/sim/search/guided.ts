@@ -11,7 +11,7 @@ import type { Finding, Situation, World } from './world.ts';
 /** The number of ways that are kept to one situation. They differ in what its sketch leaves out. */
 const PATHS_MAX = 4;
 /** The next situation is the best of this many that are drawn. */
-const TOURNAMENT = 60;
+const TOURNAMENT = 30;
 
 /** A look at the processor time costs as much as some steps of a quick world. */
 const LOOKS_PER_SETUP = 100;
@@ -36,8 +36,9 @@ export async function searchSetup<Setup, Step>(
 ): Promise<Finding<Setup, Step> | undefined> {
   const archive = new Archive<Step>(prng, coverage);
   coverage.setups += 1;
+  const stepsMax = world.stepsPerSetup * (world.effortFor?.(setup) ?? 1);
   let lookAt = 0;
-  for (let spent = 0; spent < world.stepsPerSetup;) {
+  for (let spent = 0; spent < stepsMax;) {
     if (spent >= lookAt) {
       if (isOver()) break;
       lookAt = spent + world.stepsPerSetup / LOOKS_PER_SETUP;
@@ -73,7 +74,9 @@ export async function searchSetup<Setup, Step>(
 class Archive<Step> {
   readonly #prng: Prng;
   readonly #coverage: Coverage;
-  readonly #cells: Cell<Step>[] = [{ paths: [undefined], worth: 1, tried: 0 }];
+  /** Cells of about the same worth are drawn as one, or the few that are near to harm would be lost among thousands. */
+  readonly #classes: Cell<Step>[][] = [[{ paths: [undefined], worth: 1, tried: 0 }]];
+  readonly #classOfWorth = new Map([[0, this.#classes[0]!]]);
   readonly #byName = new Map<string, Cell<Step>>();
 
   constructor(prng: Prng, coverage: Coverage) {
@@ -86,7 +89,7 @@ class Archive<Step> {
     if (cell === undefined) {
       const fresh = { paths: [path], worth, tried: 0 };
       this.#byName.set(name, fresh);
-      this.#cells.push(fresh);
+      this.#classOf(worth).push(fresh);
       this.#coverage.met(name);
     } else if (cell.paths.length < PATHS_MAX) cell.paths.push(path);
     else {
@@ -96,15 +99,28 @@ class Archive<Step> {
     }
   }
 
+  #classOf(worth: number): Cell<Step>[] {
+    const size = 32 - Math.clz32(worth / 2);
+    let cells = this.#classOfWorth.get(size);
+    if (cells === undefined) {
+      this.#classOfWorth.set(size, (cells = []));
+      this.#classes.push(cells);
+    }
+    return cells;
+  }
+
   /** The way to the situation from which the next walk begins. */
   next(): Path<Step> {
-    const draw = (): Cell<Step> => this.#cells[this.#prng.below(this.#cells.length)]!;
+    const pick = <T>(values: readonly T[]): T => values[this.#prng.below(values.length)]!;
+    // Half of the walks go to any class alike: the cells that seem nearest to harm may all be dead ends.
+    const classes = this.#prng.chance(0.5) ? [pick(this.#classes)] : this.#classes;
+    const draw = (): Cell<Step> => pick(pick(classes));
     let best = draw();
     for (let i = 1; i < TOURNAMENT; i += 1) {
       const other = draw();
       if ((other.tried + 1) / other.worth < (best.tried + 1) / best.worth) best = other;
     }
     best.tried += 1;
-    return best.paths[this.#prng.below(best.paths.length)];
+    return pick(best.paths);
   }
 }

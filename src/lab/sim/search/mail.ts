@@ -72,10 +72,13 @@ export class Weather {
   /** The next message is mostly one of this many at one end of the queue. */
   readonly reach: number;
   readonly isNewestFirst: boolean;
+  /** Types of messages that wait, on every link. */
+  readonly #held: readonly string[];
   /** By sender: the members that it reaches. */
   readonly #links = new Map<NodeId, NodeId[]>();
 
-  constructor(ids: readonly NodeId[], prng: Prng) {
+  /** `holdable`: groups of types of messages, of which one is sometimes held back. */
+  constructor(ids: readonly NodeId[], prng: Prng, holdable: readonly (readonly string[])[]) {
     const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
     const majority = (ids.length >> 1) + 1;
     const count = pick([2, majority, majority, majority, ids.length - 1, ids.length, ids.length]);
@@ -90,9 +93,10 @@ export class Weather {
     this.repeats = pick([0, 0.02, 0.1]);
     this.reach = pick([1, 3, 8]);
     this.isNewestFirst = prng.chance(0.6);
+    this.#held = prng.chance(0.35) ? pick(holdable) : [];
   }
 
-  passes({ from, to }: Letter): boolean {
-    return this.#links.get(from)?.includes(to) === true;
+  passes({ from, to, type }: Letter): boolean {
+    return !this.#held.includes(type) && this.#links.get(from)?.includes(to) === true;
   }
 }

@@ -26,11 +26,13 @@ export interface ReplicasSetup {
   knobs: Knobs;
   /** The members have the rule `completes`. */
   completes: boolean;
+  /** Only one walk is taken, as long and as slow as a random run. It finds what needs rare settings or long histories. */
+  isBroad?: boolean;
 }
 
 export type ReplicasStep =
   /** Time passes until the situation has changed this often, at most `ms`. */
-  | { do: 'pass'; changes: number; ms: number }
+  | { do: 'pass'; changes?: number; ms: number }
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
   /** The faults that have begun end before their time. */
   | { do: 'mend' }
@@ -48,12 +50,17 @@ export interface ReplicasCode {
 /** The search does not return to a situation behind this number of events: to replay them would take most of its time. */
 const EVENTS_MAX = 12_000;
 const HEAL_CHANCE = 0.25;
+/** A broad setup costs about a third of another one. */
+const BROAD_CHANCE = 0.75;
+/** A broad walk ends after this time, or this number of events. */
+const [BROAD_MS, BROAD_EVENTS] = [6000, 60_000];
 
 export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
   return {
     name: 'replicas',
     marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
     stepsPerSetup: 800,
+    effortFor: ({ isBroad }) => (isBroad === true ? Number.EPSILON : 1),
     drawSetup,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
@@ -72,6 +79,10 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
 function drawSetup(prng: Prng): ReplicasSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const seed = prng.uint32();
+  if (prng.chance(BROAD_CHANCE)) {
+    const knobs = drawKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const) });
+    return { seed, knobs, completes: prng.chance(0.2), isBroad: true };
+  }
   const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 5, 5]) });
   // Runs are short, so snapshots have to come early.
   const early = prng.chance(0.6) ? { snapshotEntries: pick([10, 25, 60]), trailingEntries: pick([1, 5, 20]) } : {};
@@ -102,15 +113,28 @@ function drawSetup(prng: Prng): ReplicasSetup {
   };
 }
 
+const stepOf = ({ kind, nodes, lastsMs, amount }: FaultRecord): ReplicasStep => ({
+  do: 'fault',
+  kind,
+  nodes,
+  lastsMs,
+  amount,
+});
+
 class ReplicasRun implements Run<ReplicasStep> {
   readonly #host: SimHost & { close(): void };
   readonly #group: SimGroup;
   readonly #faults: GroupFaults;
   readonly #workload: GroupWorkload;
   readonly #mark: (name: string) => void;
+  readonly #isBroad: boolean;
   #isHealed = false;
 
-  constructor({ seed, knobs, completes }: ReplicasSetup, code: ReplicasCode, mark: (name: string) => void) {
+  constructor(
+    { seed, knobs, completes, isBroad = false }: ReplicasSetup,
+    code: ReplicasCode,
+    mark: (name: string) => void,
+  ) {
     const rules = completes ? { completes: () => true, ...code.rules } : code.rules;
     this.#host = code.createHost();
     this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
@@ -120,6 +144,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     this.#faults = new GroupFaults(this.#group, []);
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
+    this.#isBroad = isBroad;
   }
 
   async formed(): Promise<this> {
@@ -132,15 +157,29 @@ class ReplicasRun implements Run<ReplicasStep> {
     return first && { rule: `${first.kind} (${shapeOf(first.message).slice(0, 60)})`, message: first.message };
   }
 
-  *walk(prng: Prng): Generator<ReplicasStep, void, void> {
+  walk(prng: Prng): Iterable<ReplicasStep> {
+    return this.#isBroad ? this.#broadWalk(prng) : this.#shortWalk(prng);
+  }
+
+  *#broadWalk(prng: Prng): Generator<ReplicasStep, void, void> {
+    const group = this.#group;
+    const faults = new FaultDraw(group, prng);
+    const endMs = group.world.nowMs() + BROAD_MS;
+    while (group.world.nowMs() < endMs && group.steps < BROAD_EVENTS) {
+      yield { do: 'pass', ms: faults.waitMs() };
+      const fault = faults.draw(0);
+      if (fault !== undefined) yield stepOf(fault);
+    }
+    yield { do: 'heal' };
+  }
+
+  *#shortWalk(prng: Prng): Generator<ReplicasStep, void, void> {
     const faults = new FaultDraw(this.#group, prng);
     const untilEvents = this.#group.steps + EVENTS_MAX / 2;
     for (let count = 4 + prng.below(16); count > 0 && this.#group.steps < untilEvents; count -= 1) {
       const fault = prng.chance(0.55) ? faults.draw(0) : undefined;
-      if (fault !== undefined) {
-        const { kind, nodes, lastsMs, amount } = fault;
-        yield { do: 'fault', kind, nodes, lastsMs, amount };
-      } else if (prng.chance(0.3)) yield { do: 'mend' };
+      if (fault !== undefined) yield stepOf(fault);
+      else if (prng.chance(0.3)) yield { do: 'mend' };
       yield { do: 'pass', changes: 1 + prng.below(prng.chance(0.7) ? 2 : 8), ms: 5 * 4 ** prng.below(5) };
     }
     if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
@@ -172,8 +211,12 @@ class ReplicasRun implements Run<ReplicasStep> {
     await this.#group.until(() => isDone, 1);
   }
 
-  async #pass({ changes, ms }: { changes: number; ms: number }): Promise<void> {
+  async #pass({ changes, ms }: ReplicasStep & { do: 'pass' }): Promise<void> {
     const group = this.#group;
+    if (changes === undefined) {
+      await group.until(() => group.violations.length > 0 || group.steps > BROAD_EVENTS, ms);
+      return;
+    }
     const untilEvents = group.steps + EVENTS_MAX / 4;
     let [last, left] = [this.#code(), changes];
     await group.until(() => {

@@ -13,6 +13,8 @@ export interface World<Setup = unknown, Step = unknown> {
   readonly marks: readonly string[];
   /** The number of steps, replayed ones included, after which the search draws another setup. Aim at a second or two. */
   readonly stepsPerSetup: number;
+  /** The part of `stepsPerSetup` that this setup gets. Default: 1. */
+  effortFor?(setup: Setup): number;
   /** Draws the conditions of some runs: sizes, settings, kinds of faults. */
   drawSetup(prng: Prng): Setup;
   /** `mark` is to be called for each marked branch that the run takes. */

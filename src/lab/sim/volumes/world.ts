@@ -29,6 +29,8 @@ export interface SimNode {
   process: Process | undefined;
   /** False while it does not reach the cluster: what it asks for is done late, and what it hears is old. */
   hasCluster: boolean;
+  /** The newest record that it has heard of. */
+  record?: WriterRecord;
   /** When its process ended last. */
   endedMs: number;
 }
@@ -154,6 +156,8 @@ export class SimVolume extends Stage {
         if (this.nodes.get(name)!.process !== process) return;
         const nowMs = process.clock.monotonicMs();
         process.writer = new Writer({ node: name, record: committed, nowMs, safeguards: this.#safeguards });
+        // As in the volume process: a newer record may have arrived before the writer began.
+        process.writer.learn(this.nodes.get(name)!.record ?? committed, nowMs);
         for (const to of this.nodes.keys()) this.#open(process, name, to);
         this.#tick(this.nodes.get(name)!, process, process.writer);
       });
@@ -214,6 +218,7 @@ export class SimVolume extends Stage {
     for (const node of this.nodes.values()) {
       this.#withCluster(node, () => {
         if (node.process === undefined) return;
+        if (record.revision! >= (node.record?.revision ?? 0)) node.record = record;
         this.act(node, node.process, (writer, nowMs) =>
           this.isAbandoned(record) ? writer.abandon() : writer.learn(record, nowMs),
         );

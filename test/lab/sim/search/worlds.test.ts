@@ -52,6 +52,13 @@ for (const file of readdirSync(cases)) {
   });
 }
 
+test.serial('a writer of a volume learns of a record that reached its node before it began', async (t) => {
+  const saved = JSON.parse(
+    readFileSync(new URL('newer-record-before-writer.json', import.meta.url), 'utf8'),
+  ) as Finding;
+  t.is((await replay(await WORLDS[saved.world]!.load({}), saved)).broken, undefined);
+});
+
 if (isLong) {
   const seed = `${Math.floor(Date.now() / DAY_MS)}`;
   for (const flags of [

@@ -4,7 +4,7 @@
  */
 import { decodeConfiguration, isJoint } from '#src/consensus/raft/configuration.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
-import type { Entry, HardState, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { Entry, HardState, NodeId, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 type EntryId = { index: number; term: number };
 export type Write = Pick<Ready, 'hardState' | 'entries'>;
@@ -37,6 +37,12 @@ function contentOf({ type, data }: Entry): string {
   const short = (ids: readonly string[]): string => ids.toSorted().join('').replaceAll('n', '');
   const outgoing = isJoint(configuration) ? `&${short(votersOutgoing)}` : '';
   return `{${short(voters)}${outgoing}${learners.length > 0 ? `+${short(learners)}` : ''}}`;
+}
+
+/** The voters that the name of an entry tells: two sets for a joint configuration, none for a command. */
+export function voterSetsOf(name: string): NodeId[][] {
+  const sets = /\{([\d&]+)/.exec(name)?.[1]!.split('&') ?? [];
+  return sets.map((digits) => Array.from(digits, (digit) => `n${digit}`));
 }
 
 export function nameAt({ prefix, entries }: Disk, index: number): string | undefined {

@@ -1,25 +1,31 @@
 /** Checks liveness in the world `core`: when nothing fails any more, a leader is elected and every member learns all that it commits. */
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { deliveryOf } from '../mail.ts';
+import { deliveryOf, type Letter } from '../mail.ts';
 import type { Broken } from '../world.ts';
 import type { Group } from './group.ts';
 import type { View } from './member.ts';
+import type { Healing } from './setup.ts';
+import { voterSetsOf } from './disk.ts';
 
 /** In a round one timer fires, or one tick of the common clock passes, and then all messages arrive. */
 const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
 
 /** With a `hub` only the links to that member work, which the rule `completes` promises to survive. */
-export function heal(group: Group, wanted: NodeId | undefined): Broken | undefined {
-  const { views } = group;
-  const hub = wanted !== undefined && mayBeHub(group, wanted) ? wanted : undefined;
+export function heal(group: Group, wanted: Healing): Broken | undefined {
+  const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
+  const down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
+  const running = (): View[] => group.views.filter(({ id }) => !down.includes(id));
+  const passes = ({ from, to }: Letter): boolean =>
+    hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
-    if (!settle(group, hub) && !repeatsProbes(group) && !repeatsBatches(group))
+    if (!settle(group, passes) && !repeatsProbes(group) && !repeatsBatches(group))
       return { rule: 'Liveness', message: `the members still talk after ${DELIVERIES_MAX} messages` };
     // Another leader would reach only the hub.
-    for (const { id, role } of views)
+    for (const { id, role } of running())
       if (role === 'leader' && hub !== undefined && id !== hub) group.give(id, { do: 'step-down', on: id });
+    const views = running();
     const leaders = views.filter(({ role }) => role === 'leader');
     if (leaders.some((leader) => isLevel(leader, views))) return undefined;
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
@@ -27,9 +33,10 @@ export function heal(group: Group, wanted: NodeId | undefined): Broken | undefin
     for (const { id: on } of leaders) {
       // Snapshots that got no answer are given up.
       for (const { id: to } of round % 4 === 3 ? views : []) group.give(on, { do: 'lose-link', on, to });
-      if (views.find(({ id }) => id === on)?.role === 'leader') group.give(on, { do: 'tick', on });
+      if (group.views.find(({ id }) => id === on)?.role === 'leader') group.give(on, { do: 'tick', on });
     }
   }
+  const { views } = group;
   // A member that knows of lost entries votes only for a log that surely has them. There may be none (docs/repair.md).
   if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return undefined;
   return {
@@ -59,13 +66,20 @@ function mayBeHub({ views, setup }: Group, hub: NodeId): boolean {
   return features.includes('missing') && isFixed && views.every(isPlain) && views.some(({ id }) => id === hub);
 }
 
+/** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */
+function mayStayDown({ views }: Group, down: readonly NodeId[]): boolean {
+  if (views.some(({ lost, doubt }) => lost.length > 0 || doubt !== undefined)) return false;
+  const sets = views.flatMap(({ log }) => log.flatMap(voterSetsOf));
+  return sets.every((voters) => 2 * voters.filter((id) => !down.includes(id)).length > voters.length);
+}
+
 function elect(group: Group, candidate: NodeId): void {
   for (const { id, hearsLeader } of group.views) if (hearsLeader) group.give(id, { do: 'lose-leader', on: id });
   group.give(candidate, { do: 'time-out', on: candidate });
 }
 
 /** Finishes all writes and delivers all messages, in order. False: they have no end. */
-function settle(group: Group, hub: NodeId | undefined): boolean {
+function settle(group: Group, passes: (letter: Letter) => boolean): boolean {
   const { views, mail } = group;
   for (let count = 0; count < DELIVERIES_MAX; count += 1) {
     const busy = views.find(({ writes, isInstalling }) => writes > 0 || isInstalling);
@@ -75,8 +89,7 @@ function settle(group: Group, hub: NodeId | undefined): boolean {
     else if (letter === undefined) return true;
     else {
       mail.take(deliveryOf(letter));
-      if (hub === undefined || letter.from === hub || letter.to === hub)
-        group.give(letter.to, { do: 'receive', letter });
+      if (passes(letter)) group.give(letter.to, { do: 'receive', letter });
     }
   }
   return false;

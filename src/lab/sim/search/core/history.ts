@@ -4,6 +4,7 @@ import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
+import { brokenMemberRule } from './member-rules.ts';
 import type { Effect, Input, View } from './member.ts';
 import type { CoreSetup } from './setup.ts';
 
@@ -51,7 +52,7 @@ export class History {
       bothMajorities(before, view, views) ??
       removedStayOut(before, view) ??
       this.#freshReads(effect) ??
-      soundDisk(view) ??
+      brokenMemberRule(input, before, view) ??
       effect.broken
     );
   }
@@ -195,9 +196,4 @@ function matchingLogs(view: View, views: readonly View[]): Broken | undefined {
         );
   }
   return undefined;
-}
-
-function soundDisk({ id, impaired, lost }: View): Broken | undefined {
-  if (!impaired || lost.length > 0) return undefined;
-  return broken('Kept promises', `${id} lacks an entry that it had acknowledged, although its disk has lost nothing`);
 }

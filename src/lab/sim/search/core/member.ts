@@ -21,6 +21,8 @@ export interface View {
   /** The names of all entries, also of those in a snapshot. */
   readonly log: readonly string[];
   readonly commit: number;
+  /** The last entry that the core believes to be on its disk. */
+  readonly persisted: number;
   readonly configuration: Configuration;
   readonly disk: Disk;
   /** The entries that the disk had called durable and has lost, as `index name`. */
@@ -28,8 +30,8 @@ export interface View {
   readonly writes: number;
   readonly isInstalling: boolean;
   readonly impaired: boolean;
-  /** `answers`: how far the inquiry has come. */
-  readonly doubt: { index: number; term: number; answers: number } | undefined;
+  /** `answers`: how far the inquiry has come; `answered`: who has answered in this round. */
+  readonly doubt: { index: number; term: number; answers: number; answered: readonly NodeId[] } | undefined;
   /** The number of entries in the last batch, if the disk may lose it. */
   readonly batchEntries: number;
   readonly isHandingOver: boolean;
@@ -101,6 +103,11 @@ export class Member {
       messagesAfterPersist,
     ]);
     return { raft: this.#raft, rest: [writes, this.#disk, this.#installing, this.#lost, this.#reads] };
+  }
+
+  /** Returns true if this member would answer a read at this tick of the common clock without asking anybody. */
+  holdsLease(now: number): boolean {
+    return this.#raft.mayReadUnderLease(now);
   }
 
   get lastBatch(): unknown {
@@ -318,13 +325,19 @@ export class Member {
       hearsLeader: raft.hearsLeader,
       log: this.#namesOfLog(before?.log),
       commit: raft.commitIndex,
+      persisted: raft.log.persistedIndex,
       configuration: raft.configuration,
       disk: this.#disk,
       lost: this.#lost,
       writes: this.#writes.length,
       isInstalling: this.#installing !== undefined,
       impaired: raft.impaired,
-      doubt: doubt && { index: doubt.index, term: doubt.term, answers: answersOf(doubt) },
+      doubt: doubt && {
+        index: doubt.index,
+        term: doubt.term,
+        answers: answersOf(doubt),
+        answered: [...doubt.lacking.keys()],
+      },
       batchEntries: this.#lastBatch?.entries.length ?? 0,
       isHandingOver: raft.transferee !== undefined,
       reads: this.#reads,

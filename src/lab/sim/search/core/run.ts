@@ -44,7 +44,7 @@ export class CoreRun implements Run<CoreStep> {
     if (this.#isHealed) return false;
     if (step.do === 'heal') {
       this.#isHealed = true;
-      const stuck = heal(this, step.hub);
+      const stuck = heal(this, step);
       this.broken ??= stuck;
       return true;
     }
@@ -76,9 +76,21 @@ export class CoreRun implements Run<CoreStep> {
     const effect = this.#members[at]!.take(input, this.#now);
     this.views[at] = effect.view;
     for (const letter of effect.sent) this.mail.post(letter);
-    this.broken = this.history.judge(input, before, effect, this.views);
+    this.broken = this.history.judge(input, before, effect, this.views) ?? this.#leaseOfAnother(before, effect.view);
     this.#last = { input, before };
     this.#situation = undefined;
+  }
+
+  /** A lease is the promise that no newer leader exists while it lasts. */
+  #leaseOfAnother(before: View, { id, role, term }: View): Broken | undefined {
+    const now = this.#now;
+    if (now === undefined || role !== 'leader' || before.role === 'leader') return undefined;
+    const holder = this.views.find((view, at) => view.term < term && this.#members[at]!.holdsLease(now));
+    if (holder === undefined) return undefined;
+    return {
+      rule: 'Leases',
+      message: `${id} leads term ${term} while ${holder.id} holds a lease of term ${holder.term}`,
+    };
   }
 
   situation(): Situation | undefined {
@@ -88,9 +100,11 @@ export class CoreRun implements Run<CoreStep> {
   tell(step: CoreStep): string {
     if (step.do === 'heal') {
       const links = step.hub === undefined ? 'all links work' : `only the links to ${step.hub} work`;
-      return [`nothing fails any more, and ${links}`, ...this.views.map((view) => `        ${stateOf(view)}`)].join(
-        '\n',
-      );
+      const down = step.down === undefined ? '' : `; ${step.down.join(' and ')} may stay down`;
+      return [
+        `nothing fails any more, and ${links}${down}`,
+        ...this.views.map((view) => `        ${stateOf(view)}`),
+      ].join('\n');
     }
     const { input, before } = this.#last!;
     return inWords(

@@ -43,6 +43,8 @@ export interface CoreSetup {
   entriesMax: number;
   /** Crashes of all members together. */
   crashesMax: number;
+  /** See `World.effortFor`. Default: 1. */
+  effort?: number;
 }
 
 /** What happens to one member. */
@@ -54,8 +56,16 @@ export type Action = { on: NodeId } & (
   | { do: 'change'; change: ConfigurationChange }
 );
 
-/** `heal`: nothing fails any more, and the group has to commit. With a `hub` only the links to that member work. */
-export type CoreStep = Action | Delivery | { do: 'heal'; hub?: NodeId };
+/** Nothing fails any more, and the group has to commit. */
+export interface Healing {
+  do: 'heal';
+  /** Only the links to this member work. */
+  hub?: NodeId;
+  /** These members stay down, if the others are a quorum. */
+  down?: NodeId[];
+}
+
+export type CoreStep = Action | Delivery | Healing;
 
 export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
@@ -65,12 +75,31 @@ interface Theme {
   chances: Partial<Record<Feature, number>>;
   voters: readonly number[];
   terms: readonly number[];
+  learners?: readonly number[];
+  /** Less than 1 where faults lie only a few steps deep. */
+  effort?: number;
+  /** It has no other features, and no members of the older release. */
+  isPure?: boolean;
 }
 
 /** The chance of a feature that a theme does not name. */
 const OTHER_CHANCE = 0.12;
+const SHALLOW = { voters: [3], terms: [3, 4, 5], effort: 0.12 };
+/** These faults lie deep, within one term, and any further feature hides them. */
+const LOST_WRITE: Theme = {
+  chances: { 'a lost write': 1, 'slow disks': 1, crashes: 1, 'no pre-vote': 1 },
+  voters: [3],
+  terms: [2],
+  isPure: true,
+};
 const THEMES: readonly Theme[] = [
-  { chances: { changes: 1, missing: 0.6, 'no pre-vote': 0.7 }, voters: [3, 4, 5, 5, 5], terms: [2, 2, 3, 4] },
+  {
+    chances: { changes: 1, missing: 0.6, 'no pre-vote': 0.7 },
+    voters: [3, 4, 5, 5, 5],
+    terms: [2, 2, 3, 4],
+    effort: 0.6,
+  },
+  { chances: { changes: 1, missing: 1, 'no pre-vote': 1 }, voters: [5], terms: [2], isPure: true },
   {
     chances: {
       'a lost write': 0.9,
@@ -82,7 +111,11 @@ const THEMES: readonly Theme[] = [
     },
     voters: [3, 3, 3, 5],
     terms: [3, 3, 4],
+    effort: 0.4,
   },
+  { ...LOST_WRITE, chances: { ...LOST_WRITE.chances, proposals: 1 } },
+  { ...LOST_WRITE, chances: { ...LOST_WRITE.chances, changes: 1 }, learners: [1, 1, 2] },
+  { ...LOST_WRITE, chances: { 'a lost write': 1, proposals: 1, 'no pre-vote': 1 }, voters: [5], effort: 0.3 },
   {
     chances: {
       missing: 0.6,
@@ -94,6 +127,7 @@ const THEMES: readonly Theme[] = [
     },
     voters: [3, 3, 5],
     terms: [4, 5, 6],
+    effort: 0.7,
   },
   {
     chances: {
@@ -107,24 +141,44 @@ const THEMES: readonly Theme[] = [
     },
     voters: [3, 3, 4],
     terms: [3, 4],
+    effort: 0.3,
   },
-  { chances: Object.fromEntries(FEATURES.map((name) => [name, 0.5])), voters: [3, 4, 5, 6, 7], terms: [3, 4, 5, 6] },
+  { chances: { missing: 1, 'no pre-vote': 0.8, 'small messages': 0.4 }, voters: [3], terms: [4, 5], effort: 0.3 },
+  { chances: { snapshots: 1, proposals: 1, heartbeats: 0.8, 'slow disks': 0.4 }, ...SHALLOW },
+  { chances: { damage: 1, proposals: 1, heartbeats: 0.9, 'no pre-vote': 0.6 }, ...SHALLOW },
+  { chances: { 'one clock': 1, leases: 1, transfers: 0.4, crashes: 0.4 }, ...SHALLOW },
+  { chances: { reads: 1, crashes: 0.8, heartbeats: 0.5, 'no pre-vote': 0.5 }, ...SHALLOW },
+  { chances: { 'slow disks': 1, proposals: 0.7, 'no pre-vote': 0.8 }, ...SHALLOW },
+  { chances: { changes: 1, 'no pre-vote': 0.7 }, ...SHALLOW },
+  {
+    chances: Object.fromEntries(FEATURES.map((name) => [name, 0.5])),
+    voters: [3, 4, 5, 6, 7],
+    terms: [3, 4, 5, 6],
+    effort: 0.5,
+  },
 ];
 
 /** Each setup has only some features: a fault that needs three of them is rarely met among all (Groce et al., "Swarm testing", 2012). */
 export function drawSetup(prng: Prng): CoreSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const theme = pick(THEMES);
-  const features = new Set(FEATURES.filter((feature) => prng.chance(theme.chances[feature] ?? OTHER_CHANCE)));
+  const features = new Set(
+    FEATURES.filter((feature) => prng.chance(theme.chances[feature] ?? (theme.isPure === true ? 0 : OTHER_CHANCE))),
+  );
   features.delete(features.has('one clock') ? 'no pre-vote' : 'leases');
   if (features.has('leases')) features.add('reads');
   if (features.has('torn writes')) features.add('slow disks');
   const hasChanges = features.has('changes');
   const voters = pick(theme.voters);
-  const learners = hasChanges ? Math.min(7 - voters, pick(voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 0, 1])) : 0;
+  const learners = hasChanges
+    ? Math.min(7 - voters, pick(theme.learners ?? (voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 0, 1])))
+    : 0;
   const joiners = hasChanges && voters + learners < 7 && prng.chance(0.15) ? 1 : 0;
   // Two members of the older release can elect a second leader while the voters change (docs/LIMITS.md).
-  const olderCount = prng.chance(0.2) && !features.has('missing') ? 1 + prng.below(hasChanges ? 1 : voters - 1) : 0;
+  const olderCount =
+    theme.isPure !== true && prng.chance(0.2) && !features.has('missing')
+      ? 1 + prng.below(hasChanges ? 1 : voters - 1)
+      : 0;
   return {
     ...{ voters, learners, joiners },
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
@@ -132,6 +186,7 @@ export function drawSetup(prng: Prng): CoreSetup {
     termMax: pick(theme.terms),
     entriesMax: pick(hasChanges ? [5, 5, 6, 8] : [4, 4, 5]),
     crashesMax: pick([2, 4, 8]),
+    effort: theme.effort ?? 1,
   };
 }
 

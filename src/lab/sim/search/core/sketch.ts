@@ -1,5 +1,6 @@
 /** Sketches the state of the world `core` for the guided search, and says how near to harm it is. No verdict rests on this. */
 import type { Situation } from '../world.ts';
+import { nameAt } from './disk.ts';
 import type { Group } from './group.ts';
 import type { View } from './member.ts';
 
@@ -58,33 +59,66 @@ function ofElections({ views, history: { committed, leaders, reads } }: Group): 
 }
 
 /** How long the logs are in memory and on disk, what the last batch has, and how far a doubt has come. */
-function ofLogs({ views, history: { committed } }: Group): Situation {
+function ofLogs(group: Group): Situation {
+  const { views, setup, mail, history } = group;
+  const { committed, crashes, leaders, hasLostWrite } = history;
   const parts = new Set<string>();
-  const leader = views.find(({ role }) => role === 'leader');
   let worth = 1;
-  for (const { role, log, disk, batchEntries, doubt, lost, configuration, writes } of views) {
-    const durable = disk.prefix.length + disk.entries.length;
+  for (const view of views) {
+    const { role, log, batchEntries, doubt, lost, configuration, writes } = view;
     const loss =
       lost.length === 0 ? '' : `${configuration.voters.length}-${lost.length} ${doubt?.index}.${doubt?.answers}`;
     // Of a member that merely follows, only the end of its log is of interest.
-    const batch = role === 'leader' ? `l${durable}` : batchEntries > 1 ? 'b' : writes > 1 ? 'w' : '';
-    parts.add(`${log.length}${batch} ${loss}`);
-    // The leader is behind this member on its own disk.
-    const isAhead = leader !== undefined && leader.writes > 0 && log.length === leader.log.length && role !== 'leader';
-    if (lost.length === 0) worth = Math.max(worth, (batch === 'b' || batch === 'w' ? 3 : 1) * (isAhead ? 2 : 1));
-    else worth = Math.max(worth, worthOfLoss({ log, lost, doubt }, views, committed));
+    const batch = role === 'leader' ? `l${durableOf(view)}` : batchEntries > 1 ? 'b' : writes > 1 ? 'w' : '';
+    const isFirstVoter = views.indexOf(view) < setup.voters;
+    parts.add(
+      `${log.length}${batch}${isFirstVoter ? '' : 'n'}${configuration.voters.includes(view.id) ? '' : 'o'} ${loss}`,
+    );
+    if (lost.length > 0) worth = Math.max(worth, worthOfLoss(view, views, committed));
+    else if (!hasLostWrite && crashes < setup.crashesMax) worth = Math.max(worth, worthOfBatch(view, group));
   }
-  return { name: `${[...parts].sort().join('|')} ${committed.length}`, worth };
+  // An inquiry that has not reached the leader of the lost write may be answered after that leader has forgotten it.
+  const asksLeader = mail.pending.some(({ to, message }) => to === leaders.at(-1) && 'inquiry' in message);
+  const name = `${[...parts].sort().join('|')} ${committed.length} ${asksLeader} ${crashes < setup.crashesMax}`;
+  return { name, worth };
 }
 
-/** A lost entry matters if few members have it, and it is committed or its leader still counts on it. */
+const durableOf = ({ disk }: View): number => disk.prefix.length + disk.entries.length;
+
+/** How near to harm the loss of a member's last batch, or of the one that it is about to write, would lead. */
+function worthOfBatch(view: View, { views, setup, history: { committed } }: Group): number {
+  const isWritten = view.writes === 0;
+  const last = view.log.length;
+  const first = 1 + (isWritten ? last - view.batchEntries : durableOf(view));
+  if (view.role === 'leader' || first > last) return 1;
+  // The voters that this member would ask: mostly the first ones.
+  const isAsked = ({ id }: View, at: number): boolean => id !== view.id && at < setup.voters;
+  const isOnlyHere = views.filter(isAsked).every((one) => durableOf(one) < last);
+  const isAnyCommitted = first <= committed.length;
+  const isBare = isAnyCommitted && views.some((one) => durableOf(one) < committed.length && one.id !== view.id);
+  // Members that joined the voters by this very batch have helped to commit its end, or are about to.
+  const isWithOthers = views.some((one, at) => at >= setup.voters && durableOf(one) >= last);
+  const risk = isOnlyHere ? (isBare ? 64 : 4) : isBare ? 2 : 1;
+  const byOthers = !isOnlyHere || !isWithOthers ? 1 : last <= committed.length ? 16 : 3;
+  return (last > first ? 4 : 1) * risk * byOthers * (isWritten ? 1.5 : 1);
+}
+
+/** A lost entry matters if few disks have it, and it is committed or its leader still counts on it. */
 function worthOfLoss(
-  { log, lost, doubt }: Pick<View, 'log' | 'lost' | 'doubt'>,
+  { log, lost, doubt, configuration }: View,
   views: readonly View[],
   committed: readonly string[],
 ): number {
-  const has = (names: readonly string[]): boolean => lost.includes(`${log.length + 1} ${names[log.length]}`);
+  // The newest committed entry of the lost ones is the one with the fewest copies.
+  const index = Math.max(log.length + 1, Math.min(committed.length, Number.parseInt(lost.at(-1)!, 10)));
+  const has = (names: readonly string[]): boolean => lost.includes(`${index} ${names[index - 1]}`);
+  const isOnDisk = ({ disk }: View): boolean => lost.includes(`${index} ${nameAt(disk, index)}`);
   const isCounted = has(committed) || views.some((one) => one.role === 'leader' && has(one.log));
-  if (!isCounted || 2 * views.filter((one) => has(one.log)).length >= views.length) return 1;
-  return doubt === undefined ? 200 : 8 + 8 * doubt.answers;
+  if (!isCounted || 2 * views.filter(isOnDisk).length >= views.length) return 1;
+  if (doubt === undefined) return 4000;
+  // The doubt can end only if no voter that has yet to answer has the end of the lost write on its disk.
+  const awaited = views.filter(({ id }) => configuration.voters.includes(id) && !doubt.answered.includes(id));
+  if (awaited.some(({ disk }) => nameAt(disk, doubt.index) !== undefined)) return 2;
+  const isForgotten = awaited.every((one) => one.log.length < doubt.index);
+  return 30 * (has(committed) ? 8 : 1) * (isForgotten ? 4 : 1) * Math.min(3, 1 + doubt.answers);
 }

@@ -9,6 +9,14 @@ import type { View } from './member.ts';
 import type { Action, CoreStep } from './setup.ts';
 
 const HEAL_CHANCE = 0.08;
+/** An election or an inquiry goes on while the messages of an earlier leader are still under way, and the other way round. */
+const HOLDABLE = [
+  ['append'],
+  ['append'],
+  ['append', 'appendReply', 'heartbeat'],
+  ['appendReply'],
+  ['vote', 'voteReply', 'missing'],
+];
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
@@ -18,8 +26,11 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
   // Most walks leave out some kinds of actions, so that the others have time to take effect.
   const kinds = group.kinds.filter((kind) => KINDS[kind].weight > 0 && prng.chance(0.65));
   for (let spells = 1 + prng.below(4); spells > 0; spells -= 1) {
-    const weather = new Weather(ids, prng);
-    const busyDisks = weather.awake.filter(() => prng.chance(0.8));
+    const weather = new Weather(ids, prng, HOLDABLE);
+    // A leader may commit before its own disk has the entry.
+    const busyDisks = group.views
+      .filter(({ id, role }) => weather.awake.includes(id) && prng.chance(role === 'leader' ? 0.5 : 0.85))
+      .map(({ id }) => id);
     for (let steps = 1 + prng.below(6 * ids.length); steps > 0; steps -= 1) {
       const next = prng.chance(actChance)
         ? undefined
@@ -32,7 +43,10 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
   }
   if (!prng.chance(HEAL_CHANCE)) return;
   const hasHub = group.setup.features.includes('missing') && prng.chance(0.6);
-  yield hasHub ? { do: 'heal', hub: pick(ids, prng) } : { do: 'heal' };
+  if (hasHub) yield { do: 'heal', hub: pick(ids, prng) };
+  else if (prng.chance(0.5))
+    yield { do: 'heal', down: [...new Set([pick(ids, prng), pick(ids, prng)])].slice(prng.below(2)) };
+  else yield { do: 'heal' };
 }
 
 function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {

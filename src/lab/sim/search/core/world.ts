@@ -33,6 +33,7 @@ export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
     name: 'core',
     marks: [...RAFT_MARKS, ...COMPLETES_MARKS],
     stepsPerSetup: 100_000,
+    effortFor: ({ effort = 1 }) => effort,
     drawSetup,
     describe,
     simpler,
