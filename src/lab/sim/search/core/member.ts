@@ -62,6 +62,8 @@ function answersOf({ answeredRounds = 0, lacking }: Partial<Doubt>): number {
   return 8 * Math.min(2, answeredRounds) + (lacking?.size ?? 0);
 }
 
+const answeredOf = ({ lacking }: Partial<Doubt>): NodeId[] => [...(lacking?.keys() ?? [])];
+
 export class Member {
   view: View;
   readonly #blueprint: Blueprint;
@@ -336,7 +338,7 @@ export class Member {
         index: doubt.index,
         term: doubt.term,
         answers: answersOf(doubt),
-        answered: [...doubt.lacking.keys()],
+        answered: answeredOf(doubt),
       },
       batchEntries: this.#lastBatch?.entries.length ?? 0,
       isHandingOver: raft.transferee !== undefined,
