@@ -6,11 +6,8 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Incarnation } from '#src/lab/sim/node.ts';
 import { Stage } from './stage.ts';
 
-async function started(
-  seed: number,
-  replica: { diskHangMs?: number } = {},
-): Promise<{ stage: Stage; name: string; leader: Incarnation; terms: number }> {
-  const stage = new Stage({ seed, nodes: 3, replica });
+async function started(seed: number): Promise<{ stage: Stage; name: string; leader: Incarnation; terms: number }> {
+  const stage = new Stage({ seed, nodes: 3 });
   await stage.cluster.up();
   await stage.pass(3000);
   const { name } = stage.leader!;
@@ -30,8 +27,7 @@ const deployment = (name: string): object => ({
 });
 
 test('a large rollout on slow processors costs no leader and no node', async (t) => {
-  // The replica's own check for a hung disk still counts the wait for the thread, and this load can reach its usual 2 s.
-  const { stage, name, terms } = await started(1, { diskHangMs: 20_000 });
+  const { stage, name, terms } = await started(1);
   const count = 20;
   for (let at = 0; at < count; at += 1)
     await stage.call(name, 'POST', '/apis/apps/v1/namespaces/default/deployments', deployment(`web-${at}`));

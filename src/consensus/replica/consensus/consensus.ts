@@ -287,7 +287,7 @@ export class Consensus {
   }
 
   #woke(): void {
-    this.#logWrites.waitedMs();
+    this.#logWrites.woke();
     const ticks = this.#pace.adapted(this.#raft.configuration);
     if (ticks !== undefined) {
       this.#parts.mark('replica: election timeout adapted');

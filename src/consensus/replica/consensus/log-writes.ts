@@ -8,7 +8,7 @@ import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Entry, Ready } from '#src/consensus/raft/types.ts';
 import type { Shared } from '../parts.ts';
 import { RAFT_CHANNEL } from './outgoing.ts';
-import { RunningTime } from './running-time.ts';
+import { RunningTime, type Look } from './running-time.ts';
 
 /** A full disk is tried again after this. */
 const DISK_FULL_PAUSE_MS = 200;
@@ -29,7 +29,7 @@ export class LogWrites {
   /** The time in which this process stood still does not count as the disk's. */
   readonly #time: RunningTime;
   /** When each write under way began, by #time, oldest first. */
-  #writes: number[] = [];
+  #writes: Look[] = [];
   #lastWrite: Promise<boolean> = Promise.resolve(true);
   /** True from a write that found no space until all writes that waited are done. */
   #diskFull = false;
@@ -39,17 +39,22 @@ export class LogWrites {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.#time = new RunningTime(parts.clock);
+    this.#time = new RunningTime(parts.clock, parts.settings.tickMs);
   }
 
   get underWay(): boolean {
     return this.#writes.length > 0;
   }
 
-  /** How long the oldest write has waited for the disk. This must be asked every few ticks (running-time.ts). */
+  /** Must be called every few ticks while a write is under way (running-time.ts). */
+  woke(): void {
+    this.#time.woke();
+  }
+
+  /** How long the oldest write has waited for the disk. */
   waitedMs(): number {
-    const nowMs = this.#time.lookMs();
-    return nowMs - (this.#writes[0] ?? nowMs);
+    const now = this.#time.look();
+    return now.pollingMs - (this.#writes[0] ?? now).pollingMs;
   }
 
   trouble(): string {
@@ -67,7 +72,7 @@ export class LogWrites {
   persist(ready: Ready): void {
     const { hardState, messagesAfterPersist } = ready;
     if (hardState !== undefined) {
-      this.#writes.push(this.#time.lookMs());
+      this.#writes.push(this.#time.look());
       this.#lastWrite = this.#write(ready, this.#lastWrite);
     } else if (messagesAfterPersist.length === 0) {
       return;
@@ -101,7 +106,7 @@ export class LogWrites {
       waits = true;
       await pause(this.#parts.clock, DISK_FULL_PAUSE_MS);
     }
-    const tookMs = this.#time.lookMs() - (this.#writes.shift() ?? Infinity);
+    const tookMs = this.#time.look().runningMs - (this.#writes.shift()?.runningMs ?? Infinity);
     if (this.#stopped) return false;
     this.#parts.consensus.durable(id, tookMs);
     return true;
