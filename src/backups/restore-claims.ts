@@ -80,7 +80,7 @@ export function planClaim(
     return {
       type: 'create',
       item: attached(wanted, facts.volumes.get(volume)!),
-      fate: { claim, fate: 'attached', volume },
+      fate: { claim, fate: 'attached', volume, ...doubtAbout(facts.volumes.get(volume)!, facts.nodes) },
     };
   if (volume !== undefined && present !== undefined) return { type: 'keep', why };
   if (volume !== undefined && isHandMade) {
@@ -90,6 +90,19 @@ export function planClaim(
   }
   const reason = volume === undefined ? 'it had no volume yet' : why;
   return { type: 'create', item: withoutSource(wanted), fate: { claim, fate: 'empty', why: reason } };
+}
+
+/** Only its node sees the directory of a local-path volume, and the PersistentVolume outlives both. */
+function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
+  if (spec?.csi?.driver !== LOCAL_PATH) return {};
+  const home = spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
+  const node = ready.find((one) => one.metadata.name === home);
+  const doubt = `NOT CHECKED whether its directory is still on ${home}`;
+  if (node === undefined) return { doubt: `${doubt}, which is not ready or was removed` };
+  const isYounger = (node.metadata.creationTimestamp ?? '') > (metadata.creationTimestamp ?? '');
+  return {
+    doubt: isYounger ? `${doubt}, which joined after the volume was made: a new disk has none of its data` : doubt,
+  };
 }
 
 function isFreeFor(

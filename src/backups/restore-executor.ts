@@ -43,7 +43,7 @@ export interface Execution {
   clock: Clock;
   namespace: string;
   volumes: VolumeContents;
-  save: (step: Extract<Step, { type: 'save' }>) => Promise<void>;
+  save: (step: Extract<Step, { type: 'save' }>, client: Client) => Promise<void>;
   /** Called as soon as a new namespace is there, and before anything is in it. */
   before?: (() => Promise<void>) | undefined;
   say: (text: string) => void;
@@ -124,7 +124,7 @@ class Executor {
         await this.#of.before?.();
         return (this.#filled = []);
       case 'save':
-        await this.#of.save(step);
+        await this.#of.save(step, client);
         say(`has saved the present state as number ${step.number}`);
         return (this.#filled = []);
       case 'retain':

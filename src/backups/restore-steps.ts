@@ -28,6 +28,8 @@ export interface ClaimFate {
   volume?: string;
   /** Why the content does not come from the backup. */
   why?: string;
+  /** Of an attached local-path volume: what is known about its directory. */
+  doubt?: string;
 }
 
 export interface FillStep {

@@ -16,9 +16,10 @@ import { neededAround, type NamespaceBackup } from './namespace-backup.ts';
 import { isClaim, itemsOf, ownerKey, storedKinds, updated, type Item, type Stored } from './namespace.ts';
 import type { Content } from './restore-claims.ts';
 import { execute, findOwner, type VolumeContents } from './restore-executor.ts';
+import { withRestoreLease } from './restore-lease.ts';
 import { bindingsOf, planForgetSteps, planSteps, wantedOf, type RestoreFacts } from './restore-plan.ts';
 import { previewOf, type Preview, type Step } from './restore-steps.ts';
-import { lastUndoable, listSaved, readSaved, SAVED_MAX, writeSaved } from './saved-states.ts';
+import { lastUndoable, listSaved, readSaved, SAVED_MAX, writeSaved, type SavedState } from './saved-states.ts';
 
 export { readNamespace } from './namespace-backup.ts';
 export type { VolumeContents };
@@ -58,8 +59,11 @@ export interface RestoreOptions {
 
 export interface Restore {
   plan: Plan;
-  /** Returns what could not be done; [] when all was. `say` is told each step. Faults: RESTORE_CHANGED, RESTORE_STUCK. */
-  run(say: (step: string) => void): Promise<string[]>;
+  /**
+   * Returns what could not be done; [] when all was. `say` is told each step. `wait` runs after the last one of a restore or undo, and no
+   * forget runs before it ends. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
+   */
+  run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
 }
 
 type Local = Pick<RestoreOptions, 'client' | 'clock' | 'to'>;
@@ -85,7 +89,7 @@ export async function planUndo(options: Local & { number?: number | undefined })
   const state =
     number === undefined ? lastUndoable(states, existing?.metadata.uid) : states.find((one) => one.number === number);
   if (state === undefined) {
-    const known = states.map((one) => `${one.number} (${new Date(one.atMs).toISOString().slice(0, 19)}Z)`).join(', ');
+    const known = states.map(describeSaved).join(', ');
     const lack =
       number === undefined ? `no restore in place of ${to} is left to undo` : `${to} has no saved state ${number}`;
     const choice = known === '' ? '' : `; --saved NUMBER returns to one of ${known}`;
@@ -99,20 +103,47 @@ export async function planUndo(options: Local & { number?: number | undefined })
   );
 }
 
+function describeSaved({ number, atMs, undoes, continues }: SavedState): string {
+  const saver = undoes === undefined ? 'a restore' : `the undo to ${undoes}`;
+  const when = continues === undefined ? `before ${saver}` : `in the middle of ${saver}`;
+  return `${number} (${new Date(atMs).toISOString().slice(0, 19)}Z, ${when})`;
+}
+
 /** Gives up all saved states of the namespace, and the volumes that were set aside for them. */
 export async function planForget(options: Local): Promise<Restore> {
   const { client, clock, to } = options;
-  const look = async (): Promise<Step[]> => {
-    const saved = (await listSaved(client, to)).map(({ number }) => number);
-    return planForgetSteps({ to, saved, volumes: await volumesOf(client) });
+  const look = async (): Promise<{ steps: Step[]; times: number[] }> => {
+    const states = await listSaved(client, to);
+    const saved = states.map(({ number }) => number);
+    return {
+      steps: planForgetSteps({ to, saved, volumes: await volumesOf(client) }),
+      times: states.map(({ atMs }) => atMs),
+    };
   };
-  const steps = await look();
+  const { steps, times } = await look();
   const about = { cluster: '', takenAt: new Date(clock.wallMs()).toISOString(), from: to, to };
   const save = (): Promise<void> => Promise.reject(new Error('nothing is saved while states are forgotten'));
   return {
     plan: { ...about, forgets: { saved: [], volumes: [] }, ...previewOf(steps) },
     run: async (say) =>
-      await execute(unchanged(steps, await look()), { client, clock, namespace: to, volumes: NO_CONTENTS, save, say }),
+      await withRestoreLease({ client, clock, namespace: to, isForget: true, say }, async (holder) => {
+        const now = await look();
+        // After another forget the numbers start again at 1.
+        if (!deepEqual(now.times, times))
+          throw new Fault(
+            'RESTORE_CHANGED',
+            'the saved states changed after the plan was shown; nothing was deleted',
+            'later',
+          );
+        return await execute(unchanged(steps, now.steps), {
+          client: holder,
+          clock,
+          namespace: to,
+          volumes: NO_CONTENTS,
+          save,
+          say,
+        });
+      }),
   };
 }
 
@@ -136,7 +167,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
   }
 
   /** Filling volumes may have taken hours, so the namespace is read again. */
-  async function save({ number, continues, claims }: Extract<Step, { type: 'save' }>): Promise<void> {
+  async function save({ number, continues, claims }: Extract<Step, { type: 'save' }>, holder: Client): Promise<void> {
     const namespace = await client.get<Namespace>(NAMESPACES, to);
     const live = await objectsIn(client, to);
     if (!deepEqual(bindingsOf(live), claims))
@@ -150,15 +181,17 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
       ...(continues !== undefined && { continues }),
       ...(undo && { undoes: undo.number }),
     };
-    await writeSaved(client, state, { namespace, live, volumes: await volumesOf(client) });
+    await writeSaved(holder, state, { namespace, live, volumes: await volumesOf(client) });
   }
 
   const steps = await look();
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
     plan: { ...about, ...(undo && { undoes: undo.number }), ...previewOf(steps) },
-    run: async (say) =>
-      await execute(unchanged(steps, await look()), { client, clock, namespace: to, volumes, before, save, say }),
+    run: async (say, wait) =>
+      await withRestoreLease({ client, clock, namespace: to, isForget: false, say, wait }, async (holder) =>
+        execute(unchanged(steps, await look()), { client: holder, clock, namespace: to, volumes, before, save, say }),
+      ),
   };
 }
 

@@ -44,7 +44,6 @@ const HELD_MAX = 16;
 const STEPS_MAX = 1000;
 /** Pods that are not ready by then are told. Some never are. */
 const READY_MS = 300_000;
-const WAITS = 'waits for the Pods';
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
@@ -233,22 +232,16 @@ export function createRestores(options: {
   function run(id: string): Progress {
     const one = heldAs(id);
     if (one.progress !== undefined) return one.progress;
-    const { to, forgets } = one.restore.plan;
-    const isRunning = ({ restore, progress }: Held): boolean =>
-      restore.plan.to === to &&
-      progress !== undefined &&
-      (progress.end ?? progress.error) === undefined &&
-      !progress.steps.includes(WAITS);
-    if ([...held.values()].some(isRunning))
-      throw new Fault('RESTORE_RUNNING', `another restore of ${to} is running; wait for its end`, 'later');
     const progress: Progress = { steps: [] };
     one.progress = progress;
     const beganMs = clock.monotonicMs();
     const say = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
     const work = async (): Promise<void> => {
-      const troubles = await one.restore.run(say);
-      if (forgets === undefined) progress.steps.push(WAITS);
-      const unready = forgets === undefined ? await untilReady(to) : [];
+      let unready: string[] = [];
+      const troubles = await one.restore.run(say, async () => {
+        progress.steps.push('waits for the Pods');
+        unready = await untilReady(one.restore.plan.to);
+      });
       progress.end = { troubles, unready, ms: Math.round(clock.monotonicMs() - beganMs) };
     };
     work().catch((error: unknown) => (progress.error = messageOf(error)));

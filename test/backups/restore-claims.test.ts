@@ -3,6 +3,8 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Client } from '#src/client/client.ts';
 import { wordsOf } from '#src/cli/commands/restore.ts';
 import { coverageOf } from '#src/backups/coverage.ts';
 import { storedKinds } from '#src/backups/namespace.ts';
@@ -117,7 +119,8 @@ test('each restore saves a state of its own; undo goes back one by one, and only
   }
   t.deepEqual(seen, ['data friday', 'data tuesday', 'data sunday']);
   await t.throwsAsync(world.plane.run(planUndo(localOf(world))), {
-    message: /^no restore in place of shop is left to undo; --saved NUMBER returns to one of 1 /,
+    message:
+      /^no restore in place of shop is left to undo; --saved NUMBER returns to one of 1 \(\S+, before a restore\), .* 5 \(\S+, before the undo to 3\)$/,
   });
   const { forgets } = await done(world, planForget(localOf(world)));
   t.deepEqual(
@@ -150,6 +153,107 @@ test('a plan that the namespace has outdated is refused before its first write',
 });
 const LATE_CLAIM =
   '{"apiVersion":"v1","kind":"PersistentVolumeClaim","metadata":{"name":"late"},"spec":{"accessModes":["ReadWriteOnce"],"resources":{"requests":{"storage":"1Gi"}}}}';
+
+const quiet = (): void => undefined;
+const RUNNING = { code: 'RESTORE_RUNNING' };
+
+/** A restore that has saved the state, and whose node then stands still until `wake`. */
+async function frozen(world: RestoreWorld, saved: Backup): Promise<{ wake: () => void; end: Promise<unknown> }> {
+  const { admin, run, pass } = world.plane;
+  const { promise: awake, resolve: wake } = Promise.withResolvers<void>();
+  let gate = Promise.resolve();
+  const client: Client = { ...admin, patch: (...all) => gate.then(() => admin.patch(...all)) };
+  const restore = await run(planned(world, saved, { client }));
+  const end = restore
+    .run((step) => void (step.startsWith('has saved') && (gate = awake)))
+    .catch((error: unknown) => error);
+  await pass(1000);
+  return { wake, end };
+}
+
+test('while a restore runs, however long, no other restore, undo or forget of the namespace does', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const { run, pass, clock } = world.plane;
+  const saved = await world.backUp();
+  await done(world, planned(world, saved));
+  const fill: Backup['volumes']['fill'] = (...all) => pause(clock, 60_000).then(() => saved.volumes.fill(...all));
+  const first = (await run(planned(world, saved, { volumes: { ...saved.volumes, fill } }))).run(quiet);
+  await pass(35_000);
+  await t.throwsAsync(done(world, planForget(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planUndo(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planned(world, saved)), RUNNING);
+  await done(world, planForget({ ...localOf(world), to: 'other' }));
+  t.deepEqual(await run(first), []);
+  t.deepEqual(await world.list('Lease', 'kube-system'), []);
+  t.deepEqual((await done(world, planForget(localOf(world)))).forgets?.saved, [1, 2]);
+});
+
+test('while a restore waits for its Pods, a forget is refused and an undo is not', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const { run, pass, clock } = world.plane;
+  const saved = await world.backUp();
+  await world.write('friday');
+  const first = (await run(planned(world, saved))).run(quiet, () => pause(clock, 40_000));
+  await pass(10_000);
+  await t.throwsAsync(done(world, planForget(localOf(world))), RUNNING);
+  await done(world, planUndo(localOf(world)));
+  t.is(await contentOf(world, 'data'), 'data friday');
+  t.deepEqual(await run(first), []);
+});
+
+test('a restore whose node stands still is replaced, and writes nothing when the node wakes', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const { run, pass } = world.plane;
+  const saved = await world.backUp();
+  await world.write('friday');
+  const { wake, end } = await frozen(world, saved);
+  const steps: string[] = [];
+  const again = await run(planned(world, saved));
+  // The first wakes while the second has the Lease.
+  const say = (step: string): void => void (steps.push(step), step.startsWith('has saved') && wake());
+  t.deepEqual(await run(again.run(say)), []);
+  t.regex(steps[0]!, /^waits 30 s for the Lease/);
+  t.like(await run(end), { code: 'RESTORE_REPLACED' });
+  await pass(8000);
+  t.is(await contentOf(world, 'data'), 'data monday');
+  await done(world, planUndo(localOf(world)));
+  t.is(await contentOf(world, 'data'), 'data friday');
+});
+
+test('a forget does not delete a newer state that has the number which its plan named', async (t) => {
+  const world = await worldWith('{ apiVersion: v1, kind: ConfigMap, metadata: { name: c } }');
+  const saved = await world.backUp();
+  const restoreOver = async (word: string): Promise<void> => {
+    await world.patch('ConfigMap', 'c', { data: { word } });
+    await done(world, planned(world, saved));
+  };
+  await restoreOver('tuesday');
+  const stale = await world.plane.run(planForget(localOf(world)));
+  await done(world, planForget(localOf(world)));
+  await restoreOver('friday');
+  await t.throwsAsync(world.plane.run(stale.run(quiet)), { code: 'RESTORE_CHANGED' });
+  await done(world, planUndo(localOf(world)));
+  t.like(await world.get('ConfigMap', 'c'), { data: { word: 'friday' } });
+});
+
+test('the plan of an undo does not promise the content of a local-path volume, and says what became of its node', async (t) => {
+  const world = await worldWith(claimText('data', 'replicated'));
+  const saved = await world.backUp();
+  await world.apply(
+    [claimText('files', 'local-path'), workloadText('Deployment', 'web', podSpecText(['files']))].join('\n---\n'),
+  );
+  await world.plane.pass(5000);
+  await done(world, planned(world, saved));
+  const words = async (): Promise<string> =>
+    wordsOf({ plan: (await world.plane.run(planUndo(localOf(world)))).plan, backup: '' }).join('\n');
+  t.regex(await words(), /^data +its own volume +\S+, with what is on it now$/m);
+  t.regex(await words(), /^files +its own volume +\S+, NOT CHECKED whether its directory is still on n1$/m);
+  const { status } = (await world.get<KubeObject & { status: object }>('Node', 'n1'))!;
+  await world.delete('Node', 'n1');
+  t.regex(await words(), /^files .* on n1, which is not ready or was removed$/m);
+  await world.apply(JSON.stringify({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, status }));
+  t.regex(await words(), /^files .* on n1, which joined after the volume was made/m);
+});
 
 test('claims whose content is in no backup are named, unless they need none', async (t) => {
   const annotated = (value: string): string =>

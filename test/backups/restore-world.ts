@@ -240,18 +240,19 @@ async function schedule(
   if (waiting.length === 0) await client.batch([{ verb: 'bind', namespace, name, uid, node: 'n1' }]);
 }
 
-/** A client whose process dies after so many writes; `writes` says what it wrote. */
+/** A client whose process dies after so many writes; `writes` says what it wrote. Its Lease is exempt, so that the next run can follow at once. */
 export function dying(client: Client, writesMax = Infinity): Client & { writes: string[] } {
   const writes: string[] = [];
   const mortal = <T extends keyof Client>(verb: T, isWrite: boolean): Client[T] =>
     (async (...args: [{ resource: string }, KubeObject | string, ...{ dryRun?: boolean; namespace?: string }[]]) => {
-      if (writes.length >= writesMax) throw new Error('the node has died');
       const [{ resource }, subject] = args;
+      const isCounted = resource !== 'leases';
+      if (isCounted && writes.length >= writesMax) throw new Error('the node has died');
       const options = args.at(-1) as { dryRun?: boolean; namespace?: string };
       const { name, namespace = options.namespace ?? '' } =
         typeof subject === 'string' ? { name: subject } : (subject?.metadata ?? {});
       const result = await (client[verb] as (...all: unknown[]) => Promise<unknown>)(...args);
-      if (isWrite && options.dryRun !== true) writes.push(`${verb} ${resource} ${namespace}/${name}`);
+      if (isCounted && isWrite && options.dryRun !== true) writes.push(`${verb} ${resource} ${namespace}/${name}`);
       return result;
     }) as unknown as Client[T];
   return {

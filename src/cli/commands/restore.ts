@@ -225,9 +225,9 @@ function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
   return [type, ...words];
 }
 
-function fateOf({ fate, usedBytes, cutAt = '', why = '', volume }: ClaimFate): [string, string] {
+function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimFate): [string, string] {
   if (fate === 'filled') return [sizeOf(usedBytes), `as it was at ${cutAt.slice(0, 19)}Z`];
-  if (fate === 'attached') return ['its own volume', `${volume}, with what is on it now`];
+  if (fate === 'attached') return ['its own volume', `${volume}, ${doubt ?? 'with what is on it now'}`];
   if (fate === 'waiting') return ['PENDING', `it waits for the PersistentVolume ${volume}: ${why}`];
   return fate === 'kept' ? ['stays as it is', why] : ['EMPTY', why];
 }

@@ -1,0 +1,118 @@
+/**
+ * Only one restore, undo or forget of a namespace runs in the cluster: the one that created the Lease `restore.NAMESPACE` in
+ * kube-system. It renews the Lease regularly and before each write, on condition of its uid. Others delete a Lease that they have seen
+ * unchanged for its whole duration, so no clocks are compared, and a holder that was only slow fails at its next write.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { formatMicroTime } from '#src/api/object.ts';
+import type { Lease } from '#src/api/objects/namespace.ts';
+import { LEASES } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import { createLoop, pause } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import { found, type Client } from '#src/client/client.ts';
+import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+
+const LEASE_MS = 30_000;
+const RENEW_MS = 2000;
+const LOOK_MS = 500;
+/** Longer than one renewal takes to be seen. */
+const QUIET_MS = 2 * RENEW_MS;
+/** The holder has done all its writes, and waits for the Pods. */
+const WAITING = 'kontiki/restore-waits-for-pods';
+const HERE = { namespace: SETTINGS_NAMESPACE };
+
+interface Request {
+  client: Client;
+  clock: Clock;
+  namespace: string;
+  /** A forget also waits for a holder that has done its writes: if the Pods do not start, the saved state is needed. */
+  isForget: boolean;
+  say: (text: string) => void;
+  /** Runs after the work. Meanwhile another restore or undo may take the Lease. */
+  wait?: (() => Promise<void>) | undefined;
+}
+
+const nameOf = (namespace: string): string => `restore.${namespace}`;
+/** A patch with another uid is Invalid, and a deletion is a Conflict. */
+const isLost = (error: unknown): boolean =>
+  isApiError(error, 'NotFound') || isApiError(error, 'Conflict') || isApiError(error, 'Invalid');
+
+/** `work` must write with the client that it is given. Faults: RESTORE_RUNNING, RESTORE_REPLACED. */
+export async function withRestoreLease<T>(request: Request, work: (client: Client) => Promise<T>): Promise<T> {
+  const { client, clock, namespace, wait } = request;
+  const name = nameOf(namespace);
+  const uid = (await acquire(request)).metadata.uid ?? '';
+  async function renew(metadata: object = {}): Promise<void> {
+    const body = { metadata: { ...metadata, uid }, spec: { renewTime: formatMicroTime(clock.wallMs()) } };
+    await client.patch(LEASES, name, { type: 'merge', body }, HERE).catch((error: unknown) => {
+      if (!isLost(error)) throw error;
+      const message = `this restore of ${namespace} has lost its Lease ${SETTINGS_NAMESPACE}/${name}, and another may be running`;
+      throw new Fault('RESTORE_REPLACED', message, 'later');
+    });
+  }
+  // A lasting failure is reported by the next write.
+  const renewals = createLoop({ clock, pauseMs: RENEW_MS, look: () => renew().catch(() => undefined) });
+  renewals.start();
+  try {
+    const result = await work({
+      ...client,
+      create: (...all) => renew().then(() => client.create(...all)),
+      update: (...all) => renew().then(() => client.update(...all)),
+      patch: (...all) => renew().then(() => client.patch(...all)),
+      delete: (...all) => renew().then(() => client.delete(...all)),
+      batch: (...all) => renew().then(() => client.batch(...all)),
+    });
+    // The work is done: without the mark others only have to wait longer.
+    if (wait !== undefined) await renew({ annotations: { [WAITING]: '' } }).then(wait, wait);
+    return result;
+  } finally {
+    renewals.stop();
+    // If this fails, the Lease expires.
+    await client.delete(LEASES, name, { ...HERE, preconditions: { uid } }).catch(() => undefined);
+  }
+}
+
+async function acquire(request: Request): Promise<Lease> {
+  const { client, clock, namespace } = request;
+  await awaitFree(request);
+  const spec = { leaseDurationSeconds: LEASE_MS / 1000, renewTime: formatMicroTime(clock.wallMs()) };
+  const lease = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata: { name: nameOf(namespace) }, spec };
+  return await client.create<Lease>(LEASES, lease, HERE).catch((error: unknown) => {
+    throw isApiError(error, 'AlreadyExists') ? running(namespace) : error;
+  });
+}
+
+/** Deletes the Lease of a holder that is dead, or only waits. Faults: RESTORE_RUNNING as soon as another one shows that it lives. */
+async function awaitFree({ client, clock, namespace, isForget, say }: Request): Promise<void> {
+  const name = nameOf(namespace);
+  const look = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));
+  const first = await look();
+  const sinceMs = clock.monotonicMs();
+  let isTold = false;
+  for (let lease = first; lease !== undefined; lease = await look()) {
+    const { uid = '', resourceVersion = '', annotations } = lease.metadata;
+    const yields = !isForget && annotations?.[WAITING] !== undefined;
+    if (!yields && resourceVersion !== first?.metadata.resourceVersion) throw running(namespace);
+    const quietMs = clock.monotonicMs() - sinceMs;
+    if (yields || quietMs >= LEASE_MS) {
+      const preconditions = yields ? { uid } : { uid, resourceVersion };
+      await found(client.delete(LEASES, name, { ...HERE, preconditions })).catch((error: unknown) => {
+        throw isLost(error) ? running(namespace) : error;
+      });
+      return;
+    }
+    if (!isTold && quietMs >= QUIET_MS) {
+      say(`waits ${LEASE_MS / 1000} s for the Lease of an interrupted restore to expire`);
+      isTold = true;
+    }
+    await pause(clock, LOOK_MS);
+  }
+}
+
+const running = (namespace: string): Fault =>
+  new Fault(
+    'RESTORE_RUNNING',
+    `another restore, --undo or --forget of ${namespace} is running; wait for its end`,
+    'later',
+  );
