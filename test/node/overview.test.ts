@@ -51,7 +51,7 @@ test.serial("whoever is asked tells the leader's view, and a voter that has just
   const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
   const [link] = (why.body as Explanation).chain;
   t.is(link?.state, 'not responding', 'its condition is still Ready');
-  t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s now$/);
+  t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
   cluster.start(dead);
   await stage.until('ready', () => stage.status(dead)?.ready === true);
   t.is((await overviewOf(stage, asked)).survival, '3 voters: survives the loss of 1');
