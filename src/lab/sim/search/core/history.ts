@@ -52,7 +52,7 @@ export class History {
       bothMajorities(before, view, views) ??
       removedStayOut(before, view) ??
       this.#freshReads(effect) ??
-      brokenMemberRule(input, before, view) ??
+      brokenMemberRule(input, before, effect) ??
       effect.broken
     );
   }

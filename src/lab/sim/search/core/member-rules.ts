@@ -4,10 +4,17 @@
  */
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
-import type { Input, View } from './member.ts';
+import type { Effect, Input, View } from './member.ts';
 
-export function brokenMemberRule(input: Input, before: View, view: View): Broken | undefined {
-  return soundDisk(view) ?? durableVote(view) ?? truePersistedIndex(before, view) ?? justifiedCut(input, before, view);
+export function brokenMemberRule(input: Input, before: View, effect: Effect): Broken | undefined {
+  const { view } = effect;
+  return (
+    soundDisk(view) ??
+    durableVote(view) ??
+    durableAnswers(effect) ??
+    truePersistedIndex(before, view) ??
+    justifiedCut(input, before, view)
+  );
 }
 
 function soundDisk({ id, impaired, lost }: View): Broken | undefined {
@@ -20,6 +27,20 @@ function soundDisk({ id, impaired, lost }: View): Broken | undefined {
 function durableVote({ id, role, term, disk: { hardState } }: View): Broken | undefined {
   if (role !== 'leader' || (hardState?.currentTerm === term && hardState.votedFor === id)) return undefined;
   return { rule: 'One vote', message: `${id} leads term ${term}, and its own vote is not on its disk` };
+}
+
+/** A vote leaves when it is on disk, or a newer term is. */
+function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefined {
+  const { currentTerm = 0, votedFor } = disk.hardState ?? {};
+  for (const { to, message } of sent) {
+    if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
+    if (currentTerm > message.term || (currentTerm === message.term && votedFor === to)) continue;
+    return {
+      rule: 'One vote',
+      message: `${id} votes for ${to} in term ${message.term}, and the vote is not on its disk`,
+    };
+  }
+  return undefined;
 }
 
 /** A leader counts itself for the entries up to `persisted`, and any member applies them. */
