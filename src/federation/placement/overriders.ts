@@ -1,9 +1,9 @@
 /** The seven ways in which an override changes an object. They apply in the order of `STEPS`. */
-import { parse, stringify } from 'yaml';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { type ImageOverrider, imageWith } from './image-overrider.ts';
+import { patchYaml } from './yaml-patch.ts';
 
 type Operator = 'add' | 'remove' | 'replace';
 
@@ -135,8 +135,8 @@ function withField(object: KubeObject, { fieldPath, json, yaml }: FieldOverrider
   const text = valueAt(object, fieldPath);
   if (typeof text !== 'string') throw new Error(`there is no text at ${fieldPath}`);
   const patches = (json ?? yaml ?? []).map(({ subPath, operator, value }) => ({ op: operator, path: subPath, value }));
-  const changed = applyJsonPatch(json === undefined ? parse(text) : JSON.parse(text), patches);
-  const value = json === undefined ? stringify(changed) : JSON.stringify(changed);
+  const value =
+    json === undefined ? patchYaml(text, patches) : JSON.stringify(applyJsonPatch(JSON.parse(text), patches));
   return patched(object, [{ operator: 'replace', path: fieldPath, value }]);
 }
 

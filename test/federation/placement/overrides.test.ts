@@ -71,6 +71,15 @@ test('a text with YAML in it is changed by its fields', (t) => {
   t.is(copy.data['a.yaml'], 'x: 7\ny: 2\n');
 });
 
+test('the rest of a YAML text keeps its meaning for kubectl and for readers of YAML 1.2', (t) => {
+  const kept =
+    'mode: 0400\ncountry: "no"\non: off\n"y": 1.10\nid: 12345678901234567890\nlist:\n  - -1\n  - null\n  - a\n';
+  const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'm', namespace: 'shop' }, data: { a: kept } };
+  const yaml = [{ subPath: '/new', operator: 'add', value: { n: 'yes', b: true, c: null, d: '1', e: 1.5 } } as const];
+  const copy = overridden(map, [policy('p', { fieldOverrider: [{ fieldPath: '/data/a', yaml }] })], member('a'));
+  t.is(copy.data.a, `${kept}new:\n  "n": "yes"\n  b: true\n  c: null\n  d: "1"\n  e: 1.5\n`);
+});
+
 test('the most precise policy of the namespace has the last word, and only for its clusters', (t) => {
   const replicas = (value: number): Overriders => ({
     plaintext: [{ path: '/spec/replicas', operator: 'replace', value }],
