@@ -65,7 +65,7 @@ export function votersWanted(members: number): number {
 /** Describes what the cluster survives. */
 export function survivalOf(voters: number): string {
   const losses = Math.max(0, Math.ceil(voters / 2) - 1);
-  if (voters === 1) return '1 voter: its loss loses the cluster; add two nodes';
+  if (voters === 1) return '1 voter: if it fails, the cluster is down; add two nodes';
   if (voters === 2)
     return '2 voters: the loss of either stops writes until it is back, and loses nothing; add a third node';
   return `${voters} voters: survives the loss of ${losses}`;

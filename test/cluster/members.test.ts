@@ -11,7 +11,7 @@ test('1 → 3 → 5: nodes that join get votes when an odd number is ready, each
   const { cluster } = stage;
   await cluster.up();
   t.is(stage.members, 'n1');
-  t.regex(stage.leader?.survival ?? '', /^1 voter: its loss loses the cluster; add two nodes/);
+  t.regex(stage.leader?.survival ?? '', /^1 voter: if it fails, the cluster is down; add two nodes/);
   cluster.start('n2');
   await stage.until('two voters', () => stage.members === 'n1 n2' && stage.leader?.replica.votersOutgoing.length === 0);
   t.is(

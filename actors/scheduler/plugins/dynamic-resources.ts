@@ -49,7 +49,9 @@ export const dynamicResources: Plugin = {
   },
   mayHelp: (_pod, { type }) => type === 'devices' || type === 'node',
   remedy: (pod, reason, { devices }) =>
-    reason === CLAIM_ELSEWHERE ? 'the node that has the devices of its claim' : devices && missing(pod, devices),
+    reason === CLAIM_ELSEWHERE
+      ? 'make the node with the devices of its claim available to the Pod'
+      : devices && missing(pod, devices),
 };
 
 function obstacleOf(

@@ -85,8 +85,8 @@ export const interPodAffinity: Plugin = {
   },
   remedy: (_pod, reason) =>
     reason === NOT_NEAR.reasons[0]
-      ? 'a Pod of those it wants to be near to, on a node that it may use'
-      : 'a node in another domain of the topology key, without the Pods that keep it away',
+      ? 'run a Pod that matches its podAffinity on a node that it may use'
+      : 'add a node in another domain of the topologyKey, or relax the podAntiAffinity',
 };
 
 /** Pods that all terms speak of. */

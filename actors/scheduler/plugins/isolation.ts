@@ -14,5 +14,5 @@ export const isolation: Plugin = {
     return { refuse: ({ node }) => (runsProcesses(node) ? NO_CONTAINERS : undefined) };
   },
   mayHelp: (_pod, change) => change.type === 'node' && !runsProcesses(change.node.node),
-  remedy: () => 'a node with Docker or containerd',
+  remedy: () => 'add a node with Docker or containerd',
 };

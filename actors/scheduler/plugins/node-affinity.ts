@@ -29,10 +29,10 @@ export const nodeAffinity: Plugin = {
   mayHelp: ({ pod }, change) => change.type === 'node' && matchesNodeSelection(pod, change.node.node),
   remedy: ({ pod }) =>
     Object.keys(pod.spec?.nodeSelector ?? {}).length > 0
-      ? `a node with the labels ${Object.entries(pod.spec?.nodeSelector ?? {})
+      ? `give a node the labels ${Object.entries(pod.spec?.nodeSelector ?? {})
           .map(([key, value]) => `${key}=${value}`)
           .join(',')}`
-      : 'a node with the labels that the Pod asks for',
+      : 'give a node the labels that its nodeAffinity requires',
 };
 
 /** Nodes that every term names, as Pods of a DaemonSet do: then no other node need be looked at. */

@@ -17,5 +17,5 @@ export const nodePorts: Plugin = {
   },
   mayHelp: (_pod, change) => change.type === 'node' || (change.type === 'podGone' && change.pod.hostPorts.length > 0),
   remedy: ({ hostPorts }) =>
-    `other host ports than ${hostPorts.map((port) => port.split('/')[2]).join(', ')}, or a Service`,
+    `use other host ports than ${hostPorts.map((port) => port.split('/')[2]).join(', ')}, or a Service`,
 };

@@ -2,11 +2,19 @@
  * Requires that a node has the requested resources free. By default the emptier node scores higher, for bin packing the fuller
  * one.
  */
+import { binaryQuantity } from '#src/api/quantity.ts';
+import { canonicalQuantity } from '#src/api/scalars.ts';
 import type { NodeFilter, Plugin, Refusal } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
 
 const TOO_MANY = 'Too many pods';
+
+/** An amount as a manifest would have it: `64`, `500m`, `2Gi`. The scheduler counts CPU in thousandths. */
+function quantityText(name: string, amount: number): string {
+  if (name === 'cpu') return canonicalQuantity(`${amount}m`);
+  return amount % 2 ** 20 === 0 ? binaryQuantity(amount) : canonicalQuantity(amount);
+}
 
 function filter({ wants }: PodInfo): NodeFilter {
   // Thousands of nodes lack the same.
@@ -65,10 +73,10 @@ const common: Pick<Plugin, 'name' | 'remembered' | 'filter' | 'mayHelp' | 'remed
     return change.type === 'podGone' || change.type === 'podRelabelled';
   },
   remedy(pod, reason) {
-    if (reason === TOO_MANY) return 'another node, or fewer Pods on this one';
+    if (reason === TOO_MANY) return 'add a node, or run fewer Pods';
     const name = reason.replace('Insufficient ', '');
     const amount = pod.requests[name] ?? 0;
-    return `a node with ${name === 'cpu' ? `${amount}m` : amount} of ${name} free, or a smaller request`;
+    return `lower the Pod's ${name} request of ${quantityText(name, amount)}, or add a node that has that much free`;
   },
 };
 

@@ -53,8 +53,8 @@ export const nodeVolumeLimits: Plugin = {
     change.type === 'storage' || change.type === 'nodeGone' || (change.type === 'podGone' && hasClaims(change.pod)),
   remedy: (_pod, reason) =>
     reason === FULL.reasons[0]
-      ? 'the end of a Pod with a volume of that driver, or another node that has the driver'
-      : 'the driver of the volume on that node, too; `kubectl get csinodes` shows who has which, and `kontiki volume` what nodes lack for replicated ones',
+      ? 'delete a Pod that has a volume of that driver, or add a node that has the driver'
+      : 'run the driver of the volume on that node, too; `kubectl get csinodes` shows who has which, and `kontiki volume` what nodes lack for replicated ones',
 };
 
 const hasClaims = ({ claims }: PodInfo): boolean => claims.length > 0;

@@ -73,8 +73,8 @@ export const podTopologySpread: Plugin = {
     change.type === 'podRelabelled',
   remedy: (_pod, reason) =>
     reason === REASON
-      ? 'room in the domains with the fewest of these Pods, or a larger maxSkew'
-      : 'the label of the topologyKey on the node',
+      ? 'make room in the domains with the fewest of these Pods, or raise maxSkew'
+      : 'give the node the label that topologyKey names',
 };
 
 /** The weight of a Pod in a domain grows with the number of domains. */

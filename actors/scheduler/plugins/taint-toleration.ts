@@ -26,5 +26,5 @@ export const taintToleration: Plugin = {
     };
   },
   mayHelp: (_pod, change) => change.type === 'node',
-  remedy: () => "a toleration of the node's taint, or kubectl taint nodes NAME KEY-",
+  remedy: () => "add a toleration of the node's taint, or kubectl taint nodes NAME KEY-",
 };

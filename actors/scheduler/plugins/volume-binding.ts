@@ -24,6 +24,6 @@ export const volumeBinding: Plugin = {
     (change.type === 'storage' && (change.claim === undefined || claims.includes(change.claim))),
   remedy: (_pod, reason) =>
     reason.includes('node affinity')
-      ? 'the node on which the volume is; or a new claim'
-      : 'a free PersistentVolume that suits the claim, or a StorageClass that makes one',
+      ? 'make the node that has the volume available to the Pod, or use a new claim'
+      : 'create a PersistentVolume that matches the claim, or a StorageClass that provisions one',
 };

@@ -22,5 +22,5 @@ export const volumeRestrictions: Plugin = {
   },
   mayHelp: ({ claims }, change) =>
     change.type === 'podGone' && change.pod.claims.some((claim) => claims.includes(claim)),
-  remedy: () => 'the end of the Pod that uses the claim, or the access mode ReadWriteOnce',
+  remedy: () => 'delete the Pod that uses the claim, or use the access mode ReadWriteOnce',
 };

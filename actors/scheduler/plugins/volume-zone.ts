@@ -29,5 +29,5 @@ export const volumeZone: Plugin = {
     };
   },
   mayHelp: (_pod, change) => change.type === 'node' || change.type === 'storage',
-  remedy: () => 'a node in the zone of the volume',
+  remedy: () => 'add a node in the zone of the volume',
 };

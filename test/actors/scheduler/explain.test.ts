@@ -27,7 +27,7 @@ test('nodes are grouped by the reason they were refused, the others have their s
     {
       reason: 'Insufficient cpu',
       nodes: ['small-1', 'small-2'],
-      remedy: 'a node with 2000m of cpu free, or a smaller request',
+      remedy: "lower the Pod's cpu request of 2, or add a node that has that much free",
     },
     { reason: 'node(s) were unschedulable', nodes: ['away'], remedy: 'kubectl uncordon the node' },
   ]);
