@@ -178,6 +178,9 @@ function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX
   return lines.length > 0 ? <Difference label="What would change" lines={lines} /> : null;
 }
 
+/** Helm's record of a revision is listed, but its content means nothing to a reader. */
+const isHelmRecord = (kind: string, name: string): boolean => kind === 'Secret' && name.startsWith('sh.helm.release.');
+
 function Outcomes({ outcomes, isDone }: { outcomes: readonly Outcome[]; isDone: boolean }): JSX.Element {
   return (
     <ul class="outcomes">
@@ -193,7 +196,9 @@ function Outcomes({ outcomes, isDone }: { outcomes: readonly Outcome[]; isDone: 
           {namespace !== undefined && namespace !== '' && <span class="soft"> in {namespace}</span>}{' '}
           <State state={WORDS[state][isDone ? 1 : 0]} tone={WORDS[state][2]} />
           {problem !== '' && <p>{problem}</p>}
-          {lines.length > 0 && at < SHOWN_MAX && <Difference label={`What would change in ${name}`} lines={lines} />}
+          {lines.length > 0 && at < SHOWN_MAX && !isHelmRecord(kind.kind, name) && (
+            <Difference label={`What would change in ${name}`} lines={lines} />
+          )}
         </li>
       ))}
     </ul>

@@ -13,7 +13,7 @@ import { openEditor, type Editor } from './editor.ts';
 import { same } from './merge.ts';
 import { proposalOf } from './proposal.ts';
 import { ChangeDialog, Conflicts } from './change-dialog.tsx';
-import { parseText, placeOf, textOf } from './yaml-text.ts';
+import { mistakeText, parseText, placeOf, textOf } from './yaml-text.ts';
 
 interface Proposal {
   object: KubeObject;
@@ -55,10 +55,11 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
 
   async function propose(): Promise<void> {
     setProblem('');
-    const { object, mistakes } = parseText(editor.current?.text() ?? '');
+    const typed = editor.current?.text() ?? '';
+    const { object, mistakes } = parseText(typed);
     editor.current?.mark(mistakes);
     if (object === undefined) {
-      setProblem(mistakes[0]?.message ?? 'the YAML does not describe an object');
+      setProblem(mistakes[0] === undefined ? 'the YAML does not describe an object' : mistakeText(typed, mistakes[0]));
       return;
     }
     const path = pathOf(kind, namespace, name);

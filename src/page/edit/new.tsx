@@ -14,7 +14,7 @@ import type { Step } from './steps.ts';
 import { parseAllDocuments } from 'yaml';
 import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
-import { EDITED, readEdited, type Mistake } from './yaml-text.ts';
+import { EDITED, mistakeText, readEdited, type Mistake } from './yaml-text.ts';
 import { useNamespaces } from '../parts/namespace-select.tsx';
 
 export function NewView(): JSX.Element {
@@ -72,9 +72,10 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
     return () => opened.close();
   }, []);
   function begin(): void {
-    const { steps: read, mistakes } = parseObjects(editor.current?.text() ?? '', ns || 'default');
+    const typed = editor.current?.text() ?? '';
+    const { steps: read, mistakes } = parseObjects(typed, ns || 'default');
     editor.current?.mark(mistakes);
-    setProblem(mistakes[0]?.message ?? '');
+    setProblem(mistakes[0] === undefined ? '' : mistakeText(typed, mistakes[0]));
     if (mistakes.length === 0)
       setSteps(form === undefined ? read : [...read.flatMap(claimChecks), ...read.map(createOnly)]);
   }

@@ -25,6 +25,11 @@ export interface Mistake {
   message: string;
 }
 
+/** The message with its line number. A mistake at 0 to 1 is about the text as a whole. */
+export function mistakeText(text: string, { from, to, message }: Mistake): string {
+  return from === 0 && to === 1 ? message : `line ${text.slice(0, from).split('\n').length}: ${message}`;
+}
+
 export interface Parsed {
   object?: KubeObject;
   mistakes: Mistake[];

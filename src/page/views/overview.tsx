@@ -231,12 +231,14 @@ export function RoomLeft({ nodes }: { nodes: readonly NodeRoom[] }): JSX.Element
   );
 }
 
-const TIGHT = 0.85;
+/** With less than this share free, a node is shown as nearly full. */
+const TIGHT = 0.15;
 
+/** The bar and the number both show what is free. */
 function Bar({ has, taken, text }: { has: number; taken: number; text: (amount: number) => string }): JSX.Element {
-  const part = has === 0 ? 0 : Math.min(1, taken / has);
+  const part = has === 0 ? 0 : Math.max(0, 1 - taken / has);
   return (
-    <div class={`bar${part > TIGHT ? ' tight' : ''}`} title={`Pods request ${text(taken)} of ${text(has)}`}>
+    <div class={`bar free${part < TIGHT ? ' tight' : ''}`} title={`Pods request ${text(taken)} of ${text(has)}`}>
       <span class="track">
         <span class="fill" style={{ width: `${Math.round(part * 100)}%` }} />
       </span>
