@@ -334,21 +334,21 @@ $ kontiki wal dump .kontiki/n3 --limit 2
     text: `
 $ kontiki actors
 n1  pod default/hello-7b9c8f69df-kml6x  running
-      2026-12-21T06:02:24Z  creating → running  (hello: started)
+      2026-12-21T06:02:24Z  container hello: starting → running  (started)
 n2  Node n1  healthy  waits for its Lease to be renewed within 9 s
 …`,
   },
   why: {
     text: `
 $ kontiki why deploy/big
-Deployment default/big: waiting
+Deployment default/big: waiting for Pods
   waits for ReplicaSet big-855878987c (1 of 1 Pods are available, 1 up to date)
   …
     Pod default/big-855878987c-n9mwb: Pending
       waits for a node
       rejected by n1, n2, n3: Insufficient cpu
 
-Suggested fix: a node with 500000m of cpu free, or a smaller request`,
+Suggested fix: lower the Pod's cpu request of 500, or add a node that has that much free`,
   },
   changes: {
     about:

@@ -2,6 +2,7 @@
  * A change of the CPU and memory of running containers (KEP-1287): taken for the whole Pod when the node has room, then
  * given to what runs, or by a restart where the container's resizePolicy says so.
  */
+import { stateText } from '#src/base/state-texts.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Claimed, KubeletParts } from '../parts.ts';
@@ -117,7 +118,9 @@ export function viewOf({ pod, uid, phase, containers }: PodSide, { transitions }
     name: pod.metadata.name ?? '',
     uid,
     state: phase,
-    waitsFor: waiting.map((tracked) => `${tracked.spec.name}: ${tracked.state.value}`).join(', '),
+    waitsFor: waiting
+      .map(({ spec, state }) => `container ${spec.name} (${stateText('Container', state.value)})`)
+      .join(', '),
     transitions,
   };
 }

@@ -2,6 +2,7 @@
 import lives, { type Graph } from 'virtual:lives';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { eventText, stateText, transitionText } from '#src/base/state-texts.ts';
 import type { Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { reachable } from '../parts/reachable.ts';
@@ -33,27 +34,24 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
             'The current state is unknown.'
           ) : (
             <>
-              Current state: <b>{plain(current)}</b>
+              Current state: <b>{stateText(kind.kind, current)}</b>
               {state?.isSettled && link?.actor === undefined && ' (no work pending)'}
               {link?.actor !== undefined && link.actor.waitsFor !== '' && `, waiting for ${link.actor.waitsFor}`}.
             </>
           )}
         </p>
-        <Chart graph={graph} current={current} />
+        <Chart kind={kind.kind} graph={graph} current={current} />
       </section>
-      <Steps steps={steps} />
+      <Steps kind={kind.kind} steps={steps} />
     </div>
   );
 }
 
-/** Turns the name of a state, such as catchingUp, into words. */
-const plain = (name: string): string => name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+const eventsText = (events: readonly string[]): string => events.map(eventText).join(', ');
 
-const eventText = (events: readonly string[]): string =>
-  events.map((event) => event.replace('TIMER.', 'timer: ').replaceAll('_', ' ').toLowerCase()).join(', ');
-
-function Chart({ graph, current }: { graph: Graph; current: string | undefined }): JSX.Element {
-  const layout = layoutOf(graph);
+function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: string | undefined }): JSX.Element {
+  const textOf = (state: string): string => stateText(kind, state);
+  const layout = layoutOf(graph, textOf);
   const [looked, setLooked] = useState<string>();
   const focus = looked ?? current;
   const group = graph.states.find(({ name }) => name === focus)?.group;
@@ -67,7 +65,7 @@ function Chart({ graph, current }: { graph: Graph; current: string | undefined }
           viewBox={`0 0 ${layout.width} ${layout.height}`}
           style={{ width: `${layout.width}px` }}
           role="img"
-          aria-label={`States: ${graph.states.map(({ name }) => plain(name)).join(', ')}. Now: ${current ?? 'not known'}`}
+          aria-label={`States: ${graph.states.map(({ name }) => textOf(name)).join(', ')}. Now: ${current === undefined ? 'unknown' : textOf(current)}`}
         >
           <defs>
             <marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">
@@ -82,6 +80,7 @@ function Chart({ graph, current }: { graph: Graph; current: string | undefined }
             <StateBox
               key={box.name}
               box={box}
+              text={textOf(box.name)}
               events={layout.entering.get(box.name)}
               isCurrent={box.name === current}
               isNext={leaving.some(({ to }) => to === box.name) && group === undefined}
@@ -90,11 +89,11 @@ function Chart({ graph, current }: { graph: Graph; current: string | undefined }
           ))}
         </svg>
       </div>
-      <h3>From {focus === undefined ? 'there' : plain(focus)}</h3>
+      <h3>From {focus === undefined ? 'there' : textOf(focus)}</h3>
       <ul class="leaving">
         {leaving.map(({ to, events }) => (
           <li key={to}>
-            <b>{plain(to)}</b> <span class="soft">{eventText(events)}</span>
+            <b>{textOf(to)}</b> <span class="soft">{eventsText(events)}</span>
           </li>
         ))}
         {leaving.length === 0 && <li class="soft">no further transitions</li>}
@@ -116,12 +115,13 @@ function Arrows({ layout, isFrom }: { layout: Layout; isFrom: (name: string) => 
 
 function StateBox(props: {
   box: Box;
+  text: string;
   events: readonly string[] | undefined;
   isCurrent: boolean;
   isNext: boolean;
   look: (name: string | undefined) => void;
 }): JSX.Element {
-  const { box, events, isCurrent, isNext, look } = props;
+  const { box, text, events, isCurrent, isNext, look } = props;
   const { name, x, y, width, height } = box;
   const middle = x + width / 2;
   return (
@@ -132,31 +132,27 @@ function StateBox(props: {
     >
       <rect x={x} y={y} width={width} height={height} rx="8" />
       <text x={middle} y={y + (events === undefined ? height / 2 + 4 : 17)}>
-        {plain(name)}
+        {text}
       </text>
       {events !== undefined && (
         <text x={middle} y={y + 31} class="event">
-          {eventText(events)}
+          {eventsText(events)}
         </text>
       )}
     </g>
   );
 }
 
-function Steps({ steps }: { steps: readonly Step[] }): JSX.Element | null {
+function Steps({ kind, steps }: { kind: string; steps: readonly Step[] }): JSX.Element | null {
   if (steps.length === 0) return null;
   return (
     <section class="card">
       <h2>Recent transitions</h2>
       <ol class="changes">
-        {steps.toReversed().map(({ at, event, from, to, cause }) => (
-          <li key={at + event + to}>
-            <Age since={at} />
-            <span>
-              {plain(from)} → <b>{plain(to)}</b>
-              {event !== 'OBSERVED' && <span class="soft"> ({eventText([event]).replace('.', ': ')})</span>}
-              {cause !== undefined && <span class="soft"> because of {cause}</span>}
-            </span>
+        {steps.toReversed().map((step) => (
+          <li key={step.at + step.event + step.to}>
+            <Age since={step.at} />
+            <span>{transitionText(kind, step)}</span>
           </li>
         ))}
       </ol>
@@ -195,13 +191,13 @@ const GROUP_COLUMNS = 3;
 type Size = { width: number; height: number };
 
 /** Places the states of a state machine from left to right in the order in which they follow, and draws a frame around each group. Pure. */
-function layoutOf(graph: Graph): Layout {
+function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
   const groupOf = new Map(graph.states.map(({ name, group }) => [name, group]));
   const unitOf = (name: string): string => groupOf.get(name) ?? name;
   const units = [...new Set(graph.states.map(({ name }) => unitOf(name)))];
   const sizeOf = (unit: string): Size => {
     const inner = graph.states.filter(({ group }) => group === unit).length;
-    if (inner === 0) return { width: Math.round(unit.length * LETTER) + 18, height: HEIGHT };
+    if (inner === 0) return { width: Math.round(textOf(unit).length * LETTER) + 18, height: HEIGHT };
     const columns = Math.min(GROUP_COLUMNS, inner);
     const rows = Math.ceil(inner / columns);
     return { width: columns * (INNER.width + MARGIN) + MARGIN, height: rows * (INNER.height + MARGIN) + MARGIN };

@@ -1,11 +1,12 @@
 /** Shows `kontiki why` as a chain: what the object waits for, what that waits for, down to the cause. Each link leads to its object. */
 import type { JSX } from 'preact';
+import { linkStateText } from '#src/base/state-texts.ts';
 import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { Command } from '../parts/command.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
+import { State, toneOf } from '../parts/state.tsx';
 import { isEmptyWarning, plainWords } from '../parts/words.ts';
 import { useEffect, useState } from 'preact/hooks';
 import { request } from '../cluster/request.ts';
@@ -59,7 +60,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
-        <State state={wordsOf(first.state)} />{' '}
+        <State state={wordsOf(linkStateText(first))} tone={toneOf(first.state)} />{' '}
         <span class="soft">
           · {first.waitsFor === undefined ? 'No problems found.' : <Code text={`Waits for ${first.waitsFor}.`} />}
         </span>
@@ -72,12 +73,12 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
     <section class="card why">
       <h2>Why?</h2>
       <ol>
-        {chain.map(({ kind: type, namespace, name, state, waitsFor, placement, warning }, at) => (
+        {chain.map(({ kind: type, namespace, name, state, waitsFor, actor, placement, warning }, at) => (
           <li key={`${type}/${name}`} class={at === chain.length - 1 ? 'cause' : ''}>
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
               <State
-                state={wordsOf(state, waitsFor)}
+                state={wordsOf(linkStateText({ kind: type, state, actor }), waitsFor)}
                 tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
               />
             </div>

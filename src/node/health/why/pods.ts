@@ -75,7 +75,7 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
       waitsFor: `node ${node} to remove its sandbox and unmount its volumes; its containers have stopped`,
     };
   const grace = metadata.deletionGracePeriodSeconds ?? 0;
-  return { state, waitsFor: `its containers to stop, for ${grace} s at most${said ? ` (${said.state})` : ''}` };
+  return { state, waitsFor: `its containers to stop, for ${grace} s at most` };
 }
 
 /** Its containers are gone with their logs, and their exit code tells nothing. */

@@ -1,4 +1,5 @@
 /** An explanation for people: from the object to the cause, then what helps. */
+import { linkStateText, transitionText } from '#src/base/state-texts.ts';
 import type { Explanation, Link, Placement, Step } from './look.ts';
 import { problemLines } from './node-problems.ts';
 
@@ -13,48 +14,19 @@ export function explanationText({ chain, remedy, problems = [] }: Explanation): 
   return lines.join('\n');
 }
 
-function linkLines({
-  cluster,
-  kind,
-  namespace,
-  name,
-  state,
-  waitsFor,
-  warning,
-  placement,
-  transitions,
-}: Link): string[] {
+function linkLines(link: Link): string[] {
+  const { cluster, kind, namespace, name, waitsFor, warning, placement, transitions } = link;
   const place = namespace === undefined ? name : `${namespace}/${name}`;
   return [
-    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${state}`,
+    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${linkStateText(link)}`,
     ...(waitsFor === undefined ? [] : [`  waits for ${waitsFor}`]),
     ...(warning === undefined ? [] : [`  last warning: ${warning}`]),
     ...(placement === undefined ? [] : placementLines(placement).map((line) => `  ${line}`)),
-    ...transitions.slice(-STEPS_SHOWN).map((step) => `  ${stepText(step)}`),
+    ...transitions.slice(-STEPS_SHOWN).map((step) => `  ${stepText(kind, step)}`),
   ];
 }
 
-export function stepText({ at, event, from, to, cause }: Step): string {
-  const reason = cause ?? eventText(event);
-  const change = from === '' ? `started as ${stateText(to)}` : `${stateText(from)} → ${stateText(to)}`;
-  return `${at}  ${change}${reason === '' ? '' : `  (${reason})`}`;
-}
-
-/** `scalingUp` as `scaling up`. */
-const stateText = (state: string): string =>
-  state.replaceAll(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-
-/** Events of state machines that name no container. A controller's ordinary reconciliation needs no explanation. */
-const EVENT_TEXTS: Readonly<Record<string, string>> = {
-  OBSERVED: '',
-  'TIMER.due': 'timer',
-  'TIMER.retry': 'retry',
-  'INTENT.FAILED': 'a write failed',
-};
-
-/** `web.STARTED` as `web: started`. */
-const eventText = (event: string): string =>
-  EVENT_TEXTS[event] ?? stateText(event).replaceAll('.', ': ').replaceAll('_', ' ').toLowerCase();
+export const stepText = (kind: string, step: Step): string => `${step.at}  ${transitionText(kind, step)}`;
 
 function placementLines({ fits, refused }: Placement): string[] {
   return [

@@ -98,7 +98,7 @@ test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: 
   const text = explanationText(found);
   t.regex(
     text,
-    /^Deployment default\/web: waiting\n {2}waits for ReplicaSet[^]*\n {4}Pod default\/web-[^]*\nSuggested fix: /,
+    /^Deployment default\/web: waiting for Pods\n {2}waits for ReplicaSet[^]*\n {4}Pod default\/web-[^]*\nSuggested fix: /,
   );
 });
 

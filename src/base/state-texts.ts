@@ -1,0 +1,196 @@
+/**
+ * Plain descriptions of the states and events of the state machines, for `kontiki why`, `kontiki actors` and the dashboard. JSON keeps
+ * the machines' own names. test/base/state-texts.test.ts fails for a state that is missing here. It also runs in browsers.
+ */
+
+type Texts = Readonly<Record<string, string>>;
+
+/** States that read the same for every kind that has them, unless the kind has a text of its own. */
+const COMMON: Texts = {
+  catchingUp: 'applying changes',
+  backingOff: 'retrying a failed write',
+  claiming: 'adopting or releasing Pods',
+  recording: 'creating a revision',
+  settled: 'up to date',
+  deleting: 'terminating',
+  ending: 'terminating',
+};
+
+const REPLICA_SET: Texts = { scalingUp: 'creating Pods', scalingDown: 'deleting Pods', settled: 'all Pods created' };
+const ENDPOINTS: Texts = { writing: 'updating endpoints' };
+
+/** The dashboard's charts have room for about 27 characters. */
+const STATES: Readonly<Record<string, Texts>> = {
+  Pod: {
+    new: 'accepted',
+    preparing: 'setting up',
+    retrying: 'setup failed',
+    initializing: 'initializing',
+    running: 'running',
+    lost: 'sandbox lost',
+    finished: 'finished',
+    expiring: 'timing out',
+    expired: 'timed out',
+    terminating: 'terminating',
+    cleaning: 'cleaning up',
+    cleaningLater: 'cleanup failed',
+    gone: 'deleted',
+  },
+  Container: {
+    waiting: 'waiting',
+    creating: 'starting',
+    running: 'running',
+    failing: 'failed to start',
+    backoff: 'waiting to restart',
+    killing: 'stopping as unhealthy',
+    replacing: 'stopping for an update',
+    stopping: 'stopping',
+    done: 'terminated',
+  },
+  CertificateSigningRequest: {
+    pending: 'pending',
+    reviewing: 'checking for approval',
+    signing: 'signing',
+    answered: 'decided',
+    removing: 'expired',
+  },
+  CronJob: { acting: 'updating Jobs', running: 'running', waiting: 'scheduled', idle: 'not scheduled' },
+  DaemonSet: {
+    placing: 'creating or deleting Pods',
+    rolling: 'rolling update',
+    waiting: 'waiting for Pods',
+    idle: 'all Pods available',
+  },
+  Deployment: {
+    claiming: 'adopting ReplicaSets',
+    annotating: 'recording the revision',
+    creating: 'creating a ReplicaSet',
+    scaling: 'scaling ReplicaSets',
+    pruning: 'deleting old ReplicaSets',
+    paused: 'paused',
+    draining: 'terminating old Pods',
+    stalled: 'progress deadline exceeded',
+    waiting: 'waiting for Pods',
+    complete: 'complete',
+  },
+  Endpoints: ENDPOINTS,
+  HorizontalPodAutoscaler: { looking: 'reading metrics', waiting: 'between metrics checks' },
+  Job: {
+    counting: 'counting finished Pods',
+    scaling: 'creating or deleting Pods',
+    waiting: 'back-off after a failure',
+    running: 'running',
+    suspended: 'suspended',
+    ending: 'terminating Pods',
+    expiring: 'finished, with a TTL',
+    idle: 'finished',
+  },
+  Namespace: {
+    active: 'active',
+    emptying: 'deleting content',
+    waiting: 'content remaining',
+    finalizing: 'removing finalizer',
+    finalized: 'finalizers remaining',
+  },
+  Node: {
+    healthy: 'healthy',
+    recovering: 'recovering',
+    marking: 'setting Ready to Unknown',
+    tainting: 'updating taints',
+    markingPods: 'marking Pods not ready',
+    evicting: 'evicting Pods',
+    removingPods: 'force-deleting Pods',
+    suspended: 'evictions suspended',
+    held: 'evictions rate-limited',
+    notReady: 'not ready',
+    unreachable: 'unreachable',
+  },
+  PersistentVolume: { available: 'available', bound: 'bound', released: 'released' },
+  PersistentVolumeClaim: {
+    pending: 'pending',
+    waitingForPod: 'waiting for a Pod',
+    binding: 'binding',
+    bound: 'bound',
+    growing: 'resizing',
+    lost: 'lost',
+  },
+  ReplicaSet: REPLICA_SET,
+  ReplicationController: REPLICA_SET,
+  ResourceClaim: { pending: 'pending', allocated: 'allocated', releasing: 'deallocating' },
+  Service: { ...ENDPOINTS, 'without Pods': 'no matching Pods', 'without ready Pods': 'no ready endpoints' },
+  StatefulSet: {
+    scaling: 'creating or deleting Pods',
+    updating: 'rolling update',
+    waiting: 'waiting for Pods',
+    idle: 'all Pods available',
+  },
+  VolumeAttachment: {
+    waiting: 'waiting for the driver',
+    attaching: 'attaching',
+    settled: 'attached',
+    detaching: 'detaching',
+    detached: 'detached',
+  },
+};
+
+/** Events whose names are not plain words already. A controller's ordinary reconciliation needs no explanation. */
+const EVENTS: Texts = {
+  OBSERVED: '',
+  derive: 'seen by the kubelet',
+  'TIMER.due': 'scheduled check',
+  'TIMER.retry': 'next attempt',
+  'TIMER.backoff': 'back-off ended',
+  'INTENT.FAILED': 'a write failed',
+  ALL_DONE: 'all containers terminated',
+  CHANGED: 'spec changed',
+  DELETE: 'deletion requested',
+  START: 'start requested',
+  STOP: 'stop requested',
+  HEARD_AGAIN: 'heartbeat resumed',
+  SILENT: 'no heartbeat',
+  STAYS_SILENT: 'still no heartbeat',
+  ALL_NODES_SILENT: 'no heartbeat from any node',
+  PODS_COUNT_AS_READY: 'Pods still marked ready',
+  TOLERATION_OVER: 'toleration expired',
+  REPLICAS_TO_MOVE: 'replica counts differ',
+  WRONG_PODS: 'Pods missing or in excess',
+  LEFT_TO_OTHERS: 'needs manual approval',
+  MAY_APPROVE_ITSELF: 'can be approved automatically',
+  TIME_TO_LOOK_AGAIN: 'scheduled check',
+};
+
+/** States that `why` gives an object without asking its controller. */
+const STATES_OF_WHY = new Set(['settled', 'without Pods', 'without ready Pods']);
+
+/** `scalingUp` as `scaling up`. */
+const spaced = (name: string): string => name.replaceAll(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+
+/** Undefined if the table lacks the state. A kubelet reports its kind as `pod`. */
+export const describedState = (kind: string, state: string): string | undefined =>
+  STATES[kind === 'pod' ? 'Pod' : kind]?.[state] ?? COMMON[state];
+
+/** A state that only a node of another release has is shown by its name. */
+export const stateText = (kind: string, state: string): string => describedState(kind, state) ?? spaced(state);
+
+export const eventText = (event: string): string =>
+  EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
+
+/** The state of a link in the answer of `why`. It is a sentence already, unless it begins with the state of a machine. */
+export function linkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
+  return link.state.replace(/^[^;,]+/, (first) =>
+    first === link.actor?.state || STATES_OF_WHY.has(first) ? stateText(link.kind, first) : first,
+  );
+}
+
+/** A transition of an object of `kind`. Those of a Pod include its containers', with events such as `web.STARTED`. */
+export function transitionText(
+  kind: string,
+  { event, from, to, cause }: { event: string; from: string; to: string; cause?: string | undefined },
+): string {
+  const [, container, own = event] = /^([a-z\d-]+)\.(.+)$/.exec(event) ?? [];
+  const states = [from, to].filter((state) => state !== '');
+  const change = states.map((state) => stateText(container === undefined ? kind : 'Container', state)).join(' → ');
+  // "failed to start (failed)" would say it twice.
+  const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : eventText(own));
+  return `${container === undefined ? '' : `container ${container}: `}${change}${reason === '' ? '' : `  (${reason})`}`;
+}

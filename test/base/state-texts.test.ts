@@ -1,0 +1,40 @@
+/** The descriptions that readers get for the states of the state machines. */
+import test from 'ava';
+import { describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
+import { livesOfPage } from '#src/dashboard/lives.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+
+test('every state of every controller, of a Pod and of a container has a description that fits into a chart', async (t) => {
+  const { controllers } = await controlPlane();
+  const states = [
+    ...controllers.lives().flatMap(({ kind, life }) => [...life.states.keys()].map((name) => ({ kind, name }))),
+    ...Object.entries(livesOfPage()).flatMap(([kind, graph]) => graph.states.map(({ name }) => ({ kind, name }))),
+  ];
+  controllers.close();
+  t.true(states.length > 100);
+  t.deepEqual(
+    states.filter(({ kind, name }) => (describedState(kind, name)?.length ?? Infinity) > 27),
+    [],
+  );
+});
+
+test('a transition is described in the words of its kind, and that of a container names the container', (t) => {
+  const text = (kind: string, from: string, to: string, event = 'OBSERVED') =>
+    transitionText(kind, { from, to, event });
+  t.is(text('Deployment', 'annotating', 'waiting'), 'recording the revision → waiting for Pods');
+  t.is(text('Service', '', 'writing'), 'updating endpoints');
+  t.is(text('Pod', 'creating', 'failing', 'c.FAILED'), 'container c: starting → failed to start');
+  t.is(
+    text('pod', 'failing', 'creating', 'c.TIMER.backoff'),
+    'container c: failed to start → starting  (back-off ended)',
+  );
+  t.is(text('pod', 'retrying', 'preparing', 'TIMER.retry'), 'setup failed → setting up  (next attempt)');
+  t.is(text('Job', 'running', 'ofLaterRelease'), 'running → of later release');
+});
+
+test('of the state in an explanation, only the name of a machine state is replaced', (t) => {
+  const state = 'settled; 1 Pod was evicted';
+  t.is(linkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
+  t.is(linkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
+  t.is(linkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
+});
