@@ -53,7 +53,15 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
       });
       await f.done('PUT', `${one}/${subresource}`, status);
     }
+    // Claims and volumes have a finalizer, and the controller that removes it does not run here.
+    const unprotect = async (): Promise<void> => {
+      if (!kindName.startsWith('PersistentVolume')) return;
+      for (const { metadata } of await f.items(`${here}?labelSelector=${label}`))
+        if (metadata.deletionTimestamp !== undefined)
+          await f.merge(`${here}/${metadata.name}`, { metadata: { finalizers: null } });
+    };
     await f.call('DELETE', one, { gracePeriodSeconds: 0, propagationPolicy: 'Background' });
+    await unprotect();
     t.is((await f.call('GET', one)).status, 404);
     await settled(f);
     const types = watch.events().map(({ type, object }) => `${type} ${object.metadata.name}`);
@@ -61,6 +69,7 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
     t.is(types.at(-1), 'DELETED e2e-1');
 
     await f.done('DELETE', `${here}?labelSelector=${label}`, { propagationPolicy: 'Background' });
+    await unprotect();
     t.deepEqual(await f.items(`${here}?labelSelector=${label}`), []);
   });
 }
