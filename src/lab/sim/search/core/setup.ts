@@ -76,6 +76,7 @@ interface Theme {
   voters: readonly number[];
   terms: readonly number[];
   learners?: readonly number[];
+  entries?: readonly number[];
   /** Less than 1 where faults lie only a few steps deep. */
   effort?: number;
   /** It has no other features, and no members of the older release. */
@@ -99,7 +100,22 @@ const THEMES: readonly Theme[] = [
     terms: [2, 2, 3, 4],
     effort: 0.6,
   },
-  { chances: { changes: 1, missing: 1, 'no pre-vote': 1 }, voters: [5], terms: [2], isPure: true },
+  {
+    chances: { changes: 1, missing: 1, 'no pre-vote': 1 },
+    voters: [5],
+    learners: [0],
+    terms: [2],
+    entries: [5],
+    isPure: true,
+  },
+  {
+    chances: { missing: 1, 'small messages': 1, proposals: 1, 'no pre-vote': 0.5 },
+    voters: [3],
+    terms: [4],
+    entries: [5],
+    isPure: true,
+    effort: 0.6,
+  },
   {
     chances: {
       'a lost write': 0.9,
@@ -184,7 +200,7 @@ export function drawSetup(prng: Prng): CoreSetup {
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
     features: FEATURES.filter((feature) => features.has(feature)),
     termMax: pick(theme.terms),
-    entriesMax: pick(hasChanges ? [5, 5, 6, 8] : [4, 4, 5]),
+    entriesMax: pick(theme.entries ?? (hasChanges ? [5, 5, 6, 8] : [4, 4, 5])),
     crashesMax: pick([2, 4, 8]),
     effort: theme.effort ?? 1,
   };
