@@ -346,6 +346,8 @@ export class SnapshotReceiver {
     } catch (error) {
       stream.cancel(messageOf(error));
       log.warn('snapshot not installed', { from, index: meta.index, why: messageOf(error) }, NOT_INSTALLED);
+      // A member that gets snapshots gets no entries, so no other write would notice that the log has failed.
+      if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);
       // A link that broke is no lasting reason.
       const why = isFault(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
       if (why !== undefined) this.#untaken = { index: meta.index, why };

@@ -52,12 +52,14 @@ for (const file of readdirSync(cases)) {
   });
 }
 
-test.serial('a writer of a volume learns of a record that reached its node before it began', async (t) => {
-  const saved = JSON.parse(
-    readFileSync(new URL('newer-record-before-writer.json', import.meta.url), 'utf8'),
-  ) as Finding;
-  t.is((await replay(await WORLDS[saved.world]!.load({}), saved)).broken, undefined);
-});
+// Findings of the search without a planted mistake, whose causes are fixed.
+const fixed = new URL('fixed/', import.meta.url);
+for (const file of readdirSync(fixed)) {
+  test.serial(`the case ${file} breaks no guarantee`, async (t) => {
+    const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as Finding;
+    t.is((await replay(await WORLDS[saved.world]!.load({}), saved)).broken, undefined);
+  });
+}
 
 if (isLong) {
   const seed = `${Math.floor(Date.now() / DAY_MS)}`;
