@@ -7,7 +7,7 @@ import { mkdir, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { SetAside } from '#src/volumes/records/messages.ts';
 import { factsIn, readLabel } from './copy-label.ts';
-import { deleteCopy, namesIn, syncFolder } from './folders.ts';
+import { deleteCopy, namesIn, syncFolder, unlessDamaged } from './folders.ts';
 
 /** Between the time and the cluster in a name. */
 const BY = '_';
@@ -49,9 +49,10 @@ export class SetAsideCopies {
   /** The volume was deleted. A cluster that has not set the copy aside may just not know the volume. */
   async discardAll(id: string, cluster: string): Promise<void> {
     for (const name of await namesIn(join(this.#folder, id))) {
+      if (!name.endsWith(BY + cluster)) continue;
       // Files that were put into the wrong folder belong to a volume that may still exist.
-      const label = await readLabel(join(this.#folder, id, name)).catch(() => undefined);
-      if (name.endsWith(BY + cluster) && (label?.volume ?? id) === id) await this.discard(id, name);
+      const label = await unlessDamaged(readLabel(join(this.#folder, id, name)));
+      if ((label?.volume ?? id) === id) await this.discard(id, name);
     }
   }
 

@@ -1,0 +1,24 @@
+/** Copies that are set aside go with their volume, and only with that one. */
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { SetAsideCopies } from '#src/volumes/process/set-aside.ts';
+
+test('a copy whose label cannot be read is not deleted with the volume of its folder', async (t) => {
+  const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
+  t.teardown(() => rm(root, { recursive: true }));
+  const copies = new SetAsideCopies(root);
+  // Reading a folder fails, as reading from a bad disk does.
+  await mkdir(join(root, 'copies', 'v', 'label'), { recursive: true });
+  const kept = await copies.add('v', 'c');
+  const label = join(kept, 'label');
+  await t.throwsAsync(copies.discardAll('v', 'c'), { code: 'EISDIR' });
+  t.true(existsSync(label));
+
+  await rm(label, { recursive: true });
+  await writeFile(label, JSON.stringify({ volume: 'v' }));
+  await copies.discardAll('v', 'c');
+  t.false(existsSync(kept));
+});
