@@ -60,8 +60,8 @@ export async function debianPackage(options: {
   write('data/usr/bin/kontiki', COMMAND, 0o755);
   write('data/usr/lib/systemd/system/kontiki.service', UNIT);
   write('data/etc/kontiki/node.yaml', SETTINGS);
-  const { toldCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;
-  const commands = await toldCommands();
+  const { describeCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;
+  const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
     write(`data/${COMPLETIONS[shell]}`, completionFor(shell, commands));
   // Borrowed: it has thousands of files, and the image is made of it, too.

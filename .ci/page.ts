@@ -7,7 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { build } from 'esbuild';
-import { livesOfPage } from '../src/dashboard/lives.ts';
+import { livesOfPage } from '../src/dashboard/lifecycle-charts.ts';
 
 const SOURCES = fileURLToPath(new URL('../src/page/', import.meta.url));
 const LIVES = 'virtual:lives';

@@ -38,7 +38,7 @@ const MAY_IMPORT = {
     'base',
     'volumes',
     'drivers/plugins',
-    'drivers/pieces.ts',
+    'drivers/volume-content-stream.ts',
     'drivers/system/ffi.ts',
     'pkg:*',
     'node:*',

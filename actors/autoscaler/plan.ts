@@ -65,9 +65,9 @@ export function decide(facts: AutoscalerFacts): Decision {
   const conditions = before.conditions ?? [];
   if ('error' in scale) {
     const message = `the HPA controller was unable to get the target's current scale: ${scale.error}`;
-    const told = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedGetScale', message]);
+    const updated = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedGetScale', message]);
     const notes = [warning('FailedGetScale', scale.error)];
-    return { rescale: undefined, status: { ...before, conditions: [...told] }, notes, memory: facts.memory };
+    return { rescale: undefined, status: { ...before, conditions: [...updated] }, notes, memory: facts.memory };
   }
   const message = "the HPA controller was able to get the target's current scale";
   const able = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededGetScale', message]);
@@ -86,8 +86,8 @@ export function decide(facts: AutoscalerFacts): Decision {
   if (current === 0 && min !== 0) {
     const why = 'scaling is disabled since the replica count of the target is zero';
     const disabled = set(able, nowMs, ['ScalingActive', 'False', 'ScalingDisabled', why]);
-    const told = statusOf(before, { current, desired: 0, metrics: undefined, conditions: disabled });
-    return { rescale: undefined, status: told, notes: [], memory };
+    const disabledStatus = statusOf(before, { current, desired: 0, metrics: undefined, conditions: disabled });
+    return { rescale: undefined, status: disabledStatus, notes: [], memory };
   }
   if (current > max) return plain(max, 'Current number of replicas above Spec.MaxReplicas');
   if (current < min) return plain(min, 'Current number of replicas below Spec.MinReplicas');
@@ -208,15 +208,15 @@ export function concluded(
   const conditions = status.conditions ?? [];
   if (error !== undefined) {
     const message = `the HPA controller was unable to update the target scale: ${error}`;
-    const told = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedUpdateScale', message]);
+    const updated = set(conditions, nowMs, ['AbleToScale', 'False', 'FailedUpdateScale', message]);
     const note = warning('FailedRescale', `New size: ${to}; reason: ${reason}; error: ${error}`);
-    return { status: { ...status, desiredReplicas: from, conditions: [...told] }, notes: [...notes, note], memory };
+    return { status: { ...status, desiredReplicas: from, conditions: [...updated] }, notes: [...notes, note], memory };
   }
   const message = `the HPA controller was able to update the target scale to ${to}`;
-  const told = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
+  const updated = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
   const note: Note = { type: 'Normal', reason: 'SuccessfulRescale', message: `New size: ${to}; reason: ${reason}` };
   return {
-    status: { ...status, lastScaleTime: formatTime(nowMs), conditions: [...told] },
+    status: { ...status, lastScaleTime: formatTime(nowMs), conditions: [...updated] },
     notes: [...notes, note],
     memory: remembered(memory, to - from, nowMs),
   };

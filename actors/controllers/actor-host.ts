@@ -15,7 +15,8 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { ActorMemory, type Attempt, type LookEvent } from './actor-memory.ts';
 import { createExpectations, type Expectations, type InformerFor } from './expectations.ts';
 import { type Change, type Transition, Transitions } from './transitions.ts';
@@ -94,7 +95,7 @@ interface Actor {
   /** The state as people see it: that of the last plan, `catchingUp` or `backingOff`. */
   state: string;
   /** The last state that says something of the object: not `catchingUp`. */
-  told: string;
+  reported: string;
   /** The last state that a plan named; '' when none is known. */
   planned: string;
   parts: ReadonlyMap<number, string>;
@@ -296,9 +297,9 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   #activate(key: string, state: string): Actor {
-    const told = this.#transitions.last(key);
-    const planned = this.#kind.life.states.has(told) ? told : '';
-    const actor = { state, told, planned, parts: NO_PARTS, refusal: undefined, change: undefined };
+    const transition = this.#transitions.last(key);
+    const planned = this.#kind.life.states.has(transition) ? transition : '';
+    const actor = { state, reported: transition, planned, parts: NO_PARTS, refusal: undefined, change: undefined };
     this.#actors.set(key, actor);
     return actor;
   }
@@ -307,12 +308,12 @@ class Host<I extends Intent> implements ActorHost {
     const from = actor.state;
     actor.state = to;
     if (to !== from) this.#handler?.({ kind: this.kind, key, from, to });
-    if (to === actor.told || to === 'catchingUp') return;
-    const { told, change } = actor;
-    actor.told = to;
+    if (to === actor.reported || to === 'catchingUp') return;
+    const { reported, change } = actor;
+    actor.reported = to;
     // A new leader finds most objects settled, and nothing ever happens to them.
-    if (told === '' && this.#isSettled(to)) return;
-    this.#transitions.record(key, { atMs: this.#clock.wallMs(), event, from: told, to }, change);
+    if (reported === '' && this.#isSettled(to)) return;
+    this.#transitions.record(key, { atMs: this.#clock.wallMs(), event, from: reported, to }, change);
   }
 
   #isSettled(state: string): boolean {

@@ -75,8 +75,8 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     const isSame = before?.status === condition.status && before.reason === condition.reason;
     if (isSame && before?.message === condition.message) return;
     const conditions = withCondition(service.status?.conditions, condition, formatTime(clock.wallMs()));
-    const told: ApiService = { ...service, status: { ...service.status, conditions } };
-    await client.update(API_SERVICES, told, { term, subresource: 'status' });
+    const updated: ApiService = { ...service, status: { ...service.status, conditions } };
+    await client.update(API_SERVICES, updated, { term, subresource: 'status' });
   };
 
   /** Says what is wrong before the API server is asked. */

@@ -76,12 +76,12 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
       ...(disruptedPods && { disruptedPods }),
     };
     if (equalAsWritten('io.k8s.api.policy.v1.PodDisruptionBudgetStatus', status, budget.status)) return;
-    tell(budget, pods.length, counted);
+    recordEvents(budget, pods.length, counted);
     warnOfOverlap(budget, pods);
     await client.update(DISRUPTION_BUDGETS, { ...budget, status }, { term, subresource: 'status' });
   };
 
-  const tell = (budget: PodDisruptionBudget, pods: number, { failure, unmanaged }: Disruptions): void => {
+  const recordEvents = (budget: PodDisruptionBudget, pods: number, { failure, unmanaged }: Disruptions): void => {
     const note = (type: 'Normal' | 'Warning', reason: string, message: string): void =>
       context
         .recorder('controllermanager')

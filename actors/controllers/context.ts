@@ -1,7 +1,9 @@
 /** The context that every control loop gets. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import type { EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';

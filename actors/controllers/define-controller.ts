@@ -75,7 +75,7 @@ export function defineController<T extends KubeObject, Facts, P extends Plan<I>,
             if (object === undefined) return undefined;
             return definition.plan(definition.observe(object, informers), { nowMs: clock.wallMs(), failure });
           },
-          planned: (key, plan) => notes.tell(key, find(key), plan?.notes),
+          planned: (key, plan) => notes.record(key, find(key), plan?.notes),
           perform: performerOf(definition, { context, find, lookAgain: (key) => host.changed(key) }),
         },
         clock,
@@ -121,15 +121,15 @@ function performerOf<T extends KubeObject, Facts, P extends Plan<I>, I extends I
 
 /** Records the notes of a plan as Events, but not again while the plans of an object go on to say the same. */
 function createNotes(context: ControllerContext, identity: Identity) {
-  const told = new Map<string, string>();
+  const reported = new Map<string, string>();
   return {
-    tell(key: string, object: KubeObject | undefined, notes: readonly Note[] = []): void {
+    record(key: string, object: KubeObject | undefined, notes: readonly Note[] = []): void {
       const text = notes.length === 0 ? undefined : JSON.stringify(notes);
-      if (text === told.get(key)) return;
-      if (text === undefined) told.delete(key);
-      else told.set(key, text);
+      if (text === reported.get(key)) return;
+      if (text === undefined) reported.delete(key);
+      else reported.set(key, text);
       if (object !== undefined) for (const note of notes) recordNote(context, identity, object, note);
     },
-    forget: (key: string) => void told.delete(key),
+    forget: (key: string) => void reported.delete(key),
   };
 }

@@ -34,7 +34,7 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     if (definition === undefined || deletionTimestamp === undefined || !finalizers.includes(CLEANUP_FINALIZER)) return;
     const left = await empty(definition, term);
     if (left > 0) {
-      await tell(definition, left, term);
+      await writeStatus(definition, left, term);
       loop.lookAfter(name, CLEANUP_AGAIN_MS);
       return;
     }
@@ -75,7 +75,7 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     return left.items.length + (left.metadata.remainingItemCount ?? 0);
   };
 
-  const tell = async (definition: Definition, left: number, term: number): Promise<void> => {
+  const writeStatus = async (definition: Definition, left: number, term: number): Promise<void> => {
     const condition = {
       type: 'Terminating',
       status: 'True',
@@ -84,8 +84,8 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     };
     const conditions = withCondition(definition.status?.conditions, condition, formatTime(clock.wallMs()));
     const status = { ...definition.status, conditions };
-    const told: Definition = { ...definition, status };
-    await client.update(CUSTOM_RESOURCE_DEFINITIONS, told, { term, subresource: 'status' });
+    const updated: Definition = { ...definition, status };
+    await client.update(CUSTOM_RESOURCE_DEFINITIONS, updated, { term, subresource: 'status' });
   };
 
   const loop = keyedLoop(context, {

@@ -91,6 +91,6 @@ async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
 /** The time of the Event as its writer says; but a time far in the future would keep the Event for ever. */
 function lastSeenMs({ series, lastTimestamp, eventTime, metadata }: Event, nowMs: number): number {
   const createdMs = Date.parse(metadata.creationTimestamp ?? '') || 0;
-  const toldMs = Date.parse(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? '') || createdMs;
-  return toldMs > nowMs + AHEAD_MS_MAX ? createdMs : toldMs;
+  const reportedMs = Date.parse(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? '') || createdMs;
+  return reportedMs > nowMs + AHEAD_MS_MAX ? createdMs : reportedMs;
 }

@@ -36,8 +36,8 @@ export const flowSchemas = defineController<FlowSchema, Facts, Plan<never>, neve
       message: `This FlowSchema references the PriorityLevelConfiguration object named ${JSON.stringify(level)} ${isThere ? 'and it exists' : 'but there is no such object'}`,
     };
     const before = findCondition(schema.status?.conditions, 'Dangling');
-    const isTold = before?.status === condition.status && before.message === condition.message;
-    if (isTold || schema.metadata?.deletionTimestamp !== undefined) return { state: 'settled', intents: [] };
+    const isReported = before?.status === condition.status && before.message === condition.message;
+    if (isReported || schema.metadata?.deletionTimestamp !== undefined) return { state: 'settled', intents: [] };
     const conditions = withCondition<ConditionLike>(schema.status?.conditions, condition, formatTime(nowMs));
     return { state: 'settled', intents: [], status: { ...schema.status, conditions } };
   },

@@ -8,7 +8,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { GENERATED_SUFFIX_LENGTH, generatedName } from '#src/api/names.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import type { WriteInLots } from './context.ts';
 

@@ -55,8 +55,12 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
     if (isWhole && annotations[ACCOUNT_UID] === account.metadata.uid) return;
     const token =
       data['token'] || btoa(await tokenFor({ namespace, name: account.metadata.name ?? '' }, { name, uid }));
-    const told = { ...annotations, [ACCOUNT_UID]: account.metadata.uid ?? '' };
-    const filled = { ...secret, metadata: { ...secret.metadata, annotations: told }, data: { ...data, ...own, token } };
+    const annotated = { ...annotations, [ACCOUNT_UID]: account.metadata.uid ?? '' };
+    const filled = {
+      ...secret,
+      metadata: { ...secret.metadata, annotations: annotated },
+      data: { ...data, ...own, token },
+    };
     await client.update<Secret>(SECRETS, filled, { term });
   };
 

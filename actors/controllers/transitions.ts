@@ -38,12 +38,15 @@ const NEWS: readonly { says: string; when: (change: Change) => boolean }[] = [
   { says: 'was deleted', when: ({ type }) => type === 'DELETED' },
   { says: 'was created', when: ({ type }) => type === 'ADDED' },
   { says: 'is being deleted', when: turned((object) => object.metadata?.deletionTimestamp !== undefined) },
-  { says: 'failed', when: turned(({ status }: Told) => status?.phase === 'Failed' || isTrue(status, 'Failed')) },
-  { says: 'finished', when: turned(({ status }: Told) => status?.phase === 'Succeeded' || isTrue(status, 'Complete')) },
-  { says: 'became ready', when: turned(({ status }: Told) => isTrue(status, 'Ready')) },
-  { says: 'is not ready any more', when: turned(({ status }: Told) => !isTrue(status, 'Ready')) },
-  { says: 'got a node', when: turned(({ spec }: Told) => Boolean(spec?.nodeName)) },
-  { says: 'was bound', when: turned(({ status }: Told) => status?.phase === 'Bound') },
+  { says: 'failed', when: turned(({ status }: WithStatus) => status?.phase === 'Failed' || isTrue(status, 'Failed')) },
+  {
+    says: 'finished',
+    when: turned(({ status }: WithStatus) => status?.phase === 'Succeeded' || isTrue(status, 'Complete')),
+  },
+  { says: 'became ready', when: turned(({ status }: WithStatus) => isTrue(status, 'Ready')) },
+  { says: 'is not ready any more', when: turned(({ status }: WithStatus) => !isTrue(status, 'Ready')) },
+  { says: 'got a node', when: turned(({ spec }: WithStatus) => Boolean(spec?.nodeName)) },
+  { says: 'was bound', when: turned(({ status }: WithStatus) => status?.phase === 'Bound') },
   { says: 'has more Pods that are ready', when: ({ object, previous }) => readyOf(object) > readyOf(previous) },
   { says: 'has fewer Pods that are ready', when: ({ object, previous }) => readyOf(object) < readyOf(previous) },
   {
@@ -53,7 +56,7 @@ const NEWS: readonly { says: string; when: (change: Change) => boolean }[] = [
   { says: 'changed', when: () => true },
 ];
 
-interface Told extends KubeObject {
+interface WithStatus extends KubeObject {
   spec?: { nodeName?: string };
   status?: { phase?: string; readyReplicas?: number; numberReady?: number; conditions?: Condition[] };
 }
@@ -62,13 +65,13 @@ interface Condition {
   status: string;
 }
 
-const isTrue = (status: Told['status'], type: string): boolean => isConditionTrue(status?.conditions, type);
+const isTrue = (status: WithStatus['status'], type: string): boolean => isConditionTrue(status?.conditions, type);
 
-function readyOf(object: Told | undefined): number {
+function readyOf(object: WithStatus | undefined): number {
   return object?.status?.readyReplicas ?? object?.status?.numberReady ?? 0;
 }
 
-function turned(holds: (object: Told) => boolean): (change: Change) => boolean {
+function turned(holds: (object: WithStatus) => boolean): (change: Change) => boolean {
   return ({ object, previous }) => holds(object) && previous !== undefined && !holds(previous);
 }
 

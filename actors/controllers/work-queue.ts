@@ -2,7 +2,8 @@
  * Keys that want attention, each handled by one worker at a time. A key that changes while it is handled is
  * handled again; changes in between are one. Bounded by the number of objects, since a key waits at most once.
  */
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';

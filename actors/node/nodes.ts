@@ -90,7 +90,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       const pod = informers.pods.get(namespace, name);
       return pod?.metadata.uid === uid ? [pod] : [];
     });
-  const tell = (component: string, type: 'Normal' | 'Warning', reason: string, textOf: (pod: Pod) => string) => {
+  const recordEvent = (component: string, type: 'Normal' | 'Warning', reason: string, textOf: (pod: Pod) => string) => {
     const recorder = context.recorder(component);
     return (pod: Pod) =>
       recorder.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type, reason, message: textOf(pod) });
@@ -134,7 +134,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
           return { verb: 'update', resource: PODS, subresource: 'status', object };
         });
         await act.write(writes);
-        pods.forEach(tell('node-controller', 'Warning', 'NodeNotReady', () => 'Node is not ready'));
+        pods.forEach(recordEvent('node-controller', 'Warning', 'NodeNotReady', () => 'Node is not ready'));
       },
       async evictPods({ pods: names }, act) {
         const pods = onPods(names);
@@ -153,7 +153,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         const text = (pod: Pod): string => `Marking for deletion Pod ${objectKey(pod)}`;
         pods
           .filter((_, at) => evicted[at]?.status === 'fulfilled')
-          .forEach(tell(EVICTOR, 'Normal', 'TaintManagerEviction', text));
+          .forEach(recordEvent(EVICTOR, 'Normal', 'TaintManagerEviction', text));
         const refused = evicted.find(({ status }) => status === 'rejected') as PromiseRejectedResult | undefined;
         if (refused !== undefined) throw refused.reason;
       },

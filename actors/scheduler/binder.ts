@@ -2,7 +2,9 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import { observedGenerationOf } from '#src/api/pod-state.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -44,7 +46,7 @@ export interface Binder {
   /** Handles a binding that could not be attempted: logs the error and calls `failed`. */
   refused(binding: Binding, error: unknown, failed: (binding: Binding) => void): void;
   /** Writes what the scheduler has to say about Pods. Errors are only logged: a later pass says the same again. */
-  tell(writes: readonly Write[], term: number): Promise<void>;
+  report(writes: readonly Write[], term: number): Promise<void>;
   evict(evictions: readonly Eviction[], term: number): Promise<void>;
   record(pod: Pod, note: EventNote): void;
   stop(): void;
@@ -60,7 +62,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
     recorders.set(component, recorder);
     recorder.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
   };
-  const tell = async (writes: readonly Write[], term: number): Promise<void> => {
+  const report = async (writes: readonly Write[], term: number): Promise<void> => {
     if (writes.length === 0) return;
     try {
       const results = await client.batch([...writes], { term });
@@ -92,7 +94,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
   };
   return {
     record,
-    tell,
+    report,
     refused,
     /** A Pod is bound once, so that the answer to a later attempt tells that an earlier one has happened or never will. */
     async bind(bindings, errand, failed) {
@@ -124,8 +126,8 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       const reasons = writes.map(([reason]) => reason);
       const deletions = writes.map(([, deletion]) => deletion);
       // The reason first: a Pod without a grace period is gone with the second.
-      await tell(reasons, term);
-      await tell(deletions, term);
+      await report(reasons, term);
+      await report(deletions, term);
       for (const { victim, by, node } of evictions) {
         const message = `Preempted by pod ${by.uid} on node ${node}`;
         record(victim.pod, { type: 'Normal', reason: 'Preempted', message });

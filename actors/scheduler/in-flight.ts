@@ -3,7 +3,7 @@
  * go in large ones. Batches in doubt, whose answer may take minutes, do not hold them up.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_BOUND: ExpiringProblemKind = {

@@ -15,7 +15,7 @@ export type CountAttempt = (
 const doubled = (first: number): number[] =>
   Array.from({ length: 16 }, (_, at) => Number((first * 2 ** at).toPrecision(6)));
 
-export function tellScheduler(
+export function exportSchedulerMetrics(
   metrics: Metrics | undefined,
   { queue, policies }: { queue: SchedulingQueue; policies: () => readonly PolicyReport[] },
 ): CountAttempt {

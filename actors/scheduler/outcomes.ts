@@ -5,7 +5,8 @@
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import { observedGenerationOf } from '#src/api/pod-state.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { type Binder, type Binding, type Eviction, PODS } from './binder.ts';

@@ -70,7 +70,7 @@ export function createPass(setup: PassSetup): Pass {
       while (isCurrent() && queue.hasReady) {
         const { bindings, notes, evictions } = await decideAll(queue.take(BINDINGS_PER_BATCH), isCurrent);
         send(bindings, { term, isCurrent });
-        await binder.tell(notes, term);
+        await binder.report(notes, term);
         if (evictions.length > 0) {
           await binder.evict(evictions, term);
           // From here on the copies say that the victims are ending.

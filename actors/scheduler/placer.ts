@@ -3,7 +3,8 @@
  * where its answer cannot be carried out. The shadow policy is asked the same.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 import type { ClusterWatch } from './cluster-watch.ts';
 import { decide, decideInSteps, type Deciding, type Decision, type PodGroup } from './decide.ts';

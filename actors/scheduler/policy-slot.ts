@@ -4,7 +4,8 @@
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Policies, PolicyRun } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import {
@@ -272,12 +273,12 @@ export class PolicySlot {
   }
 }
 
-function taken(told: Set<string>, most: number): string[] {
+function taken(messages: Set<string>, most: number): string[] {
   const some: string[] = [];
-  for (const one of told) {
+  for (const one of messages) {
     if (some.length >= most) break;
     some.push(one);
-    told.delete(one);
+    messages.delete(one);
   }
   return some;
 }

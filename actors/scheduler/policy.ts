@@ -64,8 +64,8 @@ const WEIGHT_MAX = 100;
 function wrong(where: string, value: unknown, want: string): Fault {
   // The result of this promise is not used, so neither is its error.
   if (value instanceof Promise) value.catch(() => undefined);
-  const told = value === undefined ? 'missing' : shown(value);
-  return new Fault('POLICY_INVALID', `the policy's '${where}' is ${told}; it must be ${want}`, 'never');
+  const actual = value === undefined ? 'missing' : shown(value);
+  return new Fault('POLICY_INVALID', `the policy's '${where}' is ${actual}; it must be ${want}`, 'never');
 }
 
 /** @throws Fault POLICY_INVALID that names the member, the value and what would be right. */

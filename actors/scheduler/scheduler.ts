@@ -7,7 +7,9 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
-import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
 import { createCache, type Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -18,7 +20,7 @@ import { createClusterWatch, type ClusterWatch, type WatchHandlers } from './clu
 import { createClaimWriter } from './devices/claim-writes.ts';
 import { Devices } from './devices/devices.ts';
 import { explainPod, type Explanation } from './explain.ts';
-import { tellScheduler } from './metrics.ts';
+import { exportSchedulerMetrics } from './metrics.ts';
 import { Search } from './node-answers.ts';
 import { createPass } from './pass.ts';
 import { createPlacer, type Placer, type PolicyFiles, type PolicyReport, type SchedulerSettings } from './placer.ts';
@@ -171,7 +173,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       queue.changed({ type: 'anything' });
     },
   });
-  const count = tellScheduler(setup.metrics, { queue, policies: () => placer.report() });
+  const count = exportSchedulerMetrics(setup.metrics, { queue, policies: () => placer.report() });
   const claims = createClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new Devices() });
   const pass = createPass({ watch, queue, binder, claims, placer, deciding, clock, log, isPending, count });
 

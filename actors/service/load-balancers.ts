@@ -17,7 +17,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
   const recorder = context.recorder('service-controller');
   const subject = ({ metadata }: Service) => ({ apiVersion: 'v1', kind: 'Service', metadata });
   /** The last Event about each Service without an address. */
-  let told = new Map<string, string>();
+  let reported = new Map<string, string>();
   /** An address that is written and not seen yet would be given again. */
   const written = createExpectations(informers.metadata);
 
@@ -40,9 +40,9 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
     }
     const next = new Map(unserved.map(({ service, why }) => [objectKey(service), why]));
     for (const { service, why } of unserved)
-      if (told.get(objectKey(service)) !== why)
+      if (reported.get(objectKey(service)) !== why)
         recorder.record(subject(service), { type: 'Warning', reason: 'AllocationFailed', message: why });
-    told = next;
+    reported = next;
   };
 
   const loop = keyedLoop(context, {

@@ -48,7 +48,7 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
     createPods: ({ pods }, act) => createPods(act, pods),
     async deletePods({ pods, ended }, act) {
       if (ended) for (const pod of pods) noteEnded(act, pod);
-      await all(pods, (pod) => told(act, 'delete', `Pod ${pod.metadata.name ?? ''}`, [deletion(pod)]));
+      await all(pods, (pod) => withEvent(act, 'delete', `Pod ${pod.metadata.name ?? ''}`, [deletion(pod)]));
     },
     async labelPods({ pods }, act) {
       await act.write(pods.map(({ pod, labels }) => patch(PODS, pod, { labels })));
@@ -75,7 +75,7 @@ async function createPods(act: Act<StatefulSet>, pods: readonly NewPod[]): Promi
     await all(pods.slice(made, made + lot), async ({ pod, claims }) => {
       await all(claims, (claim) => createClaim(act, pod, claim));
       const { namespace = '', name = '' } = pod.metadata;
-      await told(act, 'create', `Pod ${name}`, [{ verb: 'create', resource: PODS, namespace, object: pod }]);
+      await withEvent(act, 'create', `Pod ${name}`, [{ verb: 'create', resource: PODS, namespace, object: pod }]);
     });
   }
 }
@@ -83,11 +83,11 @@ async function createPods(act: Act<StatefulSet>, pods: readonly NewPod[]): Promi
 async function createClaim(act: Act<StatefulSet>, pod: Pod, claim: PersistentVolumeClaim): Promise<void> {
   const { namespace = '', name = '' } = claim.metadata;
   const what = `Claim ${name} Pod ${pod.metadata.name ?? ''}`;
-  await told(act, 'create', what, [{ verb: 'create', resource: VOLUME_CLAIMS, namespace, object: claim }]);
+  await withEvent(act, 'create', what, [{ verb: 'create', resource: VOLUME_CLAIMS, namespace, object: claim }]);
 }
 
 /** Performs a step, and records its result as an Event. */
-async function told(
+async function withEvent(
   act: Act<StatefulSet>,
   verb: 'create' | 'delete',
   what: string,

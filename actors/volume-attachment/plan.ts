@@ -41,8 +41,12 @@ export function planAttachment(
   if (by.is !== 'driver') return { state: 'attaching', intents: [], status: { attached: true } };
   const { message } = failure ?? {};
   const isNew = message !== undefined && status?.attachError?.message !== message;
-  const told = isNew ? { status: { attached: false, attachError: { time: formatTime(nowMs), message } } } : {};
-  return { state: 'attaching', intents: [isOurs ? { kind: 'attach', node: by.node } : { kind: 'protect' }], ...told };
+  const errorStatus = isNew ? { status: { attached: false, attachError: { time: formatTime(nowMs), message } } } : {};
+  return {
+    state: 'attaching',
+    intents: [isOurs ? { kind: 'attach', node: by.node } : { kind: 'protect' }],
+    ...errorStatus,
+  };
 }
 
 const registered = 'its driver to be registered on a node';

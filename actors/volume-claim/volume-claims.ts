@@ -26,7 +26,14 @@ import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { callDriver, followDrivers, isExhausted, makerOf, secretOf, toldThere } from '#actors/controllers/csi/calls.ts';
+import {
+  callDriver,
+  followDrivers,
+  isExhausted,
+  makerOf,
+  secretOf,
+  capabilityOnNode,
+} from '#actors/controllers/csi/calls.ts';
 import { createVolume, topologyOf } from '#actors/controllers/csi/create-volume.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
 import { NAMESPACE, VOLUME_SOURCE, type Informers } from '#actors/controllers/informers.ts';
@@ -255,17 +262,18 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       note({ type: 'Normal', reason: 'ProvisioningSucceeded', message });
     },
     async createVolume({ node, storageClass }, { object, write, note, context }) {
-      const tell = (type: 'Normal' | 'Warning', reason: string, message: string) => note({ type, reason, message });
+      const recordEvent = (type: 'Normal' | 'Warning', reason: string, message: string) =>
+        note({ type, reason, message });
       const what = `volume for claim "${objectKey(object)}"`;
-      tell('Normal', 'Provisioning', `the driver ${storageClass.provisioner} on ${node} is asked for a ${what}`);
+      recordEvent('Normal', 'Provisioning', `the driver ${storageClass.provisioner} on ${node} is asked for a ${what}`);
       try {
         const volume = await createVolume(context, { claim: object, storageClass, node });
         await write([{ verb: 'create', resource: PERSISTENT_VOLUMES, object: volume }]);
-        tell('Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${volume.metadata.name}`);
+        recordEvent('Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${volume.metadata.name}`);
       } catch (error) {
         const name = storageClass.metadata.name ?? '';
         const why = `failed to provision volume with StorageClass "${name}": ${messageOf(error)}`;
-        if (!isApiError(error)) tell('Warning', 'ProvisioningFailed', why);
+        if (!isApiError(error)) recordEvent('Warning', 'ProvisioningFailed', why);
         const chosen = object.metadata.annotations?.[SELECTED_NODE];
         const isTied =
           chosen !== undefined && Object.keys(topologyOf(context, storageClass.provisioner, chosen)).length > 0;
@@ -281,7 +289,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       const request = {
         volumeId: volumeHandle,
         capacityRange: { requiredBytes: quantityValue(parseQuantity(size)) },
-        volumeCapability: toldThere(context.informers, { node, driver }, capabilityOf(volume)),
+        volumeCapability: capabilityOnNode(context.informers, { node, driver }, capabilityOf(volume)),
         secrets: await secretOf(context, controllerExpandSecretRef),
       };
       try {

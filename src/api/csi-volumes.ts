@@ -71,9 +71,9 @@ export function capabilitiesOf(of: {
 }
 
 /** The same for a driver: one that does not tell a volume for one Pod from one for the Pods of a node hears only of the node. */
-export function toldTo(capability: VolumeCapability, tellsOnePod: boolean): VolumeCapability {
+export function capabilityForDriver(capability: VolumeCapability, supportsSinglePod: boolean): VolumeCapability {
   const isForOneNode = [MODE.onePod, MODE.podsOfOneNode].includes(capability.accessMode.mode);
-  return isForOneNode && !tellsOnePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
+  return isForOneNode && !supportsSinglePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
 }
 
 export const isForOnePod = ({ accessMode }: VolumeCapability): boolean => accessMode.mode === MODE.onePod;

@@ -245,14 +245,14 @@ function seLinuxOptions(subject: Subject): Violation | undefined {
   if (setters.length === 0) return undefined;
   const all = [subject.podContext, ...subject.containers.map((one) => one.securityContext ?? {})];
   const types = sorted(all.map((one) => one.seLinuxOptions?.type)).filter((type) => !allowed.includes(type));
-  const told = [
+  const details = [
     ...(types.length === 0 ? [] : [`${plural(types.length, 'type')} ${quoted(types)}`]),
     ...(all.some((one) => (one.seLinuxOptions?.user ?? '') !== '') ? ['user may not be set'] : []),
     ...(all.some((one) => (one.seLinuxOptions?.role ?? '') !== '') ? ['role may not be set'] : []),
   ];
   return {
     reason: 'seLinuxOptions',
-    detail: `${setters.join(' and ')} set forbidden securityContext.seLinuxOptions: ${told.join('; ')}`,
+    detail: `${setters.join(' and ')} set forbidden securityContext.seLinuxOptions: ${details.join('; ')}`,
   };
 }
 

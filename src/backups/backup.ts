@@ -78,7 +78,7 @@ export async function sendBackup(
   chunks: AsyncIterable<Uint8Array>,
   clock: Clock,
 ): Promise<string | undefined> {
-  const cut = (why: string): string => {
+  const abort = (why: string): string => {
     response.abort(why);
     return why;
   };
@@ -91,11 +91,11 @@ export async function sendBackup(
       const stalled = new Promise<true>((resolve) => (timer = clock.after(BACKUP_STALL_MS, () => resolve(true))));
       const isStalled = await Promise.race([response.drained(), stalled]);
       timer?.cancel();
-      if (isStalled === true) return cut(`the client took nothing of its backup for ${BACKUP_STALL_MS} ms`);
+      if (isStalled === true) return abort(`the client took nothing of its backup for ${BACKUP_STALL_MS} ms`);
     }
   } catch (error) {
     // A value that is not what was written: without its end the file is refused when it is read.
-    return cut(messageOf(error));
+    return abort(messageOf(error));
   }
   response.end();
   return undefined;

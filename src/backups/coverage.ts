@@ -3,7 +3,7 @@ import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import type { Directory } from './claim-files.ts';
-import { REHEARSAL_NAMESPACE } from './keep.ts';
+import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 /** An annotation of a claim. `files`: backups copy the files of its directory. `none`: it needs no backup, so nobody is warned. */
 export const BACKUP_ANNOTATION = 'kontiki/backup';

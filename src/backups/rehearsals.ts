@@ -27,7 +27,7 @@ import type { Client } from '#src/client/client.ts';
 import { SUBNETS } from '#src/network/node-facts.ts';
 import { QUIET_CLASS } from './rehearsal-copy.ts';
 import { type Restores, unreadyIn } from './restores.ts';
-import { REHEARSAL_NAMESPACE } from './keep.ts';
+import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 export const REHEARSAL_METHOD = 'backups.rehearse';
 const READY_MS = 600_000;
@@ -73,7 +73,7 @@ export async function rehearse(
   }: { client: Client; clock: Clock; restores: Pick<Restores, 'open'>; dataplane: Pick<Dataplane, 'capabilities'> },
 ): Promise<Rehearsal> {
   const beganMs = clock.monotonicMs();
-  const told = (isGood: boolean, why?: string): Rehearsal => ({
+  const resultOf = (isGood: boolean, why?: string): Rehearsal => ({
     ...{ namespace, isGood, ms: Math.round(clock.monotonicMs() - beganMs) },
     ...(why === undefined ? {} : { why }),
   });
@@ -97,7 +97,7 @@ export async function rehearse(
   async function tryOut(): Promise<Rehearsal> {
     const open = await unguardedNode(client, dataplane);
     if (open !== undefined)
-      return told(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
+      return resultOf(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
     await remove();
     const { restore } = await restores.open(
       { namespace, to: REHEARSAL_NAMESPACE },
@@ -106,23 +106,23 @@ export async function rehearse(
     const bytes = restore.plan.volumes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0);
     if (bytes > VOLUME_BYTES_MAX) {
       const [has, most] = [bytes, VOLUME_BYTES_MAX].map((one) => `${Math.ceil(one / 1024 ** 3)} GiB`);
-      return told(false, `not tried: its volumes have ${has}, and at most ${most} are copied for this`);
+      return resultOf(false, `not tried: its volumes have ${has}, and at most ${most} are copied for this`);
     }
     try {
       const troubles = await restore.run(() => undefined);
-      if (troubles.length > 0) return told(false, troubles.join('; '));
+      if (troubles.length > 0) return resultOf(false, troubles.join('; '));
       const untilMs = clock.monotonicMs() + READY_MS;
       for (;;) {
         const unready = await unreadyIn(client, REHEARSAL_NAMESPACE);
-        if (unready.length === 0) return told(true);
-        if (clock.monotonicMs() > untilMs) return told(false, unready.join('; '));
+        if (unready.length === 0) return resultOf(true);
+        if (clock.monotonicMs() > untilMs) return resultOf(false, unready.join('; '));
         await pause(clock, LOOK_MS);
       }
     } finally {
       await remove();
     }
   }
-  return await tryOut().catch((error: unknown) => told(false, messageOf(error)));
+  return await tryOut().catch((error: unknown) => resultOf(false, messageOf(error)));
 }
 
 /** A node on which Pods would reach everything; undefined: there is none. */

@@ -89,7 +89,7 @@ async function awaitFree({ client, clock, namespace, isForget, say }: Request): 
   const look = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));
   const first = await look();
   const sinceMs = clock.monotonicMs();
-  let isTold = false;
+  let isReported = false;
   for (let lease = first; lease !== undefined; lease = await look()) {
     const { uid = '', resourceVersion = '', annotations } = lease.metadata;
     const yields = !isForget && annotations?.[WAITING] !== undefined;
@@ -102,9 +102,9 @@ async function awaitFree({ client, clock, namespace, isForget, say }: Request): 
       });
       return;
     }
-    if (!isTold && quietMs >= QUIET_MS) {
+    if (!isReported && quietMs >= QUIET_MS) {
       say(`waits ${LEASE_MS / 1000} s for the Lease of an interrupted restore to expire`);
-      isTold = true;
+      isReported = true;
     }
     await pause(clock, LOOK_MS);
   }

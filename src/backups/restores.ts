@@ -18,7 +18,7 @@ import { readSettings } from '#src/client/cluster-settings.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { headerOf, openBackup, type BackupHeader } from './backup.ts';
 import { backupKeyId } from './backup-key.ts';
-import { takenAt, timeText } from './keep.ts';
+import { takenAt, timeText } from './write-and-prune.ts';
 import { readRecord } from './record.ts';
 import {
   planForget,
@@ -360,18 +360,18 @@ export async function unreadyIn(client: Client, namespace: string): Promise<stri
   const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
     (await client.list<T>(resource, { namespace, isLean: true })).items;
   const unready: string[] = [];
-  const tell = (title: string, ready = 0, wanted = 1): void =>
+  const progress = (title: string, ready = 0, wanted = 1): void =>
     void (ready < wanted && unready.push(`${title}: ${ready} of ${wanted} Pods are ready`));
   for (const { metadata, spec, status = {} } of await listed<Deployment>(DEPLOYMENTS)) {
     // Until its controller has seen a change, the status tells of Pods from before.
     const isNew = status.observedGeneration === metadata.generation;
     const ready = isNew ? Math.min(status.availableReplicas ?? 0, status.updatedReplicas ?? 0) : 0;
-    tell(`Deployment ${metadata.name}`, ready, spec?.replicas);
+    progress(`Deployment ${metadata.name}`, ready, spec?.replicas);
   }
   for (const { metadata, spec, status } of await listed<StatefulSet>(STATEFUL_SETS))
-    tell(`StatefulSet ${metadata.name}`, status?.readyReplicas, spec?.replicas);
+    progress(`StatefulSet ${metadata.name}`, status?.readyReplicas, spec?.replicas);
   for (const { metadata, status } of await listed<DaemonSet>(DAEMON_SETS))
-    tell(`DaemonSet ${metadata.name}`, status?.numberReady, status?.desiredNumberScheduled ?? 1);
+    progress(`DaemonSet ${metadata.name}`, status?.numberReady, status?.desiredNumberScheduled ?? 1);
   for (const { metadata, status } of await listed<Pod>(PODS)) {
     const isAlone = (metadata.ownerReferences ?? []).length === 0;
     if (isAlone && status?.phase !== 'Succeeded' && !isConditionTrue(status?.conditions, 'Ready'))

@@ -13,11 +13,12 @@ import { readSettings } from '#src/client/cluster-settings.ts';
 import { rereading } from '#src/client/rereading.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Coverage } from './coverage.ts';
-import type { Kept, SavedVolumes } from './keep.ts';
+import type { Kept, SavedVolumes } from './write-and-prune.ts';
 import { readRecord, writeRecord, type BackupRecord } from './record.ts';
 import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
 import { nextNamespace, REHEARSAL_METHOD, type Rehearsal } from './rehearsals.ts';
@@ -75,11 +76,11 @@ export function createBackupSchedule(options: {
   parse: (text: string) => unknown;
   coverage: () => Promise<Coverage>;
   /** Tells the time of the last good backup, or of the first settings when there is none yet. */
-  tellLast: (atMs: number) => void;
+  reportLast: (atMs: number) => void;
   /** Tells when the next backup is due while all is well, and 0 otherwise. */
-  tellNext: (atMs: number) => void;
+  reportNext: (atMs: number) => void;
 }): BackupSchedule {
-  const { client, clock, membership, wire, parse, tellLast, tellNext } = options;
+  const { client, clock, membership, wire, parse, reportLast, reportNext } = options;
   const log = options.log.scope('backups');
   let unsubscribe: (() => void) | undefined;
   let term: number | undefined;
@@ -170,7 +171,7 @@ export function createBackupSchedule(options: {
           ...(directory !== undefined && kept.isWithData !== undefined && { disk: kept.isWithData ? 'data' : 'other' }),
           ...(kept.trouble && { trouble: kept.trouble.slice(0, ERROR_LENGTH_MAX) }),
           node: kept.node,
-          ...(kept.volumes && toldOf(kept.volumes)),
+          ...(kept.volumes && volumeFields(kept.volumes)),
         };
       } catch (error) {
         return { ...planned, ...last, ...failed(error) };
@@ -242,7 +243,7 @@ export function createBackupSchedule(options: {
         // Without a schedule nobody should wait for the next one.
         await amend(now, () => ({}));
         reportProblems({});
-        tellNext(0);
+        reportNext(0);
         return;
       }
       const { asked, ...last } = known;
@@ -262,8 +263,8 @@ export function createBackupSchedule(options: {
       }
       if (isRehearsalDue(known, clock.wallMs()) && !isRehearsing) void tryOut(set.text, known, now);
       if (term === now) reportProblems(known);
-      tellLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
-      tellNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
+      reportLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
+      reportNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
     } catch (error) {
       if (term === now) log.debug('the schedule of backups was not read', { error: messageOf(error) }, NOT_SCHEDULED);
     }
@@ -282,7 +283,7 @@ export function createBackupSchedule(options: {
         term = leading;
         record = undefined;
         reportProblems({});
-        tellNext(0);
+        reportNext(0);
         if (leading !== undefined) loop.start();
       });
     },
@@ -304,7 +305,7 @@ function setMs({ metadata }: KubeObject): number {
   return Date.parse(first ?? metadata?.creationTimestamp ?? '');
 }
 
-function toldOf({ count, usedBytes, sentBytes, failed }: SavedVolumes): Partial<BackupRecord> {
+function volumeFields({ count, usedBytes, sentBytes, failed }: SavedVolumes): Partial<BackupRecord> {
   return {
     ...{ volumes: String(count), volumeBytes: String(usedBytes), newBytes: String(sentBytes) },
     ...(failed.length > 0 && { missing: failed.join('; ').slice(0, ERROR_LENGTH_MAX) }),

@@ -13,14 +13,14 @@ import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
 import type { Coverage } from './coverage.ts';
 import type { VolumeContents } from './restore-executor.ts';
 import { isParkedClaim } from './set-aside.ts';
-import { timeText, REHEARSAL_NAMESPACE, type SavedVolumes, type Saved } from './keep.ts';
+import { timeText, REHEARSAL_NAMESPACE, type SavedVolumes, type Saved } from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { S3Settings } from './settings.ts';
 import type { BackupPlace } from './target.ts';
 import {
   contentOf,
-  cutMs,
-  cutName,
+  backupSnapshotMs,
+  backupSnapshotName,
   EXTENTS_MAX,
   indexAt,
   readHeader,
@@ -53,17 +53,17 @@ interface Task {
   key: VolumeKey;
   /** Of the backup to which it belongs. */
   time: string;
-  cut: Cut;
+  snapshot: TakenSnapshot;
 }
 
-interface Cut {
+interface TakenSnapshot {
   name: string;
   at: string;
   bytes: number;
 }
 
-export interface Cuts {
-  volumes: (VolumeView & { cut: Cut })[];
+export interface TakenSnapshots {
+  volumes: (VolumeView & { snapshot: TakenSnapshot })[];
   /** These have no cut: their files are read when their turn comes. */
   directories: Coverage['directories'];
   failed: string[];
@@ -73,13 +73,13 @@ export interface Cuts {
 
 export interface VolumeWork {
   /** Keeps the present content of all volumes that a claim uses, at nearly the same moment. */
-  cut(): Promise<Cuts>;
+  takeSnapshots(): Promise<TakenSnapshots>;
   /** Goes on where an earlier call was broken off. `times`: of the backups that stay. */
   save(to: {
     place: BackupPlace;
     bucket?: { s3: S3Settings; credentials: S3Credentials } | undefined;
     time: string;
-    cuts: Cuts;
+    taken: TakenSnapshots;
     times: readonly string[];
   }): Promise<SavedVolumes>;
   /** The volumes of a backup. `clusterId` and the key are of the cluster that has made it. */
@@ -120,42 +120,47 @@ export function createVolumeWork(options: {
 
   /** An upload that was broken off is finished first: then little is left, however slow the way is. */
   async function carry(place: BackupPlace, task: Task): Promise<Saved> {
-    const { volume, folder, cut, time } = task;
+    const { volume, folder, snapshot, time } = task;
     const names = await place.names(folder);
     const done = `${time}.index`;
     if (names.includes(done)) {
-      await able().drop(volume, cut.name);
+      await able().drop(volume, snapshot.name);
       return { usedBytes: (await readHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
     }
     const pending = (await able().list(volume)).findLast(
       (one) => isReadable(one) && names.includes(`${one.id}.partial`),
     );
-    if (pending === undefined || pending.id === cut.name) return await carryOne(place, task);
+    if (pending === undefined || pending.id === snapshot.name) return await uploadOne(place, task);
     const earlier = { name: pending.id, at: pending.at, bytes: pending.bytes };
-    const before = await carryOne(place, { ...task, cut: earlier, time: timeText(cutMs(pending.id) ?? 0) });
-    const now = await carryOne(place, task);
+    const before = await uploadOne(place, {
+      ...task,
+      snapshot: earlier,
+      time: timeText(backupSnapshotMs(pending.id) ?? 0),
+    });
+    const now = await uploadOne(place, task);
     return { ...now, sentBytes: before.sentBytes + now.sentBytes };
   }
 
-  async function carryOne(place: BackupPlace, { volume, folder, key, time, cut }: Task): Promise<Saved> {
+  async function uploadOne(place: BackupPlace, { volume, folder, key, time, snapshot }: Task): Promise<Saved> {
     const snapshots = await able().list(volume);
     const store: VolumeStore = { place, folder, key, crypto, compression };
     const newest = await indexAt(place, folder, '~');
     const known = newest === undefined ? undefined : await readHeader(store, newest);
     const isUsable =
       known?.keyId === key.keyId &&
-      known.cut !== cut.name &&
+      known.cut !== snapshot.name &&
       snapshots.some((one) => one.id === known.cut && isReadable(one));
     const older = isUsable ? await readIndex(store, newest!) : undefined;
     // The list of a volume that is written here and there grows, until it begins anew.
     const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;
-    const isOlder = ({ id }: { id: string }): boolean => (cutMs(id) ?? Infinity) < (cutMs(cut.name) ?? 0);
+    const isOlder = ({ id }: { id: string }): boolean =>
+      (backupSnapshotMs(id) ?? Infinity) < (backupSnapshotMs(snapshot.name) ?? 0);
     // Those of attempts of which nothing is left.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
     const { index, sentBytes } = await saveVolume(store, {
       ...{ time, base, attempt: random.uuid().slice(0, ID_LENGTH) },
-      about: { volume, cut: cut.name, cutAt: cut.at, bytes: cut.bytes },
-      pieces: able().read({ volume, name: cut.name, ...(base && { since: base.cut }) }),
+      about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
+      pieces: able().read({ volume, name: snapshot.name, ...(base && { since: base.cut }) }),
     });
     // The next backup needs only this cut.
     if (base !== undefined) await able().drop(volume, base.cut);
@@ -168,7 +173,7 @@ export function createVolumeWork(options: {
       return { usedBytes: (await readHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
     const nowMs = clock.wallMs();
     const moment = {
-      cut: cutName(nowMs),
+      cut: backupSnapshotName(nowMs),
       cutAt: new Date(nowMs).toISOString(),
       attempt: random.uuid().slice(0, ID_LENGTH),
     };
@@ -181,8 +186,9 @@ export function createVolumeWork(options: {
     return await carry(options.bucket(s3, credentials), task);
   });
 
-  async function dropCuts(volume: string): Promise<void> {
-    for (const { id } of await able().list(volume)) if (cutMs(id) !== undefined) await able().drop(volume, id);
+  async function dropBackupSnapshots(volume: string): Promise<void> {
+    for (const { id } of await able().list(volume))
+      if (backupSnapshotMs(id) !== undefined) await able().drop(volume, id);
   }
 
   /** A server with a copy of the volume, first the one that writes it; else this one. */
@@ -202,13 +208,13 @@ export function createVolumeWork(options: {
   }
 
   return {
-    async cut() {
+    async takeSnapshots() {
       const views = await options.list();
       // A volume that was deleted while it was saved would wait for its last snapshot. What fails is tried by the next backup.
       let trouble: string | undefined;
       for (const { id, claim, snapshots = 0 } of views) {
         if (snapshots === 0 || (claim !== undefined && !isParkedClaim(claim))) continue;
-        await dropCuts(id).catch((error: unknown) => {
+        await dropBackupSnapshots(id).catch((error: unknown) => {
           if (!isFault(error, 'VOLUME_UNKNOWN'))
             trouble ??= `failed to delete a backup's snapshot of ${id}: ${messageOf(error)}`;
         });
@@ -216,14 +222,14 @@ export function createVolumeWork(options: {
       const all = views.filter(
         ({ claim }) => claim !== undefined && !isParkedClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
       );
-      const [volumes, failed]: [Cuts['volumes'], string[]] = [[], []];
-      const name = cutName(clock.wallMs());
+      const [volumes, failed]: [TakenSnapshots['volumes'], string[]] = [[], []];
+      const name = backupSnapshotName(clock.wallMs());
       const waiting = [...all];
       const work = async (): Promise<void> => {
         for (let view = waiting.shift(); view !== undefined; view = waiting.shift())
           try {
             const { id, at, bytes } = await able().snapshot(view.id, name);
-            volumes.push({ ...view, cut: { name: id, at, bytes } });
+            volumes.push({ ...view, snapshot: { name: id, at, bytes } });
           } catch (error) {
             failed.push(`${view.claim}: ${messageOf(error)}`);
           }
@@ -231,8 +237,8 @@ export function createVolumeWork(options: {
       await Promise.all(Array.from({ length: CUTS_AT_ONCE }, work));
       return { volumes, failed, trouble, directories: (await options.coverage()).directories };
     },
-    async save({ place, bucket, time, cuts, times }) {
-      const saved: SavedVolumes = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...cuts.failed] };
+    async save({ place, bucket, time, taken, times }) {
+      const saved: SavedVolumes = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...taken.failed] };
       const { clusterKey, keyId } = options.ownKey();
       const count = async (claim: string | undefined, work: Promise<Saved>): Promise<void> => {
         try {
@@ -248,8 +254,8 @@ export function createVolumeWork(options: {
         folder: `${folderOf(clusterId)}/${id}`,
         key: volumeKey(clusterKey, keyId, id, crypto),
       });
-      for (const view of cuts.volumes) {
-        const task: Task = { volume: view.id, ...placeOf(view.id), time, cut: view.cut };
+      for (const view of taken.volumes) {
+        const task: Task = { volume: view.id, ...placeOf(view.id), time, snapshot: view.snapshot };
         const carrier = carrierOf(view);
         await count(
           view.claim,
@@ -258,7 +264,7 @@ export function createVolumeWork(options: {
             : (wire.request(carrier, CARRY_METHOD, { ...task, ...bucket }, { timeoutMs: CARRY_MS }) as Promise<Saved>),
         );
       }
-      for (const directory of cuts.directories)
+      for (const directory of taken.directories)
         await count(
           directory.claim,
           carryFiles({ place, ...placeOf(directory.id), crypto, compression }, directory, time),

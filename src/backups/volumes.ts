@@ -451,7 +451,7 @@ export async function removeOldVolume(
   const indexes = names.filter((name) => name.endsWith(INDEX)).toSorted();
   const newest = isThere ? indexes.at(-1) : undefined;
   const old = indexes.filter((name) => name !== newest && !times.has(name.slice(0, -INDEX.length)));
-  const isAbandoned = (name: string): boolean => nowMs - (cutMs(name) ?? nowMs) > ABANDONED_MS;
+  const isAbandoned = (name: string): boolean => nowMs - (backupSnapshotMs(name) ?? nowMs) > ABANDONED_MS;
   const others = names.filter((name) => !name.endsWith(INDEX) && isAbandoned(name));
   if (old.length === 0 && !others.some((name) => name.endsWith('.partial'))) return;
   const needed = new Set<string>();
@@ -460,10 +460,10 @@ export async function removeOldVolume(
   for (const name of [...old, ...others.filter((one) => !needed.has(one))]) await place.remove(`${folder}/${name}`);
 }
 
-export const cutName = (nowMs: number): string => `backup-${nowMs}`;
+export const backupSnapshotName = (nowMs: number): string => `backup-${nowMs}`;
 
 /** When a cut for backups was made, from its name or that of one of its files. */
-export function cutMs(name: string): number | undefined {
+export function backupSnapshotMs(name: string): number | undefined {
   const [, ms] = /^backup-(\d+)/.exec(name) ?? [];
   return ms === undefined ? undefined : Number(ms);
 }

@@ -6,11 +6,11 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { backupName, keepBackup, placeIn, takenAt, timeText, type Kept, type SavedVolumes } from './keep.ts';
+import { backupName, keepBackup, placeIn, takenAt, timeText, type Kept, type SavedVolumes } from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { Cuts, VolumeWork } from './volume-work.ts';
+import type { TakenSnapshots, VolumeWork } from './volume-work.ts';
 import { s3Target } from './s3-target.ts';
 import { directoryTarget } from './directory-target.ts';
 
@@ -72,20 +72,20 @@ export function serveBackups(options: {
     // Backups are named by their second. A second one of that name would take the volumes of the first for its own.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
     // Objects are saved after the volumes were cut, so that each of these has its claim.
-    const failed = (error: unknown): Cuts => ({ volumes: [], directories: [], failed: [messageOf(error)] });
-    const cuts = settings.volumes === false ? undefined : await volumes?.cut().catch(failed);
+    const failed = (error: unknown): TakenSnapshots => ({ volumes: [], directories: [], failed: [messageOf(error)] });
+    const taken = settings.volumes === false ? undefined : await volumes?.takeSnapshots().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
     const isThere = name !== undefined && (await target.list()).includes(name);
     const kept: Kept = isThere
       ? { place: placeIn(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
       : await keepBackup({ target, settings, clusterId, nowMs: clock.wallMs(), chunks: chunks() });
     lastMs = kept.takenAtMs;
-    if (cuts?.trouble !== undefined) kept.trouble ??= cuts.trouble;
-    if (cuts === undefined || cuts.volumes.length + cuts.directories.length + cuts.failed.length === 0)
+    if (taken?.trouble !== undefined) kept.trouble ??= taken.trouble;
+    if (taken === undefined || taken.volumes.length + taken.directories.length + taken.failed.length === 0)
       return { ...kept, isWithData };
     const times = (await target.list()).flatMap((one) => takenAt(clusterId, one) ?? []).map(timeText);
     const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
-    const saving = volumes!.save({ place: target, bucket, time: timeText(kept.takenAtMs), cuts, times });
+    const saving = volumes!.save({ place: target, bucket, time: timeText(kept.takenAtMs), taken, times });
     const none = { count: 0, usedBytes: 0, sentBytes: 0 };
     const saved = await saving.catch((error): SavedVolumes => ({ ...none, failed: [messageOf(error)] }));
     const trouble = kept.trouble ?? saved.trouble;

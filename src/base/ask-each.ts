@@ -12,20 +12,20 @@ export interface Answered<T> {
 
 /** Asks each of the nodes. `ask` has a limit of time. Both lists are in the order of `nodes`. It never rejects. */
 export async function askEach<T>(nodes: readonly string[], ask: (node: string) => Promise<T>): Promise<Answered<T>> {
-  const told = new Map<string, { answer: T } | { error: unknown }>();
+  const outcomes = new Map<string, { answer: T } | { error: unknown }>();
   const waiting = [...nodes];
   const lane = async (): Promise<void> => {
     for (let node = waiting.shift(); node !== undefined; node = waiting.shift())
       try {
-        told.set(node, { answer: await ask(node) });
+        outcomes.set(node, { answer: await ask(node) });
       } catch (error) {
-        told.set(node, { error });
+        outcomes.set(node, { error });
       }
   };
   await Promise.all(Array.from({ length: Math.min(AT_ONCE, nodes.length) }, lane));
   const result: Answered<T> = { answers: [], away: [] };
   for (const node of nodes) {
-    const one = told.get(node)!;
+    const one = outcomes.get(node)!;
     if ('answer' in one) result.answers.push({ node, answer: one.answer });
     else result.away.push({ node, error: one.error });
   }

@@ -37,13 +37,19 @@ export class AssertionFailure extends Error {
  * Throw when a fact that must hold does not. State one fact, with its numbers. Code that runs for each byte or entry gives them apart, for each
  * `%` of the message: code that is not optimised yet, as in a start, would make a text with numbers at every call.
  */
-export function assert(holds: unknown, message: string, first?: Told, second?: Told, third?: Told): asserts holds {
+export function assert(
+  holds: unknown,
+  message: string,
+  first?: Detail,
+  second?: Detail,
+  third?: Detail,
+): asserts holds {
   if (!holds) throw new AssertionFailure(first === undefined ? message : filled(message, [first, second, third]));
 }
 
-type Told = string | number | undefined;
+type Detail = string | number | undefined;
 
-function filled(message: string, values: Told[]): string {
+function filled(message: string, values: Detail[]): string {
   return message.replaceAll('%', () => String(values.shift()));
 }
 

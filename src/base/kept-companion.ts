@@ -1,7 +1,8 @@
 /** Keeps a process beside the node running: one that ends is started again after a growing pause. */
 import { messageOf } from './fault.ts';
 import { createLoop } from './loop.ts';
-import type { Clock, Log, Timer } from './ports/clock.ts';
+import type { Clock, Timer } from './ports/clock.ts';
+import type { Log } from './ports/log.ts';
 import type { Companion, CompanionNeeds, Companions } from './ports/companions.ts';
 import type { Connection } from './ports/http.ts';
 import type { ProblemKind } from './ports/problems.ts';
@@ -61,8 +62,8 @@ export function keepCompanion(options: {
   async function run(): Promise<number> {
     const before = stops;
     state = 'waiting';
-    const told = first();
-    const messages = told instanceof Promise ? await told : told;
+    const firstMessage = first();
+    const messages = firstMessage instanceof Promise ? await firstMessage : firstMessage;
     if (before !== stops) return 0;
     const beganMs = clock.monotonicMs();
     const end = Promise.withResolvers<number>();

@@ -1,5 +1,5 @@
 /** What all implementations of the port `Log` share. */
-import type { Log, LogFields, LogLevel } from './ports/clock.ts';
+import type { Log, LogFields, LogLevel } from './ports/log.ts';
 import type { Problems } from './ports/problems.ts';
 
 export function logOf(parts: {

@@ -3,7 +3,8 @@
  * ends when it is stopped, never has two rounds at a time, goes on after a failure, and reports a streak of failures as a problem.
  */
 import { messageOf } from './fault.ts';
-import type { Clock, Log, Timer } from './ports/clock.ts';
+import type { Clock, Timer } from './ports/clock.ts';
+import type { Log } from './ports/log.ts';
 import type { ProblemKind } from './ports/problems.ts';
 
 export interface Loop {
@@ -82,9 +83,9 @@ export function createLoop(options: LoopOptions): Loop {
     askedMs = Infinity;
     let restMs: number;
     try {
-      const told = look();
+      const outcome = look();
       // Most rounds of an idle node end at once, and to wait for them takes longer than they do.
-      restMs = (told instanceof Promise ? await told : told) ?? clock.shared?.(pauseMs) ?? pauseMs;
+      restMs = (outcome instanceof Promise ? await outcome : outcome) ?? clock.shared?.(pauseMs) ?? pauseMs;
       if (failures > 0 && ofRun === run) endStreak();
     } catch (error) {
       if (problem === undefined && failed === undefined) throw error;

@@ -93,7 +93,7 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
   const collectors: (() => void)[] = [];
   const order: Family['order'] = [];
   /** What `counted` has told. */
-  const told = new Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
+  const reported = new Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
 
   const register = (family: Omit<Family, 'series' | 'order'>): Metric => {
     const known = families.get(family.name);
@@ -117,7 +117,7 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
       for (const collect of collectors) collect();
       return figuresOf(order, from);
     },
-    counted: () => order.flatMap((one) => changeOf(one, told) ?? []),
+    counted: () => order.flatMap((one) => changeOf(one, reported) ?? []),
     add(counted) {
       for (const { labels, value, count, buckets, ...family } of counted) {
         register(family);
@@ -152,12 +152,12 @@ function seriesOf(family: Family, labels: Labels, seriesMax: number): Series {
 
 function changeOf(
   { family, series }: Family['order'][number],
-  told: Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>,
+  reported: Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>,
 ): Counted | undefined {
   const { value, count, buckets } = series;
-  const before = told.get(series) ?? { value: 0, count: 0, buckets: undefined };
+  const before = reported.get(series) ?? { value: 0, count: 0, buckets: undefined };
   if (value === before.value && count === before.count) return undefined;
-  told.set(series, { value, count, buckets: buckets && [...buckets] });
+  reported.set(series, { value, count, buckets: buckets && [...buckets] });
   const { name, help, type, labelNames, bounds } = family;
   return {
     ...{ name, help, type, labelNames, bounds, labels: series.named },

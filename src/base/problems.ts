@@ -4,7 +4,8 @@
  * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list goes).
  */
 import { messageOf } from './fault.ts';
-import type { Clock, Log } from './ports/clock.ts';
+import type { Clock } from './ports/clock.ts';
+import type { Log } from './ports/log.ts';
 import type { Problem, ProblemKind, Problems } from './ports/problems.ts';
 
 export type { Problem } from './ports/problems.ts';

@@ -323,7 +323,7 @@ const COMMANDS: Record<string, Command> = {
   completion: {
     summary: 'print a shell completion script',
     forms: [{ names: 'bash|zsh|fish', flags: {} }],
-    run: async (args) => (await import('./commands/completion.ts')).completionCommand(args, await toldCommands()),
+    run: async (args) => (await import('./commands/completion.ts')).completionCommand(args, await describeCommands()),
     looks: true,
   },
   version: {
@@ -355,7 +355,7 @@ export async function commandForms(): Promise<Map<string, readonly Form[]>> {
 }
 
 /** Every command with its summary and forms, for the completion of shells. */
-export async function toldCommands(): Promise<{ name: string; summary: string; forms: readonly Form[] }[]> {
+export async function describeCommands(): Promise<{ name: string; summary: string; forms: readonly Form[] }[]> {
   const forms = await commandForms();
   return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
 }

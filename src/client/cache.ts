@@ -10,7 +10,9 @@
  */
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';

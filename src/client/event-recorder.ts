@@ -7,7 +7,9 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { ObjectReference } from '#src/api/objects/reference.ts';
-import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Write, Client } from './client.ts';

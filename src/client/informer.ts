@@ -9,7 +9,9 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Random, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Client, ObjectWatch } from './client.ts';
 import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy, objectKey } from './object-copy.ts';
 

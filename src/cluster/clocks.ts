@@ -10,7 +10,7 @@ import { Fault } from '#src/base/fault.ts';
  */
 export const JOIN_APART_MS = 30_000;
 /** A larger difference raises an alarm. Machines with time synchronization differ by some hundredths of a second. */
-const TOLD_APART_MS = 5000;
+const REPORT_APART_MS = 5000;
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
@@ -45,7 +45,7 @@ export function aheadOfMost(others: readonly number[]): number | undefined {
 
 /** The alarm for a node's clock; undefined when its time is right. The text begins with a stable name, as all alarms do. */
 export function clockAlarm(aheadMs: number | undefined): string | undefined {
-  if (aheadMs === undefined || Math.abs(aheadMs) < TOLD_APART_MS) return undefined;
+  if (aheadMs === undefined || Math.abs(aheadMs) < REPORT_APART_MS) return undefined;
   const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';
   return `CLOCK_APART: its clock is ${apartText(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
 }

@@ -7,7 +7,8 @@
  */
 import { pause } from '#src/base/loop.ts';
 import { pemsIn } from '#src/base/pem.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';

@@ -57,19 +57,19 @@ export function poorLinksOf(
       .filter((peer) => peer.connected && !isLoopbackAddress(peer.address) && isPoorLink(peer) === true)
       .map((peer) => [name, nodeOf(peer.name)] as const),
   );
-  const told: string[] = [];
+  const lines: string[] = [];
   let left = pairs;
   while (left.length > 0) {
     const names = [...new Set(left.flat())].toSorted();
     const others = (name: string): string[] =>
       [...new Set(left.filter((pair) => pair.includes(name)).map(([a, b]) => (a === name ? b : a)))].toSorted();
     const [worst = ''] = names.toSorted((a, b) => others(b).length - others(a).length);
-    told.push(
+    lines.push(
       `${worst} has a poor link to ${listOf(others(worst))}: answers come late, as when packets are lost or a machine is too busy; 'kontiki doctor' says what helps`,
     );
     left = left.filter((pair) => !pair.includes(worst));
   }
-  return told;
+  return lines;
 }
 
 /** `aheadMs`: by how much the clock is ahead of most others; undefined: no other was measured. */

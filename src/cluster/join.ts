@@ -7,7 +7,8 @@
  * secret only over a connection verified by it. The cluster stores the secret's hash.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchOptions, HttpFetchResult } from '#src/base/ports/http.ts';
 import { requireSameTime } from './clocks.ts';
@@ -19,7 +20,7 @@ const ANSWER_BYTES_MAX = 1024 * 1024;
 const SECRET_BYTES = 16;
 /** The number of hex digits in a token's secret. */
 export const SECRET_DIGITS = 2 * SECRET_BYTES;
-const TOLD_MAX = 100;
+const SHOWN_MAX = 100;
 const PEER_ADDRESS = /^[^\s:]{1,253}:(\d{1,5})$/;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
@@ -99,9 +100,9 @@ function parseToken(token: string): Proof {
 }
 
 /** The beginning of a received value, for the message that refuses it. */
-export function told(value: unknown): string {
+export function printable(value: unknown): string {
   const text = typeof value === 'string' ? value : Object.prototype.toString.call(value);
-  return JSON.stringify(text.length > TOLD_MAX ? `${text.slice(0, TOLD_MAX)}…` : text);
+  return JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text);
 }
 
 /** Checks that the name is valid for a Node. Faults: CLUSTER_NODE_NAME. */
@@ -109,7 +110,7 @@ export function checkNodeName(name: unknown): string {
   if (typeof name !== 'string' || !NAME.test(name)) {
     throw new Fault(
       'CLUSTER_NODE_NAME',
-      `node name ${told(name)} is no DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
+      `node name ${printable(name)} is no DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
       'never',
     );
   }
@@ -127,7 +128,7 @@ export function checkMemberName(name: unknown): string {
 export function checkPeerAddress(address: unknown): string {
   const [, port] = (typeof address === 'string' && PEER_ADDRESS.exec(address)) || [];
   if (port !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return address as string;
-  throw new Fault('CLUSTER_ADDRESS', `peer address ${told(address)} is not of the form host:port`, 'never');
+  throw new Fault('CLUSTER_ADDRESS', `peer address ${printable(address)} is not of the form host:port`, 'never');
 }
 
 /** Checks the body of a join request. Faults: CLUSTER_JOIN_REQUEST, CLUSTER_NODE_NAME. */

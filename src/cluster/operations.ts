@@ -5,7 +5,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { told } from './join.ts';
+import { printable } from './join.ts';
 import { lastRemoved, nodeOf, presentMember } from './member-names.ts';
 import type { Records } from './records.ts';
 import { answersNow, LIVE_MS } from './voters.ts';
@@ -30,19 +30,19 @@ export function parseMemberRequest(body: unknown): MemberRequest {
   const given = (body ?? {}) as Partial<MemberRequest>;
   if (!MEMBER_ACTIONS.includes(given.action as MemberAction)) {
     const known = MEMBER_ACTIONS.join(', ');
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `action ${told(given.action)} is none of ${known}`, 'never');
+    throw new Fault('CLUSTER_MEMBER_REQUEST', `action ${printable(given.action)} is none of ${known}`, 'never');
   }
   const isNameless = given.name === '' && given.action !== 'transfer';
   if (typeof given.name !== 'string' || given.name.length > NAME_MAX || isNameless)
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${told(given.name)} is no member's name`, 'never');
+    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${printable(given.name)} is no member's name`, 'never');
   if (given.action === 'command-version' && !/^[1-9]\d{0,5}$/.test(given.name))
     throw new Fault(
       'CLUSTER_MEMBER_REQUEST',
-      `command version ${told(given.name)} is no positive whole number`,
+      `command version ${printable(given.name)} is no positive whole number`,
       'never',
     );
   if (given.force !== undefined && typeof given.force !== 'boolean')
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `force ${told(given.force)} is neither true nor false`, 'never');
+    throw new Fault('CLUSTER_MEMBER_REQUEST', `force ${printable(given.force)} is neither true nor false`, 'never');
   return { action: given.action as MemberAction, name: given.name, force: given.force === true };
 }
 

@@ -9,7 +9,9 @@
  * The next key is never in the store, so the former one does not open it. A leader that lacks the next key makes another: nothing
  * is sealed with it yet. The same happens when a server leaves that may have it.
  */
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';

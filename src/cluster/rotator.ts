@@ -5,7 +5,8 @@
  */
 import { createLoop } from '#src/base/loop.ts';
 import { pemsIn } from '#src/base/pem.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';

@@ -5,7 +5,8 @@
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { observe } from '#src/base/problems.ts';

@@ -27,12 +27,12 @@ const CLOSE_ENTRIES = 64;
  */
 export function troublesOf(
   leader: LeaderStatus,
-  told: ReadonlyMap<string, Statement> = new Map(),
+  statements: ReadonlyMap<string, Statement> = new Map(),
   links: ReadonlyMap<string, ReadonlySet<string>> = new Map(),
 ): Map<string, Trouble> {
   const troubles = new Map<string, Trouble>();
   for (const id of new Set([...leader.voters, ...leader.votersOutgoing])) {
-    const trouble = troubleOf(id, leader, told.get(id));
+    const trouble = troubleOf(id, leader, statements.get(id));
     if (trouble !== undefined) troubles.set(id, trouble);
   }
   for (const group of [leader.voters, leader.votersOutgoing]) {
@@ -42,23 +42,25 @@ export function troublesOf(
   return troubles;
 }
 
-function troubleOf(id: string, leader: LeaderStatus, told: Statement | undefined): Trouble | undefined {
+function troubleOf(id: string, leader: LeaderStatus, statement: Statement | undefined): Trouble | undefined {
   const { self, progress } = leader;
   const its = progress[id];
-  if (told === 'silent') return 'silent';
+  if (statement === 'silent') return 'silent';
   if (id !== self && (its === undefined || its.lastContactMs > LIVE_MS)) return 'silent';
-  if (told?.stalled !== undefined) return 'stalled';
+  if (statement?.stalled !== undefined) return 'stalled';
   // A damaged member votes only for a candidate that has everything it may have lost, and such a candidate may be missing.
-  if (told?.impaired === true || told?.diverged === true) return 'refilled';
+  if (statement?.impaired === true || statement?.diverged === true) return 'refilled';
   // A member's answer makes a write safe only when it has all older entries.
-  if (id !== self && its?.caughtUp !== true && !isClose(leader, told)) return 'behind';
-  if (told?.isDiskFull === true) return 'full';
+  if (id !== self && its?.caughtUp !== true && !isClose(leader, statement)) return 'behind';
+  if (statement?.isDiskFull === true) return 'full';
   return undefined;
 }
 
 /** A leader that was just elected does not know yet what the others have; they do. */
-const isClose = ({ commitIndex = Infinity }: LeaderStatus, told: Exclude<Statement, 'silent'> | undefined): boolean =>
-  (told?.commitIndex ?? -Infinity) + CLOSE_ENTRIES >= commitIndex;
+const isClose = (
+  { commitIndex = Infinity }: LeaderStatus,
+  statement: Exclude<Statement, 'silent'> | undefined,
+): boolean => (statement?.commitIndex ?? -Infinity) + CLOSE_ENTRIES >= commitIndex;
 
 const STATES: Record<Trouble, [one: string, several: string]> = {
   silent: ['does not answer', 'do not answer'],

@@ -4,7 +4,8 @@
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Records } from './records.ts';

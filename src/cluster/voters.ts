@@ -8,7 +8,8 @@
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 
@@ -225,20 +226,20 @@ export function createVoterManager(options: {
   const log = options.log.scope('voters');
   let waiting: string | undefined;
   let leaderlessSinceMs: number | undefined;
-  let isOutageTold = false;
+  let isOutageReported = false;
 
   /** Logs once when there is no leader for longer than an election takes. */
   function noteOutage({ leader }: ReplicaStatus): void {
     const now = clock.monotonicMs();
     if (leader !== undefined) {
-      if (isOutageTold) log.info('there is a leader again', { leader });
+      if (isOutageReported) log.info('there is a leader again', { leader });
       leaderlessSinceMs = undefined;
-      isOutageTold = false;
+      isOutageReported = false;
       return;
     }
     leaderlessSinceMs ??= now;
-    if (isOutageTold || now - leaderlessSinceMs < OUTAGE_MS) return;
-    isOutageTold = true;
+    if (isOutageReported || now - leaderlessSinceMs < OUTAGE_MS) return;
+    isOutageReported = true;
     log.warn(options.outage?.() ?? 'no leader is known');
   }
 

@@ -100,20 +100,25 @@ export function certificateTroubles(served: readonly Served[], events: readonly 
     const soonMs = Math.min(SOON_MS, (notAfterMs - notBeforeMs) * LATE_PART);
     const its = `its certificate for ${dnsNames.join(', ') || 'no name'} (Secret ${secret})`;
     const refusal = refusals.get(`${kind}/${namespace}/${name}`)?.message;
-    const tell = (severity: Trouble['severity'], state: string, reason: string, sinceMs: number): Trouble[] => {
+    const trouble = (severity: Trouble['severity'], state: string, reason: string, sinceMs: number): Trouble[] => {
       const why = refusal === undefined ? '' : `. ${refusal}`;
       return [{ severity, kind, namespace, name, state, reason: `${reason}${why}`, sinceMs }];
     };
     if (notAfterMs <= nowMs)
-      return tell('bad', 'Expired', `${its} expired on ${dayOf(notAfterMs)}: browsers refuse it`, notAfterMs);
+      return trouble('bad', 'Expired', `${its} expired on ${dayOf(notAfterMs)}: browsers refuse it`, notAfterMs);
     if (notBeforeMs > nowMs)
-      return tell('bad', 'NotValidYet', `${its} is not valid before ${dayOf(notBeforeMs)}: browsers refuse it`, nowMs);
+      return trouble(
+        'bad',
+        'NotValidYet',
+        `${its} is not valid before ${dayOf(notBeforeMs)}: browsers refuse it`,
+        nowMs,
+      );
     if (notAfterMs - nowMs > soonMs) return [];
-    return tell('wait', 'Expiring', `${its} expires on ${dayOf(notAfterMs)}`, notAfterMs - soonMs);
+    return trouble('wait', 'Expiring', `${its} expires on ${dayOf(notAfterMs)}`, notAfterMs - soonMs);
   });
-  const told = new Set(troubles.map(({ kind, namespace, name }) => `${kind}/${namespace}/${name}`));
+  const reported = new Set(troubles.map(({ kind, namespace, name }) => `${kind}/${namespace}/${name}`));
   for (const [key, { about, message, atMs }] of refusals)
-    if (!told.has(key))
+    if (!reported.has(key))
       troubles.push({ severity: 'bad', ...about, state: 'NoCertificate', reason: message, sinceMs: atMs });
   return troubles;
 }

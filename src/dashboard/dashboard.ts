@@ -9,7 +9,7 @@
  *   GET  /ui/api/overview troubles, recent changes and free room, from the objects that the user may list
  *   GET  /ui/api/find     finds objects by a part of their name
  *   GET  /ui/api/namespaces lists the namespaces in which the user may read something
- *   POST /ui/api/open     opens a port of a Pod in the browser (doors.ts)
+ *   POST /ui/api/open     opens a port of a Pod in the browser (port-forwards.ts)
  *   GET  /ui/api/along    counts the objects that are deleted together with an object
  *   GET  /ui/api/network  Services with their endpoints, the ways into the cluster, and who may talk to whom
  *   GET  /ui/api/reach    tells whether one Pod may reach another, or a Service, and the rule that decides
@@ -27,7 +27,7 @@
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
@@ -42,11 +42,11 @@ import {
   thePath,
 } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { inNamespace, owned } from './along.ts';
+import { inNamespace, owned } from './delete-preview.ts';
 import type { Found, MembersNow, MomentsNow } from './answers.ts';
 import type { Charts } from './charts.ts';
 import type { Clusters } from './clusters.ts';
-import type { Doors } from './doors.ts';
+import type { Doors } from './port-forwards.ts';
 import type { Network } from './network/network.ts';
 import type { OpenId } from './openid.ts';
 import type { Objects } from './overview.ts';

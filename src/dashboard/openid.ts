@@ -9,7 +9,8 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { Identity } from '#src/client/client.ts';

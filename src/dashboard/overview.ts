@@ -31,7 +31,7 @@ import { CERTIFICATE_EVENTS, certificateChanges, createCertificateReader, type S
 import { askedListingOf } from './listing.ts';
 import { OWN_IDENTITY, ownLists } from './lists.ts';
 import { type ObjectsNow, type NodeRoom, type Change } from './answers.ts';
-import { CORDONED, troublesIn, untakenBy, type Seen } from './troubles.ts';
+import { CORDONED, troublesIn, untakenBy, type Seen } from './object-problems.ts';
 import { add, allocatable, podRequests, type Amounts } from '#src/api/pod-requests.ts';
 
 const LATELY_MS = 3_600_000;
@@ -39,7 +39,7 @@ const REVISION = 'deployment.kubernetes.io/revision';
 
 const [SCALED, RESCALED, REMOVED] = ['ScalingReplicaSet', 'SuccessfulRescale', 'RemovingNode'];
 /** The Events from which changes are read, since no object shows them any more. */
-const TOLD_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
+const SHOWN_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
 
 /** The changes of the last hour that the stored objects show: new versions, new objects, containers that ended. Pure. */
 export function changesOf(seen: Seen, nowMs: number, certificates: readonly Served[] = []): Change[] {
@@ -181,7 +181,7 @@ const RESOURCES = {
   autoscalers: AUTOSCALERS,
   events: EVENTS,
 } as const;
-const READ_EVENTS = new Set([...TOLD_EVENTS, ...CERTIFICATE_EVENTS]);
+const READ_EVENTS = new Set([...SHOWN_EVENTS, ...CERTIFICATE_EVENTS]);
 /** A busy cluster has thousands of others, and their texts would fill the memory. */
 const only = {
   index: (event: KubeObject): string[] => (READ_EVENTS.has((event as Event).reason ?? '') ? ['read'] : []),

@@ -4,7 +4,8 @@
  * is gone. What ends before its time, a used login or a session after a sign-out, is in the store, and so ends on all nodes.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { asksToStandIn, certifiedIdentity } from '#src/server/apiserver/authenticate.ts';

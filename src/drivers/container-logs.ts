@@ -24,7 +24,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ContainerLog, ContainerLogs } from '#src/base/ports/runtime.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from './clock.ts';
@@ -208,7 +208,7 @@ function removeDangling(hostFolder: string, directory: string): void {
 
 /** Runs it; what fails is told once, and the node goes on without. */
 function createOnce(log: Log): (what: string, act: () => void) => void {
-  const told = new Set<string>();
+  const reported = new Set<string>();
   return (what, act) => {
     try {
       act();
@@ -216,8 +216,8 @@ function createOnce(log: Log): (what: string, act: () => void) => void {
       // Without root the host's folder is out of reach: a limit, not a failure.
       const isLimit = (error as NodeJS.ErrnoException).code === 'EACCES' && process.getuid?.() !== 0;
       if (!isLimit) log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
-      if (told.has(what)) return;
-      told.add(what);
+      if (reported.has(what)) return;
+      reported.add(what);
       log.warn(what, { error: messageOf(error) });
     }
   };

@@ -1,6 +1,6 @@
 /** Images by pull policy, the same for all engines: who may use what is here, which logins are tried, and what is noted of it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import type { PulledImages } from './engines/pulled-images.ts';
 import type { ImageAccess } from './image-access.ts';

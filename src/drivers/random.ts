@@ -1,7 +1,7 @@
 /** The operating system's randomness behind the Random port. Imports: ports, std. */
 import { randomFillSync, randomInt, randomUUID } from 'node:crypto';
 import { assert } from '#src/base/fault.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 
 /** Too short for a secret, these are drawn together: to ask the system for the five of a name costs more than to write it. */
 const SHORT_BYTES = 8;

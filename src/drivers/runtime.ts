@@ -6,7 +6,8 @@
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { HostPortRules } from './dataplane/host-port-rules.ts';

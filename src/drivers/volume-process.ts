@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { SMALL_FLAGS } from './companions.ts';
-import { ask } from './pieces.ts';
+import { ask } from './volume-content-stream.ts';
 import { shortPath } from './plugins/socket-path.ts';
 
 const START_MS = 20_000;

@@ -2,7 +2,9 @@
  * The life of a cluster's member: it runs where the cluster is led, and nowhere else. It ends when its disk is taken over, and is opened
  * again while this node leads.
  */
-import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { messageOf } from '#src/base/fault.ts';

@@ -5,7 +5,7 @@
  * read, leaves only when the cluster has confirmed that no other process has taken over.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';

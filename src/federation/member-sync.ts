@@ -5,7 +5,8 @@
 import type { StoreView } from '#src/base/store/view.ts';
 import { putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { othersIn } from './admission.ts';
 import type { Member } from './member.ts';

@@ -3,7 +3,9 @@
  * Read next: cluster-member.ts (its life on the leader of a cluster), member-sync.ts (what the leader of the federation does).
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Reader } from '#src/base/store/view.ts';

@@ -5,7 +5,7 @@
  * checks the signatures of objects (workloads/envelope.ts).
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';

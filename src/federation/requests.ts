@@ -1,6 +1,6 @@
 /** What clusters ask of each other when one joins, and the checks of what comes from outside. */
 import { Fault } from '#src/base/fault.ts';
-import { told } from '#src/cluster/join.ts';
+import { printable } from '#src/cluster/join.ts';
 import type { Others } from './own-records.ts';
 import type { ClusterName, Place } from './shared-records.ts';
 
@@ -34,7 +34,7 @@ export interface AdmitAnswer {
 }
 
 function bad(field: string, value: unknown, want: string): never {
-  throw new Fault('FEDERATION_REQUEST', `${field} is ${told(value)}; it must be ${want}`, 'never');
+  throw new Fault('FEDERATION_REQUEST', `${field} is ${printable(value)}; it must be ${want}`, 'never');
 }
 
 /** Faults: FEDERATION_REQUEST. */

@@ -8,7 +8,7 @@ import { quietClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { AGENT_STATUS, noteAddresses } from './last-addresses.ts';

@@ -123,14 +123,14 @@ async function askingFor(
   const required = wanted.requiredServiceAccountAnnotationKeys ?? [];
   if (required.some((key) => annotations[key] === undefined)) return 'nobody';
   const keys = new Set([...required, ...(wanted.optionalServiceAccountAnnotationKeys ?? [])]);
-  const told = Object.fromEntries(Object.entries(annotations).filter(([key]) => keys.has(key)));
+  const passed = Object.fromEntries(Object.entries(annotations).filter(([key]) => keys.has(key)));
   const serviceAccountToken = await account.token(wanted.serviceAccountTokenAudience);
   const isPerToken = wanted.cacheType === 'Token';
   return {
-    key: JSON.stringify([namespace, name, uid, told, isPerToken ? serviceAccountToken : '']),
+    key: JSON.stringify([namespace, name, uid, passed, isPerToken ? serviceAccountToken : '']),
     holder: { kind: 'ServiceAccount', namespace, name, uid },
     serviceAccountToken,
-    serviceAccountAnnotations: told,
+    serviceAccountAnnotations: passed,
   };
 }
 

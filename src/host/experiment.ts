@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Transport } from '#src/base/ports/transport.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import type { Node } from '#src/node/node.ts';
@@ -27,7 +27,7 @@ export function keepKubeconfig(options: {
 }): void {
   const { data, own, node, log } = options;
   let done = '';
-  let told = '';
+  let reported = '';
   let renewedMs = -Infinity;
   const file = join(data, 'kubeconfig');
   const renew = createKubeconfigRenewal({ data, node });
@@ -58,8 +58,8 @@ export function keepKubeconfig(options: {
     ...{ clock: quietClock, look, pauseMs: LOOK_MS },
     failed(error) {
       const why = messageOf(error);
-      if (why !== told) log.warn('the kubeconfig of this node is not up to date', { why });
-      told = why;
+      if (why !== reported) log.warn('the kubeconfig of this node is not up to date', { why });
+      reported = why;
     },
     log,
     problem: {

@@ -1,7 +1,7 @@
 /** Files in a node's data directory that say where it was at its last start: the commands find it there, and so does its next start. */
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemsFrom } from '#src/api/node-problems.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import { writeClusterFile } from './cluster-files.ts';

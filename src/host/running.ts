@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { END_PODS_MS, endingOf } from '#src/node/ending.ts';
 import { giveWay } from './low-priority.ts';

@@ -38,7 +38,7 @@ export function createWithin(directory: string): Within {
         const telemetry = createTelemetryProcess({
           ...{ clock: createClock(), directory: own, ended: () => undefined },
           // The node's answers are not the work of telemetry.
-          tell: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
+          send: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
         });
         const take = (message: object): void =>
           owner.run(fail, () => void telemetry.take(message as ToTelemetry).catch((error) => fail(messageOf(error))));

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';

@@ -9,7 +9,7 @@ import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -200,17 +200,17 @@ export function createSweeper(options: {
 }): Sweeper {
   const { log, failure, takeBack } = options;
   const running = new Set<string>();
-  const told = new Map<string, string>();
+  const reported = new Map<string, string>();
   return (podUids) => {
-    for (const podUid of told.keys()) if (!podUids.has(podUid)) told.delete(podUid);
+    for (const podUid of reported.keys()) if (!podUids.has(podUid)) reported.delete(podUid);
     for (const podUid of podUids) {
       if (running.has(podUid)) continue;
       running.add(podUid);
       takeBack(podUid)
         .catch((error: unknown) => {
           const why = messageOf(error);
-          if (told.get(podUid) !== why) log.warn(`${failure}; trying again`, { pod: podUid, error: why });
-          told.set(podUid, why);
+          if (reported.get(podUid) !== why) log.warn(`${failure}; trying again`, { pod: podUid, error: why });
+          reported.set(podUid, why);
           log.problems.failed(NOT_RELEASED, `${failure}: ${why}`, podUid);
         })
         .finally(() => running.delete(podUid));

@@ -12,7 +12,7 @@ export interface KnownPlaces {
   probes: number;
 }
 
-export interface ToldFigures {
+export interface ReportedFigures {
   /** Of /metrics: counters since the start, and present values, whose places change. */
   own: Figures;
   present: Figures;
@@ -21,7 +21,7 @@ export interface ToldFigures {
   node: MeasuredNode;
 }
 
-export type KubeletFigures = (known: KnownPlaces) => Promise<ToldFigures>;
+export type KubeletFigures = (known: KnownPlaces) => Promise<ReportedFigures>;
 
 export function kubeletFigures({
   metrics,

@@ -5,7 +5,7 @@
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { CredentialHolder, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';

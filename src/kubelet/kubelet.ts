@@ -9,7 +9,9 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
@@ -142,7 +144,7 @@ class NodeKubelet implements Kubelet {
     const options = { ...given, cache, log: given.log.scope('kubelet') };
     const { client, log } = options;
     const { nodeName } = config;
-    const changed = (): void => this.#keeper.tell();
+    const changed = (): void => this.#keeper.requestUpdate();
     this.#options = options;
     this.#kubeletMetrics = createKubeletMetrics(clock);
     this.#runtime = countedRuntime(given.runtime, {
@@ -208,7 +210,7 @@ class NodeKubelet implements Kubelet {
       bootId: config.system.bootId,
       room: config.room,
       workers: () => this.#workers.all(),
-      changed: () => this.#keeper.tell(),
+      changed: () => this.#keeper.requestUpdate(),
       evicted: (signal) => this.#kubeletMetrics.evicted(signal),
     });
   }
@@ -319,17 +321,17 @@ class NodeKubelet implements Kubelet {
   }
 
   problemsChanged(): void {
-    this.#keeper.tell();
+    this.#keeper.requestUpdate();
   }
 
   servedAt(port: number): void {
     this.#port = port;
-    this.#keeper.tell();
+    this.#keeper.requestUpdate();
   }
 
   async endPods(): Promise<void> {
     this.#sync.goDown();
-    this.#keeper.tell();
+    this.#keeper.requestUpdate();
     await endPods({ clock: this.#options.clock, workers: () => this.#workers.all() });
   }
 

@@ -7,7 +7,8 @@ import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { observe } from '#src/base/problems.ts';
@@ -46,7 +47,7 @@ export interface NodeKeeper {
   /** Returns true if the Node object in the API says Ready. */
   isReady(): boolean;
   /** Writes the status now, since a part of it has changed. */
-  tell(): void;
+  requestUpdate(): void;
   stop(): void;
 }
 
@@ -99,7 +100,7 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
   return {
     start: () => loop.start(0),
     isReady: () => ready,
-    tell: () => loop.soon(isWriting ? RETRY_MS : 0),
+    requestUpdate: () => loop.soon(isWriting ? RETRY_MS : 0),
     stop: () => loop.stop(),
   };
 }

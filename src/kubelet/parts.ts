@@ -1,7 +1,8 @@
 /** The parts of a kubelet that the workers of Pods use. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';

@@ -174,7 +174,7 @@ export class PodSync {
     this.#keepAddresses(seen);
     const own = this.#ownPods();
     const uids = new Set(own.map(({ metadata }) => metadata.uid ?? ''));
-    this.#tellWorkers(own, { seen, others: othersOf(seen, uids, workers) });
+    this.#updateWorkers(own, { seen, others: othersOf(seen, uids, workers) });
     for (const uid of this.#waiting) if (!uids.has(uid) || workers.has(uid)) this.#waiting.delete(uid);
     for (const worker of workers.values()) {
       if (uids.has(worker.uid)) continue;
@@ -193,7 +193,7 @@ export class PodSync {
     this.#hasAddresses = true;
   }
 
-  #tellWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: Others }): void {
+  #updateWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: Others }): void {
     const { kubelet, workers, staticPods } = this.#parts;
     for (const pod of own) {
       const uid = pod.metadata.uid ?? '';

@@ -19,7 +19,7 @@ const NO_LOGIN: ExpiringProblemKind = {
 };
 
 /** A pull that takes longer is told while it lasts. */
-const PULL_TOLD_MS = 1000;
+const PULL_REPORT_MS = 1000;
 
 export interface ImageWish {
   pod: Pod;
@@ -38,12 +38,12 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
   const { image, policy, event } = wish;
   const there = await ifHere(kubelet, wish);
   if (there !== undefined && there !== 'private') return there;
-  let told = false;
-  const tell = (): void => {
-    if (!told) event('Normal', 'Pulling', `Pulling image "${image}"`);
-    told = true;
+  let isReported = false;
+  const report = (): void => {
+    if (!isReported) event('Normal', 'Pulling', `Pulling image "${image}"`);
+    isReported = true;
   };
-  const timer = policy === 'Never' ? undefined : clock.after(PULL_TOLD_MS, tell);
+  const timer = policy === 'Never' ? undefined : clock.after(PULL_REPORT_MS, report);
   // Logins are requested only if they are needed, since a program is started for them.
   const mayUseLogin = policy !== 'Never' || there === 'private';
   const credentials: RegistryCredentials[] = [];
@@ -57,10 +57,10 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
       credentials.push(...(await loginsOf(kubelet, wish)));
     }
     const done = await runtime.ensureImage(image, policy, credentials);
-    if (done.pulled) tell();
+    if (done.pulled) report();
     return done;
   } catch (error) {
-    if (policy !== 'Never') tell();
+    if (policy !== 'Never') report();
     // A registry that answers is heeded: it may have said that this Pod may not have the image.
     if (!isFault(error, 'RUNTIME_IMAGE_PULL') || !isRegistryAway(messageOf(error))) throw error;
     const node = await kubelet.images.fetch(image, credentials);

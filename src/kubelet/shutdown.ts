@@ -10,7 +10,7 @@ import { isStatic } from './static-pods.ts';
 const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
 /** The time to write the statuses, which tell the leader that the Pods are to be replaced. */
-const TOLD_MS = 500;
+const REPORT_MS = 500;
 const LOOK_MS = 100;
 /** The reason in a Pod's status. */
 export const SHUT_DOWN = 'Terminated';
@@ -43,5 +43,5 @@ export async function endPods(options: { clock: Clock; workers: () => PodWorker[
     const endMs = clock.monotonicMs() + limitMs;
     while (group.some((worker) => !worker.isOver) && clock.monotonicMs() < endMs) await pause(clock, LOOK_MS);
   }
-  await pause(clock, TOLD_MS);
+  await pause(clock, REPORT_MS);
 }

@@ -11,7 +11,8 @@ import { validateCreate } from '#src/api/validation.ts';
 import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
 import { PODS } from '#src/api/resources.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
@@ -103,7 +104,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   const first = Promise.withResolvers<void>();
   /** The Pods by the name of their file. */
   let known = new Map<string, Pod>();
-  let told = '';
+  let reported = '';
 
   async function look(read: () => Promise<PodFile[]>): Promise<void> {
     const next = new Map<string, Pod>();
@@ -115,9 +116,9 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
       if (typeof pod === 'string') problems.push(`${name}: ${pod}`);
       if (kept) next.set(name, kept);
     }
-    if (problems.length > 0 && problems.join('\n') !== told)
+    if (problems.length > 0 && problems.join('\n') !== reported)
       log.warn('static pods cannot be read', { problems: problems.join('; ') });
-    told = problems.join('\n');
+    reported = problems.join('\n');
     observe(log.problems, WRONG_FILE, problems.length === 0 ? undefined : problems.join('; '));
     const uids = (pods: Map<string, Pod>): string => [...pods.values()].map(({ metadata }) => metadata.uid).join();
     const isNew = uids(next) !== uids(known);
@@ -174,7 +175,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
     );
 
   /** A mirror that is refused, for example since its namespace is missing, holds up no other. */
-  function tellLater(error: unknown): void {
+  function reportLater(error: unknown): void {
     if (!isApiError(error, 'AlreadyExists'))
       log.debug('the mirror of a static pod waits for the API', { error: messageOf(error) });
   }
@@ -201,9 +202,9 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
         const pod = byHash.get(mirror.metadata.annotations?.[MIRROR_ANNOTATION]);
         if (pod && mirror.metadata.deletionTimestamp === undefined) continue;
         const { namespace = '', name = '' } = mirror.metadata;
-        await client.delete(PODS, name, { namespace, gracePeriodSeconds: 0 }).catch(tellLater);
+        await client.delete(PODS, name, { namespace, gracePeriodSeconds: 0 }).catch(reportLater);
       }
-      for (const pod of wanted) if (!of(pod)) await create(pod).catch(tellLater);
+      for (const pod of wanted) if (!of(pod)) await create(pod).catch(reportLater);
     } finally {
       syncing = false;
     }

@@ -6,7 +6,8 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
 const WAVE_MS = 20;

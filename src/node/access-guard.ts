@@ -4,7 +4,8 @@
  * Read next: open-sessions.ts.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
 import { type Access, ACCESS_GROUP } from '#src/cluster/access.ts';
 import type { Person } from '#src/server/registry/tokens/person.ts';

@@ -6,7 +6,8 @@ import { bounded, problemsFrom } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { PeerState } from '#src/base/ports/peers.ts';
@@ -66,7 +67,7 @@ export function createAgentDoor(options: {
   const log = options.log.scope('agents');
   /** The last report to this server, by member. */
   const reports = new Map<string, AgentReport & { atMs: number }>();
-  const told = new Set<string>();
+  const reported = new Set<string>();
   /** Agents whose certificates are being written down. */
   const noting = new Set<string>();
 
@@ -101,14 +102,14 @@ export function createAgentDoor(options: {
     const keys = await renewedKeys({ ...options, nowMs: clock.wallMs() }, from, report.keys);
     if (keys === undefined) void noteCertificate(agent, report);
     const volumes = options.volumesMark();
-    const told = {
+    const answer = {
       ...servers(),
       ...(volumes === undefined ? {} : { volumes }),
       ...(keys === undefined ? {} : { keys }),
     };
-    if (!report.isCarrying) return told;
+    if (!report.isCarrying) return answer;
     const agents = records.localAgents().filter(({ member }) => member !== from);
-    return { ...told, agents: Object.fromEntries(agents.map((one) => [one.member, one.peerAddress])) };
+    return { ...answer, agents: Object.fromEntries(agents.map((one) => [one.member, one.peerAddress])) };
   });
 
   /** The replacement of the root that signs it waits for agents, too. */
@@ -132,16 +133,16 @@ export function createAgentDoor(options: {
     for (const { member, peerAddress, isAwaited } of agents) {
       // Its own servers may go on, and this one be a trial of a backup: it comes by itself when they are gone.
       if (isAwaited === true) continue;
-      told.add(member);
+      reported.add(member);
       wire.setAddress(member, peerAddress);
     }
     // They are told why.
     const isRemoved = ({ name, isAgent }: PeerState): boolean =>
       isAgent === true && !here.has(name) && records.localBoots(name).isPast;
     if (wire.states().some(isRemoved)) wire.judgeAgain();
-    for (const member of told) {
+    for (const member of reported) {
       if (here.has(member)) continue;
-      told.delete(member);
+      reported.delete(member);
       reports.delete(member);
       wire.setAddress(member, undefined);
     }

@@ -10,7 +10,8 @@ import type { Endpoints, EndpointSlice, EndpointSubset } from '#src/api/objects/
 import { keepClientAddress, type ClientAddress } from './client-address.ts';
 import { apiOf, isAnswering } from '#src/network/node-facts.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';

@@ -91,8 +91,8 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
   const schedule = createBackupSchedule({
     ...{ clock, log, wire, client, parse, coverage },
     membership: replica.members,
-    tellNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
-    tellLast(atMs) {
+    reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
+    reportLast(atMs) {
       const gauge = metrics.gauge(...BACKUP_GAUGE);
       // One that was made by hand may be newer.
       gauge.set({}, Math.max(gauge.value({}), atMs / 1000));

@@ -11,7 +11,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { ACCESS_GROUP, parseAccessRequest } from '#src/cluster/access.ts';
 import { issueAdminFor } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
-import { hex, told } from '#src/cluster/join.ts';
+import { hex, printable } from '#src/cluster/join.ts';
 import { OWN_KEY_NAME, type Rotated, ROTATED } from '#src/cluster/own-key.ts';
 import type { Records } from '#src/cluster/records.ts';
 import type { Rotator } from '#src/cluster/rotator.ts';
@@ -76,10 +76,14 @@ function decoded(part: string): string {
 function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rotated[] } {
   const { action, roots } = (body ?? {}) as { action?: unknown; roots?: unknown };
   if (action !== 'rotate' && action !== 'finish')
-    throw new Fault('CLUSTER_REQUEST', `action ${told(action)} is neither rotate nor finish`, 'never');
+    throw new Fault('CLUSTER_REQUEST', `action ${printable(action)} is neither rotate nor finish`, 'never');
   const wrong = Array.isArray(roots) ? roots.find((name) => !ROTATED.includes(name as Rotated)) : roots;
   if (!Array.isArray(roots) || roots.length === 0 || wrong !== undefined)
-    throw new Fault('CLUSTER_REQUEST', `roots must be a list of ${ROTATED.join(', ')}; ${told(wrong)} is not`, 'never');
+    throw new Fault(
+      'CLUSTER_REQUEST',
+      `roots must be a list of ${ROTATED.join(', ')}; ${printable(wrong)} is not`,
+      'never',
+    );
   if (action === 'finish' && roots.includes(OWN_KEY_NAME))
     throw new Fault('CLUSTER_REQUEST', `${OWN_KEY_NAME} needs no end: the former one seals nothing any more`, 'never');
   return { action, roots: [...new Set(roots as Rotated[])] };

@@ -85,7 +85,7 @@ export function createNodeCertificates(
   let isReported = false;
   let failures = 0;
   /** The reason of the last failure in the log, which is not repeated there. */
-  let told = '';
+  let lastWarning = '';
 
   /** Every address at which this node is reached, by the API's clients and by those of its kubelet. */
   function isNamed(): boolean {
@@ -171,8 +171,10 @@ export function createNodeCertificates(
     failed(error) {
       if (isAnyDue()) failures += 1;
       const why = messageOf(error);
-      log[isAnyDue() && why !== told ? 'warn' : 'debug']('the certificates of this node are not up to date', { why });
-      told = why;
+      log[isAnyDue() && why !== lastWarning ? 'warn' : 'debug']('the certificates of this node are not up to date', {
+        why,
+      });
+      lastWarning = why;
     },
     log,
     problem: {

@@ -1,6 +1,7 @@
 /** Logs when the clock of this node is wrong, and when it is right again. Nothing else depends on it. */
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { aheadOfMost, clockAlarm } from '#src/cluster/clocks.ts';
 
@@ -18,13 +19,13 @@ export interface ClockWatch {
 export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: Clock; log: Log }): ClockWatch {
   const { wire, clock } = options;
   const log = options.log.scope('clock');
-  let isTold = false;
+  let isReported = false;
 
   function look(): void {
     const alarm = clockAlarm(clockAheadMs(wire));
-    if (alarm !== undefined && !isTold) log.warn(alarm);
-    if (alarm === undefined && isTold) log.info('the clock of this node agrees with the others again');
-    isTold = alarm !== undefined;
+    if (alarm !== undefined && !isReported) log.warn(alarm);
+    if (alarm === undefined && isReported) log.info('the clock of this node agrees with the others again');
+    isReported = alarm !== undefined;
   }
 
   const loop = createLoop({ clock, look, pauseMs: CLOCK_LOOK_MS });

@@ -3,7 +3,8 @@
  * has made ready. Such a voter is none to rely on, and should not lead.
  */
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 
 /** The next file of the log (`segmentBytesDefault` in src/consensus/wal/wal.ts). */

@@ -3,7 +3,8 @@
  * only; at level `debug` the log says how long each took.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 
 /**
  * The time of a step that names no other. All steps of a node together stay below the time after which its process ends without

@@ -39,7 +39,7 @@ export interface AgeOptions extends Omit<EventRecorderSetup, 'component'> {
   term: () => number | undefined;
 }
 
-export const tellAge =
+export const reportAge =
   (options: AgeOptions): FederationWork =>
   (federation) => {
     const age = new Age(options, federation);
@@ -53,7 +53,7 @@ class Age {
   readonly #beganMs: number;
   readonly #loop: Loop;
   /** An earlier leader may have left conditions. */
-  #mayBeTold = true;
+  #mayBeReported = true;
 
   constructor(options: AgeOptions, federation: Federation) {
     this.#options = options;
@@ -82,12 +82,12 @@ class Age {
   async #look(): Promise<void> {
     const { clock } = this.#options;
     const ageMs = this.#federation.reader.ageMs() ?? clock.monotonicMs() - this.#beganMs;
-    if (ageMs > OLD_MS) await this.#tell(clock.wallMs() - ageMs);
-    else if (this.#mayBeTold) this.#mayBeTold = await this.#tell(undefined);
+    if (ageMs > OLD_MS) await this.#report(clock.wallMs() - ageMs);
+    else if (this.#mayBeReported) this.#mayBeReported = await this.#report(undefined);
   }
 
   /** `sinceMs`: the state is of that time; undefined: it is current. Returns true if some bindings still have to be written. */
-  async #tell(sinceMs: number | undefined): Promise<boolean> {
+  async #report(sinceMs: number | undefined): Promise<boolean> {
     const term = this.#options.term();
     if (term === undefined) return true;
     const { client } = this.#options;
@@ -98,14 +98,14 @@ class Age {
         .some((kind) => kind.group === resource.group && kind.resource === resource.resource);
       if (!isServed) return true;
       for (const binding of (await client.list<Binding>(resource)).items) {
-        const isTold = findCondition(binding.status?.conditions, BINDING_CURRENT) !== undefined;
-        if (isTold === (sinceMs !== undefined)) continue;
+        const isReported = findCondition(binding.status?.conditions, BINDING_CURRENT) !== undefined;
+        if (isReported === (sinceMs !== undefined)) continue;
         if (left === 0) return true;
         left -= 1;
         await this.#write(resource, binding, { sinceMs, term });
       }
     }
-    if (sinceMs !== undefined) this.#mayBeTold = true;
+    if (sinceMs !== undefined) this.#mayBeReported = true;
     return sinceMs !== undefined;
   }
 

@@ -10,7 +10,7 @@ import { allKeys } from '#src/cluster/own-key.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { endedMembership, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
-import { RELAY_ANNOTATION, RelayKeeper } from '#src/federation/services/relay-keeper.ts';
+import { RELAY_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -34,7 +34,7 @@ const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 export class ServicesPart {
   readonly #ground: Ground;
-  readonly #keeper: RelayKeeper | undefined;
+  readonly #keeper: RelaySupervisor | undefined;
   readonly #loop: Loop;
   #seen = '';
   #term: number | undefined;
@@ -50,7 +50,7 @@ export class ServicesPart {
     this.#loop = createLoop({ clock: ports.clock, look: () => this.#look(), pauseMs: LOOK_MS });
     if (ports.companions === undefined) return;
     const advertised = config.peer.advertise.slice(0, config.peer.advertise.lastIndexOf(':'));
-    this.#keeper = new RelayKeeper({
+    this.#keeper = new RelaySupervisor({
       ...{ companions: ports.companions, clock: ports.clock, log: ports.log.scope('federation') },
       host: config.peer.host,
       port: config.peer.port + PORT_STEP,

@@ -9,7 +9,7 @@ import type { Coordinator } from '#src/federation/coordinator.ts';
 import { RELAY, SUFFIX } from '#src/federation/links/names.ts';
 import type { RelayHeader } from '#src/federation/links/relay.ts';
 import type { Capacity, ClusterName, Room } from '#src/federation/shared-records.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -248,12 +248,12 @@ export class FederationPart {
     ]).then(
       ([
         { Coordinator: Loaded },
-        { spreadWorkloads },
+        { propagateWorkloads },
         { shareServices },
         services,
         proxy,
         { answerReach },
-        { tellAge },
+        { reportAge },
       ]) => {
         const { options, own, replica, clientOf } = this.#ground!;
         const client = clientOf('system:federation', 'system:masters');
@@ -281,13 +281,13 @@ export class FederationPart {
                 this.#reach = undefined;
               };
             },
-            tellAge(leader),
+            reportAge(leader),
             shareServices({
               ...leader,
               keepTable: (table) => services.keepTable(table),
               addressOf: (node) => apiOf(node)?.ip,
             }),
-            spreadWorkloads({
+            propagateWorkloads({
               ...leader,
               definitions: async () => (await options.federationKinds?.()) ?? [],
               graceMs: () => options.config.times.clusterGraceMs,

@@ -3,7 +3,8 @@ import { checkedReport, type MeasureNode, type UsageReport } from '#src/api/usag
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { type Fault, messageOf } from '#src/base/fault.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';

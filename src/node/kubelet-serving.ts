@@ -32,7 +32,7 @@ export function startKubeletServer(options: {
 }): void {
   const { ports, own, host, port, server, kubelet, isStopping } = options;
   const start = async (): Promise<void> => {
-    tellCertificates(options);
+    exportCertificateMetrics(options);
     const { serving, trust } = own.keys;
     const got = await server.start({ ...serving, clientAuthorityPem: trust.client, host, port });
     if (isStopping()) await server.stop();
@@ -44,7 +44,7 @@ export function startKubeletServer(options: {
 }
 
 /** Reports when the certificates expire, that of the node's links and that of its servers, and a renewal that is late. */
-function tellCertificates({
+function exportCertificateMetrics({
   ports: { crypto, clock },
   own: { keys },
   kubelet: { metrics },

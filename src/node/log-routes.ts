@@ -211,7 +211,7 @@ async function followLogs(options: {
   }
 
   /** A node that goes away is named once, and again when it has been back. */
-  async function tellAway(away: readonly Away[]): Promise<void> {
+  async function reportAway(away: readonly Away[]): Promise<void> {
     await write(away.filter(({ node }) => !missing.has(node)).map((one) => ({ kind: 'away', ...one })));
     missing.clear();
     for (const { node } of away) missing.add(node);
@@ -219,7 +219,7 @@ async function followLogs(options: {
 
   for (const { node, answer } of begin.found) cursors[node] = answer.cursor;
   await write(begin.entries);
-  await tellAway(begin.away);
+  await reportAway(begin.away);
   while (!response.closed) {
     const question = { ...filter, cursors };
     const { answers, away } = await telemetry.askAll('logs.follow', question, { timeoutMs: ANSWER_MS_MAX, nodes });
@@ -231,7 +231,7 @@ async function followLogs(options: {
       return [...lineEntries({ node, answer: found }), ...begun];
     });
     await write(rows.toSorted((a, b) => a.atUs - b.atUs).map(({ atUs: _, ...row }) => row));
-    await tellAway(away);
+    await reportAway(away);
     const hasMore = answers.some(({ answer }) => (answer as LogAnswer).isCut);
     if (!hasMore) await pause(clock, LOOK_MS);
   }

@@ -18,7 +18,7 @@ export interface ProcessFacts {
   loopLagSeconds?: number;
 }
 
-export function tellNode(
+export function exportNodeMetrics(
   metrics: Metrics,
   from: {
     replica: Replica;
@@ -28,21 +28,21 @@ export function tellNode(
     clockAheadMs: () => number | undefined;
   },
 ): void {
-  tellProgram(metrics, from);
-  tellClock(metrics, from.clockAheadMs);
-  tellConsensus(metrics, from.replica);
+  exportProgramMetrics(metrics, from);
+  exportClockMetrics(metrics, from.clockAheadMs);
+  exportConsensusMetrics(metrics, from.replica);
 }
 
 /** The metrics that each component of Kubernetes has about its own program. */
-export function tellProgram(
+export function exportProgramMetrics(
   metrics: Metrics,
   { version, processFacts }: { version: VersionInfo; processFacts: (() => ProcessFacts) | undefined },
 ): void {
-  tellBuild(metrics, version);
-  if (processFacts !== undefined) tellProcess(metrics, processFacts);
+  exportBuildMetrics(metrics, version);
+  if (processFacts !== undefined) exportProcessMetrics(metrics, processFacts);
 }
 
-function tellProcess(metrics: Metrics, facts: () => ProcessFacts): void {
+function exportProcessMetrics(metrics: Metrics, facts: () => ProcessFacts): void {
   const gauge = (name: string, help: string) => metrics.gauge(name, help);
   const cpu = metrics.counter('process_cpu_seconds_total', 'Processor time used');
   const resident = gauge('process_resident_memory_bytes', 'Resident memory');
@@ -67,7 +67,7 @@ function tellProcess(metrics: Metrics, facts: () => ProcessFacts): void {
   });
 }
 
-function tellBuild(metrics: Metrics, version: VersionInfo): void {
+function exportBuildMetrics(metrics: Metrics, version: VersionInfo): void {
   const names = ['major', 'minor', 'git_version', 'platform'];
   const { major, minor, gitVersion, platform } = version;
   metrics
@@ -75,7 +75,7 @@ function tellBuild(metrics: Metrics, version: VersionInfo): void {
     .set({ major, minor, git_version: gitVersion, platform }, 1);
 }
 
-function tellClock(metrics: Metrics, aheadMs: () => number | undefined): void {
+function exportClockMetrics(metrics: Metrics, aheadMs: () => number | undefined): void {
   const help = 'How far the clock of this node is ahead of those of most other nodes, below 0: behind';
   const ahead = metrics.gauge('kontiki_clock_ahead_seconds', help);
   metrics.onCollect(() => {
@@ -85,7 +85,7 @@ function tellClock(metrics: Metrics, aheadMs: () => number | undefined): void {
 }
 
 /** The metrics count members and never name them, because members come and go. */
-function tellConsensus(metrics: Metrics, replica: Replica): void {
+function exportConsensusMetrics(metrics: Metrics, replica: Replica): void {
   const gauge = (name: string, help: string) => metrics.gauge(`kontiki_raft_${name}`, help);
   const all = {
     term: gauge('term', 'The current term'),

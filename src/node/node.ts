@@ -15,7 +15,7 @@ import { createReplica, type Replica, type ReplicaSettings } from '#src/consensu
 import { Fault } from '#src/base/fault.ts';
 import { openAgentApi } from './agents.ts';
 import { firstStartSucceeded, type NodeIdentity } from './bootstrap.ts';
-import { openClientDoor } from './client-door.ts';
+import { openClientDoor } from './store-clients.ts';
 import { CLOSE_API_MS, CLOSE_LOG_MS, END_PODS_MS, endingOf, type EndStep, SETTLE_API_MS } from './ending.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
 import { createMemberGuard, type MemberGuard } from './member-guard.ts';
@@ -358,10 +358,10 @@ async function joinReplication(from: {
     mark: options.mark,
     onFatal,
   });
-  const told = Object.keys(identity.peers);
-  for (const name of told) wire.setAddress(name, config.peers[nodeOf(name)] ?? identity.peers[name]);
+  const knownPeers = Object.keys(identity.peers);
+  for (const name of knownPeers) wire.setAddress(name, config.peers[nodeOf(name)] ?? identity.peers[name]);
   for (const [name, address] of Object.entries(config.peers))
-    if (!told.some((one) => nodeOf(one) === name)) wire.setAddress(name, address);
+    if (!knownPeers.some((one) => nodeOf(one) === name)) wire.setAddress(name, address);
   return replica;
 }
 

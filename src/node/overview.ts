@@ -46,7 +46,7 @@ export function troublesIn(
   nodes: readonly Pick<NodeStatus, 'replica' | 'peers'>[],
   silent: readonly string[],
 ): Map<string, Trouble> {
-  const told = new Map<string, Statement>([
+  const statements = new Map<string, Statement>([
     ...silent.map((id) => [id, 'silent'] as const),
     ...nodes.map(({ replica }) => [replica.self, replica] as const),
   ]);
@@ -58,7 +58,7 @@ export function troublesIn(
   const links = nodes.flatMap(({ replica, peers }: Pick<NodeStatus, 'replica'> & Partial<Pick<NodeStatus, 'peers'>>) =>
     peers === undefined ? [] : [[replica.self, linksOf(peers)] as const],
   );
-  return troublesOf(leader, told, new Map(links));
+  return troublesOf(leader, statements, new Map(links));
 }
 
 export function createOverview(options: {

@@ -4,7 +4,7 @@
  * in the same way: until then it has all that it needs under its old key.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { OWN_KEY } from '#src/base/store/command.ts';
 import type { Reader } from '#src/base/store/view.ts';
 import type { OwnKeys } from '#src/cluster/identity.ts';

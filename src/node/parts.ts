@@ -30,7 +30,7 @@ import type { NodeCertificates } from './certificates.ts';
 import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
 import { createDiskRoom, type DiskRoom } from './disk-room.ts';
 import { isHeard } from './hearing.ts';
-import { tellNode, tellProgram } from './metrics.ts';
+import { exportNodeMetrics, exportProgramMetrics } from './metrics.ts';
 import { clientAddressOf, movingAddresses } from './moving-addresses.ts';
 import { SEALED_PLACES } from './own-key.ts';
 import type { OwnMetricApis } from './own-metric-apis.ts';
@@ -152,13 +152,16 @@ export function createParts(beginning: Allied<Beginning>): Parts {
           clock,
           log: ports.log,
         });
-  tellNode(metrics, {
+  exportNodeMetrics(metrics, {
     replica,
     version: versionInfo(options.host.commit),
     processFacts: options.processFacts,
     clockAheadMs: () => clockAheadMs(wire),
   });
-  tellProgram(kubelet.metrics, { version: versionInfo(options.host.commit), processFacts: options.processFacts });
+  exportProgramMetrics(kubelet.metrics, {
+    version: versionInfo(options.host.commit),
+    processFacts: options.processFacts,
+  });
   const diskRoom = createDiskRoom(ports);
   const proxy = proxyOf(ground, {
     client: ground.clientOf('system:kube-proxy'),
@@ -374,15 +377,15 @@ function hasRead({ spec, status }: Pod, startedMs: number): boolean {
  * start, and would not trust an API that only the new one vouches for.
  */
 function createPodsBefore({ client, clock }: { client: Client; clock: Clock }): (ms: number) => Promise<string[]> {
-  let known: { atMs: number; startedMs: number; told: string[] } | undefined;
+  let known: { atMs: number; startedMs: number; listed: string[] } | undefined;
   return async (startedMs) => {
     const nowMs = clock.monotonicMs();
-    if (known?.startedMs === startedMs && nowMs - known.atMs < KEEP_MS) return known.told;
+    if (known?.startedMs === startedMs && nowMs - known.atMs < KEEP_MS) return known.listed;
     const { items } = await client.list<Pod>(PODS, { isLean: true });
     const found = items.filter((pod) => hasRead(pod, startedMs));
     const names = found.slice(0, NAMED_MAX).map(({ metadata }) => `Pod ${metadata.namespace}/${metadata.name}`);
-    const told = found.length > NAMED_MAX ? [...names, `${found.length - NAMED_MAX} more Pods`] : names;
-    known = { atMs: nowMs, startedMs, told };
-    return told;
+    const listed = found.length > NAMED_MAX ? [...names, `${found.length - NAMED_MAX} more Pods`] : names;
+    known = { atMs: nowMs, startedMs, listed };
+    return listed;
   };
 }

@@ -10,7 +10,7 @@ import { keysAt } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
-import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './leftover.ts';
+import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
 
 /** A data directory with what it holds. */

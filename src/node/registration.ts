@@ -4,7 +4,8 @@
  */
 import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Records } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -57,7 +58,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
   let lonelyTurns = 0;
 
   /** The leader may have moved, too: then neither node finds the other, but a third may have a link to both. */
-  async function tellAnybody(): Promise<void> {
+  async function askAnyMember(): Promise<void> {
     for (const peer of wire.states()) {
       if (!peer.connected || stopped) continue;
       try {
@@ -85,7 +86,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
     lonelyTurns = leader === undefined ? lonelyTurns + 1 : 0;
     // Until the log has the new address, the others look for this node at its old one, or do not look for it at all.
     wire.reachOut(moved || lonelyTurns >= LONELY_TURNS);
-    if (leader === undefined && moved) await tellAnybody();
+    if (leader === undefined && moved) await askAnyMember();
     if (moved && lonelyTurns === LOST_TURNS && !wire.states().some(({ connected }) => connected)) {
       const message = lostMessage(wire, known, options.start.peerAddress);
       log.warn(message);

@@ -4,7 +4,8 @@
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';

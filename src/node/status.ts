@@ -122,8 +122,8 @@ export function memberStateOf(membership: Membership, wire: Wire, room: DiskRoom
 function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
   const alarm = room.alarm();
   if (alarm === undefined) return members;
-  const isTold = members.alarms.some((one) => one.startsWith('DISK_FULL'));
-  return { ...members, isDiskFull: true, alarms: isTold ? members.alarms : [...members.alarms, alarm] };
+  const isReported = members.alarms.some((one) => one.startsWith('DISK_FULL'));
+  return { ...members, isDiskFull: true, alarms: isReported ? members.alarms : [...members.alarms, alarm] };
 }
 
 /** After a recovery a server with its old data waits for members that will never answer it. */

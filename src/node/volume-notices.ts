@@ -17,7 +17,7 @@ import { lostWith } from '#src/volumes/records/reports.ts';
 const AGAIN_MS = 600_000;
 
 export interface VolumeNotices {
-  tell(views: readonly VolumeView[]): Promise<void>;
+  report(views: readonly VolumeView[]): Promise<void>;
   /** Returns a function that gives `namespace/name` of the VolumeSnapshot for a snapshot of a volume, or its id if there is none. */
   snapshotNames(): Promise<(volume: string, snapshot: string) => string>;
 }
@@ -31,7 +31,7 @@ export function createVolumeNotices(options: {
 }): VolumeNotices {
   const { client, clock, events } = options;
   /** When each notice was given last. */
-  let told = new Map<string, number>();
+  let reported = new Map<string, number>();
 
   async function contents(): Promise<Map<string, VolumeSnapshotContent>> {
     const { items } = await client.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, {});
@@ -59,10 +59,10 @@ export function createVolumeNotices(options: {
   }
 
   return {
-    async tell(views) {
+    async report(views) {
       const next = new Map<string, number>();
       const isDue = (key: string): boolean => {
-        const lastMs = told.get(key) ?? -Infinity;
+        const lastMs = reported.get(key) ?? -Infinity;
         const due = clock.monotonicMs() - lastMs >= AGAIN_MS;
         next.set(key, due ? clock.monotonicMs() : lastMs);
         return due;
@@ -92,7 +92,7 @@ export function createVolumeNotices(options: {
       const lost = views.flatMap(({ id, lostSnapshots = [] }) => lostSnapshots.map((snapshot) => `${id}@${snapshot}`));
       const due = lost.filter((handle) => isDue(handle));
       if (due.length > 0) await markLost(due);
-      told = next;
+      reported = next;
     },
     async snapshotNames() {
       const all = await contents();

@@ -1,7 +1,7 @@
 /**
  * A node's part in replicated volumes. Servers keep the records, answer agents and mend lost copies; every node starts the process that
  * carries the bytes, once the cluster has such volumes.
- * Read next: src/volumes/records/keeper.ts (a server's side), carrier.ts there (the process), docs/volumes.md.
+ * Read next: src/volumes/records/controller.ts (a server's side), process-client.ts there (the process), docs/volumes.md.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type {
@@ -21,9 +21,9 @@ import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { isText, misfit, optional } from '#src/base/shape.ts';
-import { createCarrier, type Carrier } from '#src/volumes/records/carrier.ts';
+import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
-import { createVolumesKeeper } from '#src/volumes/records/keeper.ts';
+import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords, type VolumesState } from '#src/volumes/records/records.ts';
 import { ASK_METHOD, ROOM_METHOD, type Question, type VolumesCluster, UNUSED } from '#src/volumes/records/messages.ts';
 import { costOfLoss } from '#src/volumes/records/placement.ts';
@@ -87,11 +87,11 @@ export interface ServerVolumes {
 export function carrierOf(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
   { keys, peers, cluster }: { keys: Keys; peers: Peers; cluster: VolumesCluster },
-): Carrier | undefined {
+): ProcessClient | undefined {
   const { volumeProcess: process, clock, log } = ports;
   if (process === undefined) return undefined;
   const { advertise, port } = config.peer;
-  const carrier = createCarrier({
+  const carrier = createProcessClient({
     ...{ process, cluster, clock, log, nodeName: config.name },
     host: advertise.slice(0, advertise.lastIndexOf(':')),
     // Several nodes of one machine take any.
@@ -113,7 +113,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const copies = [nodes, claims, classes, volumes, attachments];
   const records = createVolumeRecords({ proposer: replica.writes, reader: replica.reads });
   const { clusterId } = own.identity;
-  const keeper = createVolumesKeeper({
+  const keeper = createVolumesController({
     ...{ records, peers, log, cluster: clusterId },
     zoneOf: (node) => nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
     isAgent: (node) => presentMember(replica.members.status(), node) === undefined,
@@ -191,14 +191,14 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   });
 
   /** Each server tells of all volumes, so that the news outlives each of them. */
-  function tellMetrics(): void {
+  function exportMetrics(): void {
     const labels = ['volume', 'namespace', 'persistentvolumeclaim'];
     const help = 'Copies of a replicated volume that are missing, behind, or on a node that is away';
     const gauge = ground.metrics.gauge('kontiki_volume_copies_missing', help, labels);
     /** Volumes that once lacked a copy, and so have a series. */
-    const told = new Map<string, Record<string, string>>();
+    const reported = new Map<string, Record<string, string>>();
     ground.metrics.onCollect(() => {
-      for (const series of told.values()) gauge.set(series, 0);
+      for (const series of reported.values()) gauge.set(series, 0);
       const claimed = claimsOf(volumes.list());
       for (const record of records.local().records) {
         const { copies: known, wanted } = copiesNow(record);
@@ -206,15 +206,15 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
         const missing = wanted - known.filter(({ state, isThere }) => state === 'whole' && isThere).length;
         if (missing <= 0) continue;
         const series = { volume: record.id, namespace, persistentvolumeclaim };
-        told.set(record.id, series);
+        reported.set(record.id, series);
         gauge.set(series, missing);
       }
     });
   }
-  tellMetrics();
+  exportMetrics();
 
   /** Where no node can carry volumes, their claims say why. */
-  function tellClaims(): void {
+  function exportClaimMetrics(): void {
     const places = [...records.local().places];
     const missing = places.flatMap(([node, place]) =>
       place.missing === undefined ? [] : [`${node}: ${place.missing}`],
@@ -231,7 +231,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   async function mend(): Promise<void> {
     if (!isLeading) return;
     const state = records.local();
-    if (isWanted(state)) tellClaims();
+    if (isWanted(state)) exportClaimMetrics();
     // After a restore nodes may have volumes without records.
     if (cluster.mark() === undefined) return;
     // Nodes that are not known yet would count as gone.
@@ -239,7 +239,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     const rooms = await keeper.audit(awayMs);
     await keeper.mend(awayMs);
     // Reports from before a change say nothing about the changed record: it is told next time.
-    if (records.local().mark === state.mark) await notices.tell(viewsOf(state.records, rooms));
+    if (records.local().mark === state.mark) await notices.report(viewsOf(state.records, rooms));
   }
 
   function viewsOf(all: readonly VolumeRecord[], rooms: Rooms): VolumeView[] {

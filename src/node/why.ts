@@ -4,7 +4,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';

@@ -26,7 +26,7 @@ import { useStore } from './parts/store.ts';
 import { go, listHref, route, viewHref, groupIn, namespaceIn } from './route.ts';
 import { Dialog } from './parts/dialog.tsx';
 import { LogSearchView } from './logs/log-search.tsx';
-import { Later } from './parts/later.tsx';
+import { Later } from './parts/lazy.tsx';
 import { ListView } from './views/list.tsx';
 import { MembersView } from './views/members.tsx';
 import { ObjectView } from './object/object.tsx';

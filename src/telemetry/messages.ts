@@ -1,7 +1,7 @@
 /** The messages between a node and its telemetry process, over the socket between them. */
-import type { LogFields } from '#src/base/ports/clock.ts';
+import type { LogFields } from '#src/base/ports/log.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
-import type { Spoken } from './dialogue.ts';
+import type { Spoken } from './rpc-channel.ts';
 import type { TelemetrySettings } from './settings.ts';
 
 /** The messages between a node and its telemetry process, over the socket between them. */

@@ -18,7 +18,7 @@ export interface ReceiverState {
 export const receiverName = (url: string): string => URL.parse(url)?.host ?? '';
 
 /** Adds the series of all receivers; those of one name are added up. */
-export function tellSending(
+export function emitReceiverStates(
   states: readonly ReceiverState[],
   to: { add: (name: string, labels: Record<string, string>, value: number) => void },
 ): void {

@@ -1,10 +1,11 @@
 /** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
 import { Fault } from '#src/base/fault.ts';
 import { keepCompanion } from '#src/base/kept-companion.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
-import { createDialogue, type Questions } from './dialogue.ts';
+import { createDialogue, type Questions } from './rpc-channel.ts';
 import type { FromTelemetry, ToTelemetry } from './messages.ts';
 import type { TelemetrySettings } from './settings.ts';
 

@@ -8,11 +8,12 @@
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { type Ask, askOther, KEEPS_NONE, serveOthers } from './between-nodes.ts';
-import type { Questions } from './dialogue.ts';
+import type { Questions } from './rpc-channel.ts';
 import type { PodAnswers } from './pods.ts';
 import { createRunner } from './runner.ts';
 import type { TelemetrySettings } from './settings.ts';

@@ -71,7 +71,7 @@ export interface VolumeCopy {
 }
 
 /** Whether the node writes the volume, or has a copy of it. */
-export const isCarrier = ({ writer, copies }: VolumeRecord, node: string): boolean =>
+export const hostsVolume = ({ writer, copies }: VolumeRecord, node: string): boolean =>
   writer === node || copies.some((copy) => copy.node === node);
 
 /** Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */

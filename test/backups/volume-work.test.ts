@@ -20,9 +20,9 @@ test("a deleted volume loses a backup's snapshot that a crash has left unfinishe
     list: () => Promise.resolve([{ id: 'pvc-1', snapshots: 2 }]),
     coverage: () => Promise.resolve({ directories: [] }),
   } as never);
-  t.regex((await work.cut()).trouble ?? '', /snapshot of pvc-1: no leader$/);
+  t.regex((await work.takeSnapshots()).trouble ?? '', /snapshot of pvc-1: no leader$/);
   isRefused = false;
-  t.is((await work.cut()).trouble, undefined);
+  t.is((await work.takeSnapshots()).trouble, undefined);
   t.deepEqual(
     record.snapshots.map(({ id }) => id),
     ['monday'],

@@ -1,7 +1,7 @@
 /** The descriptions that readers get for the states of the state machines. */
 import test from 'ava';
 import { describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
-import { livesOfPage } from '#src/dashboard/lives.ts';
+import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 test('every state of every controller, of a Pod and of a container has a description that fits into a chart', async (t) => {

@@ -19,7 +19,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { LinkIdentity } from '#src/base/ports/transport.ts';
 import { createReplica, type Replica } from '#src/consensus/replica/replica.ts';
 import { createWire } from '#src/consensus/wire/wire.ts';

@@ -12,7 +12,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
 import { type PlacementRecord, records, type ShareRecord } from '#src/federation/workloads/records.ts';
-import { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
+import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
@@ -112,7 +112,7 @@ async function measure(title: string, disturb: (i: number) => Promise<void> | un
 }
 
 await applyFirstObjects(client, [...firstNamespaces(), ...definitions()]);
-const stop = spreadWorkloads({
+const stop = propagateWorkloads({
   ...ports,
   client,
   term: () => 1,

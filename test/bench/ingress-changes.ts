@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { Ledger } from '#src/network/ingress/ledger.ts';
+import { Ledger } from '#src/network/ingress/pending-changes.ts';
 import { Sites } from '#src/network/ingress/sites.ts';
 import { change, HOST, startKontiki, type Contender } from './ingress-contenders.ts';
 import { exactCpuSeconds, median, memoryMb, row, titles } from './load.ts';

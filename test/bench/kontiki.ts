@@ -14,7 +14,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { CLIENT_GET, CLIENT_PROPOSE, type ClientResult } from '#src/node/client-door.ts';
+import { CLIENT_GET, CLIENT_PROPOSE, type ClientResult } from '#src/node/store-clients.ts';
 
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { createRangeMemory } from '#src/telemetry/api/remember.ts';
+import { createRangeMemory } from '#src/telemetry/api/query-cache.ts';
 import { evaluate, QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import type { Sample, SeriesStore } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';

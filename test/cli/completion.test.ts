@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { toldCommands } from '#src/cli/cli.ts';
+import { describeCommands } from '#src/cli/cli.ts';
 import { completionFor, type Shell } from '#src/cli/commands/completion.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { needs } from '#test/support/needs.ts';
@@ -39,7 +39,7 @@ test.before(async () => {
   writeFileSync(join(folder, 'backup'), '');
   writeFileSync(join(folder, '.kontiki/kubeconfig'), KUBECONFIG);
   writeFileSync(join(folder, 'elsewhere/kubeconfig'), 'contexts:\n- name: kontiki-far\nusers:\n');
-  const commands = await toldCommands();
+  const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
     writeFileSync(join(folder, `kontiki.${shell}`), completionFor(shell, commands));
 });
@@ -121,7 +121,7 @@ zpty -d typist`;
 });
 
 test('every flag of every command is there, with a value where it takes one', async (t) => {
-  const commands = await toldCommands();
+  const commands = await describeCommands();
   const text = completionFor('fish', commands);
   for (const { name, forms } of commands)
     for (const [flag, { type }] of forms.flatMap(({ flags }) => Object.entries(flags)))

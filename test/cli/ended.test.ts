@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { noteDown, untilEnded } from '#src/cli/local/ended.ts';
+import { noteDown, untilEnded } from '#src/cli/local/down-notice.ts';
 import { layoutOf, type Layout } from '#src/cli/local/layout.ts';
 
 function clusterIn(t: ExecutionContext): Layout {

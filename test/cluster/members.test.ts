@@ -196,11 +196,11 @@ test('all members move at once: told where the others are, they find each other 
   for (const { name } of cluster.nodes) cluster.crash(name, 'process');
   for (const { config, host } of cluster.nodes) config.peer = { host, port: 7555, advertise: `${host}:7555` };
   for (const { name } of cluster.nodes) cluster.start(name);
-  const isTold = (name: string): boolean =>
+  const isReported = (name: string): boolean =>
     cluster
       .node(name)
       .process?.log.lines.some(({ message }) => /finds no other where it was .*--peers/.test(message)) === true;
-  await stage.until('each says what to do', () => cluster.nodes.every(({ name }) => isTold(name)), 60_000);
+  await stage.until('each says what to do', () => cluster.nodes.every(({ name }) => isReported(name)), 60_000);
   for (const { name } of cluster.nodes) cluster.crash(name, 'process');
   for (const { config } of cluster.nodes) config.peers = peers;
   for (const { name } of cluster.nodes) cluster.start(name);

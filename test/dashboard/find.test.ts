@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createFind, namespacesOf } from '#src/dashboard/find.ts';
-import { livesOfPage } from '#src/dashboard/lives.ts';
+import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 
 const CONFIG_MAPS = { group: '', version: 'v1', resource: 'configmaps' };

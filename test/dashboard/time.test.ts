@@ -1,6 +1,6 @@
 /** The page 'Time': which revisions can still be read, and what has become of the objects of then. */
 import test from 'ava';
-import { momentsNow } from '#src/dashboard/moments.ts';
+import { momentsNow } from '#src/dashboard/recent-revisions.ts';
 import { compareRows, type ThenRow } from '#src/page/time/compare.ts';
 
 const clock = { wallMs: () => 1_000_000, monotonicMs: () => 50_000 } as never;

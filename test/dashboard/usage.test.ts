@@ -3,8 +3,8 @@ import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import type { PodStats } from '#src/kubelet/stats/measurements.ts';
 import { usageQueries } from '#src/page/object/usage-queries.ts';
-import { tellCadvisor, type Figures } from '#src/kubelet/stats/text.ts';
-import { tellMachine } from '#src/telemetry/own/machine.ts';
+import { emitCadvisor, type Figures } from '#src/kubelet/stats/text.ts';
+import { emitMachine } from '#src/telemetry/own/machine.ts';
 import { machineLabels } from '#src/telemetry/own/own.ts';
 import { evaluate, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
 import type { Labels, Series } from '#src/telemetry/series/series.ts';
@@ -45,14 +45,14 @@ function seriesOfNode(): Series[] {
     };
     const machine = { cpuMillis: 2000, memoryBytes: 100 * MB };
     const none = { own: undefined, disk: undefined, network: undefined };
-    tellCadvisor({ ...none, atMs: seconds * 1000, machine, pods: PODS.map(podAt(seconds)) }, figures);
+    emitCadvisor({ ...none, atMs: seconds * 1000, machine, pods: PODS.map(podAt(seconds)) }, figures);
     const ticks = seconds * 100;
     const texts = {
       // One processor: a quarter for programs, a quarter for the kernel, and the rest idle or waiting.
       '/proc/stat': `cpu0 ${ticks / 4} 0 ${ticks / 4} ${ticks / 4} ${ticks / 4} 0 0 0 0 0\n`,
       '/proc/meminfo': 'MemTotal: 102400 kB\nMemAvailable: 81920 kB\n',
     };
-    tellMachine(texts, (name, labels, value) => add({ ...machineLabels('n1'), ...labels, __name__: name }, value));
+    emitMachine(texts, (name, labels, value) => add({ ...machineLabels('n1'), ...labels, __name__: name }, value));
   }
   return [...found.values()].map(({ labels, times, values }) => ({
     labels,

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { UNIT } from '../../.ci/unit.ts';
-import { toldCommands } from '#src/cli/cli.ts';
+import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
 import { KUBERNETES_TIMES } from '#src/node/config.ts';
@@ -88,7 +88,7 @@ test('the README lists every page', (t) => {
 });
 
 test('every command and flag in an example is known', async (t) => {
-  const commands = new Map((await toldCommands()).map(({ name, summary, forms }) => [name, { summary, forms }]));
+  const commands = new Map((await describeCommands()).map(({ name, summary, forms }) => [name, { summary, forms }]));
   const used = new Map<string, Map<string, string>>();
   for (const page of pages) {
     for (const [, command = '', rest = ''] of read(page).matchAll(KONTIKI)) {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isAlone } from '#src/kubelet/spec/alone.ts';
+import { isAlone } from '#src/kubelet/spec/single-container.ts';
 
 const container = { name: 'web', image: 'web:1' };
 const podOf = (spec: Partial<Pod['spec']>, of: Partial<Container> = {}): Pod => ({

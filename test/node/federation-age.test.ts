@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS_RESOURCE } from '#src/client/event-recorder.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { tellAge } from '#src/node/federation-age.ts';
+import { reportAge } from '#src/node/federation-age.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { explain } from '#src/node/health/why/why.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/workloads/clusters.ts';
@@ -21,7 +21,7 @@ test('without a majority a spread object says since when, and no more when there
   const { admin, clock, log, run } = a;
   let confirmedAtMs: number | undefined;
   const ageMs = (): number => clock.monotonicMs() - (confirmedAtMs ?? clock.monotonicMs());
-  const work = tellAge({ client: admin, clock, log, random: createSimRandom(createPrng(4)), term: () => 1 });
+  const work = reportAge({ client: admin, clock, log, random: createSimRandom(createPrng(4)), term: () => 1 });
   const end = work({ reader: { ageMs } } as unknown as Federation);
   t.teardown(end);
   const told = async (): Promise<string | undefined> => {

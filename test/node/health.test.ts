@@ -4,9 +4,9 @@ import { parseAddressRange } from '#src/api/address-pool.ts';
 import { problemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { troublesIn, type Seen } from '#src/dashboard/troubles.ts';
+import { troublesIn, type Seen } from '#src/dashboard/object-problems.ts';
 import { announcedBy } from '#src/network/announcements.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { Stage } from '#test/cluster/stage.ts';
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { LEADERLESS_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
 import type { Examination } from '#src/node/examination.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -166,8 +166,8 @@ test.serial(
     t.regex((await stage.ask(left, 'remove', other)).message, sentence, 'the same words');
     cluster.start(other);
     await stage.until('a leader', () => stage.leader !== undefined);
-    const isTold = (): boolean =>
+    const isReported = (): boolean =>
       cluster.node(left).process?.log.lines.some(({ message }) => message === 'there is a leader again') === true;
-    await stage.until('the log says so', isTold);
+    await stage.until('the log says so', isReported);
   },
 );

@@ -37,7 +37,7 @@ test('a lost snapshot is no longer ready; set-aside and last copies get Events, 
     [600_000, all],
   ] as const) {
     move(afterMs);
-    await notices.tell([VIEW]);
+    await notices.report([VIEW]);
     t.deepEqual(told.splice(0), [...wanted]);
   }
   t.deepEqual(

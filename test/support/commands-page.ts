@@ -1,6 +1,6 @@
 /** The text of docs/reference/commands.md: what `--help` tells of each command, with its example. */
 import { wrapped } from '#src/api/effects/page.ts';
-import { toldCommands } from '#src/cli/cli.ts';
+import { describeCommands } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';
 import { flagLines, type Form } from '#src/cli/help.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
@@ -44,7 +44,7 @@ function usageOf(command: string, forms: readonly Form[]): string {
 
 export async function commandsPage(): Promise<string> {
   const seen = new Map<readonly Form[], string>();
-  const sections = (await toldCommands()).map(({ name, summary, forms }) => {
+  const sections = (await describeCommands()).map(({ name, summary, forms }) => {
     const same = seen.get(forms);
     seen.set(forms, name);
     const { about, text = '' } = EXAMPLES[name] ?? {};

@@ -14,7 +14,7 @@ import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { hostPortRuleset } from '#src/drivers/dataplane/host-port-rules.ts';
-import { removeNodeNetwork } from '#src/drivers/dataplane/remains.ts';
+import { removeNodeNetwork } from '#src/drivers/dataplane/leftovers.ts';
 import type { NodeNetwork, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 

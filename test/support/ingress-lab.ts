@@ -35,7 +35,7 @@ export interface PlayedAuthority {
   port: Acme;
   /** Accounts that were opened, and orders that were made. */
   opened: AcmeSettings[];
-  orders: { names: readonly string[]; status: AcmeProgress['status']; isTold: boolean }[];
+  orders: { names: readonly string[]; status: AcmeProgress['status']; isReported: boolean }[];
   /** Names that lead elsewhere. */
   lost: Set<string>;
   isGone: boolean;
@@ -70,13 +70,13 @@ function playAuthority(crypto: Crypto, ask: (url: string, host: string) => strin
       renewal: async () => played.renewal,
       async order(names: readonly string[]) {
         played.meanwhile();
-        const id = played.orders.push({ names, status: 'pending', isTold: false }) - 1;
+        const id = played.orders.push({ names, status: 'pending', isReported: false }) - 1;
         const challenges = names.map((host) => ({ host, token: `token-${id}`, text: `token-${id}.${host}` }));
         return { url: `https://ca.example/order/${id}`, challenges };
       },
       async validate(url: string) {
         const order = orderAt(url);
-        order.isTold = true;
+        order.isReported = true;
         const id = played.orders.indexOf(order);
         const path = `/.well-known/acme-challenge/token-${id}`;
         const isProved = order.names.every(

@@ -1,5 +1,6 @@
 /** A log that keeps its lines, for tests that read or ignore them. */
-import type { Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 

@@ -49,7 +49,7 @@ export function telemetryLab(
         };
         const process = createTelemetryProcess({
           ...{ clock, directory, parts: options.parts(nodeName) },
-          tell: (message) => isAlive && on.message(structuredClone(message)),
+          send: (message) => isAlive && on.message(structuredClone(message)),
           ended: () => undefined,
         });
         const send = (message: object): void => {

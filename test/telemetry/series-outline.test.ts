@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { answersToOthers } from '#src/telemetry/api/answers.ts';
-import { everywhere } from '#src/telemetry/api/everywhere.ts';
+import { everywhere } from '#src/telemetry/api/all-nodes-source.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { evaluate, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
 import { STALE, type Sample, type Source } from '#src/telemetry/series/series.ts';

@@ -16,9 +16,9 @@ import type { VolumeState } from '#src/volumes/process/control.ts';
 import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';
 import type { Certificates } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createCarrier } from '#src/volumes/records/carrier.ts';
+import { createProcessClient } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
-import { ROOM_MS, SERVES } from '#src/volumes/records/keeper.ts';
+import { ROOM_MS, SERVES } from '#src/volumes/records/controller.ts';
 import type { VolumesCluster } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { PREFIX } from '../support/reap.ts';
@@ -174,7 +174,7 @@ export class VolumeNode {
         return world.answer(question);
       },
     };
-    const carrier = createCarrier({
+    const carrier = createProcessClient({
       process: {
         ...volumeProcess,
         connect: async ({ message, closed }) =>

@@ -84,7 +84,7 @@ real('an agent opens no volume on another node that it neither carries nor uses'
       log: ignored,
     },
     answered: (_node, id, { type }) => void heard.push(`${id} ${type}`),
-    told: (_node, id) => void heard.push(`${id} files`),
+    filesAnswered: (_node, id) => void heard.push(`${id} files`),
   });
   t.teardown(async () => {
     thief.close();
@@ -743,7 +743,14 @@ test('processes whose messages have another form are not spoken to, and the log 
   const ignored = (): void => undefined;
   const events: LinkEvents = {
     received: (from, volume, message) => void received.push(`${from} ${volume} ${message.type}`),
-    ...{ answered: ignored, contentAsked: ignored, lost: ignored, left: ignored, asked: ignored, told: ignored },
+    ...{
+      answered: ignored,
+      contentAsked: ignored,
+      lost: ignored,
+      left: ignored,
+      asked: ignored,
+      filesAnswered: ignored,
+    },
     ...{ opened: ignored, log: (line: string) => void said.push(line) },
   };
   const told = ' runs another release: copies there wait until both nodes have the same';

@@ -2,14 +2,14 @@
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createCarrier } from '#src/volumes/records/carrier.ts';
-import { createVolumesKeeper } from '#src/volumes/records/keeper.ts';
+import { createProcessClient } from '#src/volumes/records/process-client.ts';
+import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords } from '#src/volumes/records/records.ts';
 import { UNUSED, type News, type Room } from '#src/volumes/records/messages.ts';
 import {
   choosePlaces,
   costOfLoss,
-  mendedCopies,
+  repairedCopies,
   orderedCopies,
   REPLACE_MS,
   type CopiesOrder,
@@ -187,7 +187,7 @@ const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] |
 for (const [title, record, away, there, want] of MENDS)
   test(`mending: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
-    const copies = mendedCopies(record, { awayMs: (node) => away[node] ?? 0, places });
+    const copies = repairedCopies(record, { awayMs: (node) => away[node] ?? 0, places });
     t.deepEqual(
       copies?.map(({ node }) => node),
       want,
@@ -224,7 +224,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
     },
   };
   const attached = new Set<string>();
-  const keeper = createVolumesKeeper({
+  const keeper = createVolumesController({
     ...{ records, peers, zoneOf: () => undefined, log: memoryLog(), cluster: 'now' },
     isAgent: (node) => node.startsWith('agent'),
     isAttached: (id, node) => attached.has(`${id} ${node}`),
@@ -398,7 +398,7 @@ test('the process of a node ends five minutes after the last volume of the clust
   let [mark, started] = ['1', 0];
   const told: object[] = [];
   const peers: Record<string, string> = {};
-  const carrier = createCarrier({
+  const carrier = createProcessClient({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -446,7 +446,7 @@ test('the process of a node ends five minutes after the last volume of the clust
 
 test('a node does not confirm a copy whose file is gone, though its process has not noticed yet', async (t) => {
   const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
-  const carrier = createCarrier({
+  const carrier = createProcessClient({
     process: {
       ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
       hasCopy: (id) => id === 'there',
@@ -471,7 +471,7 @@ test('a process that hangs is a problem of its node and confirms no copy; so are
   const state = { there: { copy: { bytes: GB, generation: 1, even: 1, cuts: [] }, state: 'serving' } };
   let [problems, pings] = [{} as object | undefined, 0];
   let say: (message: object) => void;
-  const carrier = createCarrier({
+  const carrier = createProcessClient({
     process: {
       ...{ program: { id: 'same', command: [] }, exchange: () => t.fail() as never, freeBytes: () => GB },
       hasCopy: () => true,

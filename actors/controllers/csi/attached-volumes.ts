@@ -27,7 +27,7 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
     return attached;
   };
 
-  const tellUsers = (node: string, { metadata, spec }: PersistentVolume): void => {
+  const wakeUsers = (node: string, { metadata, spec }: PersistentVolume): void => {
     const message = `AttachVolume.Attach succeeded for volume "${metadata.name ?? ''}"`;
     const note = { type: 'Normal', reason: 'SuccessfulAttachVolume', message } as const;
     const { namespace, name = '' } = spec?.claimRef ?? {};
@@ -52,7 +52,7 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
       const volumesAttached = names.length === 0 ? null : names.map((one) => ({ name: one, devicePath: '' }));
       const patch = { type: 'merge' as const, body: { status: { volumesAttached } } };
       await context.write(term, { verb: 'patch', resource: NODES, subresource: 'status', name, patch });
-      for (const [key, volume] of attached) if (!before.includes(key)) tellUsers(name, volume);
+      for (const [key, volume] of attached) if (!before.includes(key)) wakeUsers(name, volume);
     },
   });
   attachments.onChange((_type, { spec }) => loop.look(spec.nodeName));

@@ -7,7 +7,7 @@ import {
   abilitiesOf,
   type ControllerAbility,
   isAttachmentName,
-  toldTo,
+  capabilityForDriver,
   type VolumeCapability,
 } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
@@ -80,13 +80,13 @@ const isReady = ({ nodes }: Informers, name: string): boolean =>
   isConditionTrue(nodes.get(undefined, name)?.status?.conditions, 'Ready');
 
 /** A capability as the driver on this node knows it. */
-export function toldThere(
+export function capabilityOnNode(
   informers: Informers,
   { node, driver }: { node: string; driver: string },
   capability: VolumeCapability,
 ): VolumeCapability {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  return toldTo(capability, csiNode !== undefined && abilitiesOf(csiNode, driver).includes('onePod'));
+  return capabilityForDriver(capability, csiNode !== undefined && abilitiesOf(csiNode, driver).includes('onePod'));
 }
 
 export async function callDriver(

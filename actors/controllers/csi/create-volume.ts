@@ -14,7 +14,7 @@ import { REPLICATED, SCRATCH_ANNOTATION, SELECTED_NODE, VOLUME_PROTECTION } from
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
-import { callDriver, secretOf, toldThere } from './calls.ts';
+import { callDriver, secretOf, capabilityOnNode } from './calls.ts';
 import { contentSourceOf } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
@@ -67,7 +67,7 @@ export async function createVolume(
       name: volumeName,
       capacityRange: { requiredBytes: quantityValue(parseQuantity(wanted)) },
       volumeCapabilities: capabilitiesOf({ accessModes, volumeMode, fsType, mountOptions }).map((one) =>
-        toldThere(context.informers, { node, driver }, one),
+        capabilityOnNode(context.informers, { node, driver }, one),
       ),
       parameters: Object.fromEntries(Object.entries(parameters).filter(([key]) => !key.startsWith(PREFIX))),
       secrets,

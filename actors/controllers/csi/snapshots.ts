@@ -256,7 +256,7 @@ async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<Volume
     };
   const made = await context.write(term, { verb: 'create', resource: SNAPSHOT_CONTENTS, object: content });
   const message = `Waiting for a snapshot ${namespace}/${name} to be created by the CSI driver.`;
-  tell(context, snapshot, { type: 'Normal', reason: 'CreatingSnapshot', message });
+  recordEvent(context, snapshot, { type: 'Normal', reason: 'CreatingSnapshot', message });
   return made as VolumeSnapshotContent;
 }
 
@@ -348,7 +348,8 @@ async function showContent(duty: Duty, snapshot: VolumeSnapshot, content: Volume
   };
   if (!(await writeStatus(duty, snapshot, status))) return;
   const key = objectKey(snapshot);
-  const note = (reason: string, message: string): void => tell(context, snapshot, { type: 'Normal', reason, message });
+  const note = (reason: string, message: string): void =>
+    recordEvent(context, snapshot, { type: 'Normal', reason, message });
   if (before.creationTime === undefined && creationTime !== undefined)
     note('SnapshotCreated', `Snapshot ${key} was successfully created by the CSI driver.`);
   if (before.readyToUse !== true && readyToUse) note('SnapshotReady', `Snapshot ${key} is ready to use.`);
@@ -359,7 +360,7 @@ const binaryText = (bytes: number | bigint): string =>
 
 /** Returns the time since when it is so. */
 async function showTrouble(duty: Duty, snapshot: VolumeSnapshot, { reason, message }: Trouble): Promise<string> {
-  tell(duty.context, snapshot, { type: 'Warning', reason, message });
+  recordEvent(duty.context, snapshot, { type: 'Warning', reason, message });
   const now = formatTime(duty.context.clock.wallMs());
   const { error } = snapshot.status ?? {};
   if (error?.message === message) return error.time ?? now;
@@ -398,7 +399,7 @@ async function endSnapshot(
     .some((claim) => isOlder(claim, metadata.deletionTimestamp));
   if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_IS_SOURCE)) {
     const message = 'Snapshot is being used to restore a PVC';
-    tell(context, snapshot, { type: 'Warning', reason: 'SnapshotDeletePending', message });
+    recordEvent(context, snapshot, { type: 'Warning', reason: 'SnapshotDeletePending', message });
     return; // The end of that work brings it back.
   }
   if (its !== undefined) await markDeleted(duty, its);
@@ -442,7 +443,7 @@ async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<
   return await markDeleted(duty, content);
 }
 
-function tell(context: ControllerContext, snapshot: VolumeSnapshot, note: EventNote): void {
+function recordEvent(context: ControllerContext, snapshot: VolumeSnapshot, note: EventNote): void {
   const subject = { ...snapshot, apiVersion: API_VERSION, kind: 'VolumeSnapshot' };
   context.recorder('snapshot-controller').record(subject, note);
 }

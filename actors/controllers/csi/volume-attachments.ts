@@ -14,7 +14,7 @@ import type { Act } from '../acts.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
 import type { Wake } from '../wakes.ts';
-import { callDriver, followDrivers, hasSidecar, makerOf, secretOf, toldThere } from './calls.ts';
+import { callDriver, followDrivers, hasSidecar, makerOf, secretOf, capabilityOnNode } from './calls.ts';
 
 /**
  * The annotation of a VolumeAttachment with the driver's id of the node, as csi-attacher writes it. It is needed when the node
@@ -53,7 +53,7 @@ export const volumeAttachments = defineController<VolumeAttachment, AttachmentFa
     async attach({ node }, act) {
       const { volume, request, driver } = await requestOf(act);
       const more = {
-        volumeCapability: toldThere(act.context.informers, { node, driver }, attachedFor(volume)),
+        volumeCapability: capabilityOnNode(act.context.informers, { node, driver }, attachedFor(volume)),
         volumeContext: volume.spec?.csi?.volumeAttributes ?? {},
         readonly: false,
       };

@@ -1,9 +1,5 @@
 /** Time. Real: `drivers/clock.ts`; virtual: `sim/clock.ts`. */
 
-// Modules that were written for earlier releases import these from here.
-export type { Log, LogFields, LogLevel } from './log.ts';
-export type { Random } from './random.ts';
-
 export interface Timer {
   /** After this the callback does not run. Idempotent. */
   cancel(): void;

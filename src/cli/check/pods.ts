@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { reasonOf } from '../local/admin.ts';
 import { create, Hopeless, pathOf, until, type Run } from './run.ts';
 

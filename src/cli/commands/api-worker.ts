@@ -4,7 +4,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createPassage } from '#src/drivers/http/passage.ts';
+import { createPassage } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
@@ -20,7 +20,7 @@ export async function apiWorkerCommand(): Promise<number> {
       ...{ http: createHttp(), webKeys: createWebKeys() },
     },
     passage: createPassage(),
-    tell(message) {
+    send(message) {
       // The server may end at this moment.
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
     },

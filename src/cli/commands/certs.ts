@@ -75,7 +75,7 @@ function rootsOf({ values, positionals }: Flags): Rotated[] {
 }
 
 /** Waits until only kubeconfigs and Pods need the former ones. An interrupted command changes nothing: the leader goes on. */
-async function untilReplaced(ask: Ask, roots: readonly Rotated[], isTold: boolean): Promise<CertificatesView> {
+async function untilReplaced(ask: Ask, roots: readonly Rotated[], isReported: boolean): Promise<CertificatesView> {
   const untilMs = performance.now() + WAIT_MS;
   let last = '';
   for (;;) {
@@ -83,7 +83,7 @@ async function untilReplaced(ask: Ask, roots: readonly Rotated[], isTold: boolea
     const open = lookedAt(view, roots).filter((one) => !isReplaced(one));
     if (open.length === 0 || performance.now() > untilMs) return view;
     const now = open.map(({ name, waitsFor }) => `${name} waits for ${waitsFor.join(', ') || 'the leader'}`).join('; ');
-    if (isTold && now !== last) console.error(now);
+    if (isReported && now !== last) console.error(now);
     last = now;
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
   }

@@ -1,14 +1,14 @@
 /** `kontiki completion bash|zsh|fish`: prints what a shell needs to complete the words of `kontiki`. */
 import { bashCompletion } from '../completion/bash.ts';
 import {
-  type CommandTold,
+  type CommandDescription,
   type Offer,
   quoted as posixQuoted,
   tasksOf,
   valueOffer,
   type Way,
   waysOf,
-} from '../completion/ways.ts';
+} from '../completion/grammar.ts';
 import { zshCompletion } from '../completion/zsh.ts';
 import { readFlags, taskOf } from '../usage.ts';
 
@@ -33,7 +33,7 @@ complete -c kontiki -f
 const ARGUMENTS = { directory: '(__fish_complete_directories)', file: '', node: '(__kontiki_nodes)', nothing: '' };
 
 /** Completion for fish. */
-function fishCompletion(commands: readonly CommandTold[]): string {
+function fishCompletion(commands: readonly CommandDescription[]): string {
   const lines = commands.flatMap((command) => {
     const ways = waysOf(command);
     const tasks = tasksOf(ways);
@@ -73,9 +73,12 @@ const quoted = (text: string): string => posixQuoted(text).replaceAll(`'\\''`, `
 const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };
 export type Shell = keyof typeof SHELLS;
 
-export const completionFor = (shell: Shell, commands: readonly CommandTold[]): string => SHELLS[shell](commands);
+export const completionFor = (shell: Shell, commands: readonly CommandDescription[]): string => SHELLS[shell](commands);
 
-export function completionCommand([given, ...rest]: string[], commands: readonly CommandTold[]): Promise<number> {
+export function completionCommand(
+  [given, ...rest]: string[],
+  commands: readonly CommandDescription[],
+): Promise<number> {
   const shell = taskOf(given, ['bash', 'zsh', 'fish']);
   readFlags(rest, {});
   process.stdout.write(completionFor(shell, commands));

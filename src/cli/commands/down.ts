@@ -5,10 +5,10 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { stopUnit, unitOf } from '#src/host/supervisor.ts';
-import { noteDown } from '../local/ended.ts';
+import { noteDown } from '../local/down-notice.ts';
 import { type Layout, layoutOf, readShape } from '../local/layout.ts';
 import { endProcess, runningPid, startTimeOf } from '../local/processes.ts';
-import { removeRemains } from '../local/remains.ts';
+import { removeRemains } from '../local/leftovers.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { endsContainer } from './own-container.ts';
 
@@ -42,7 +42,7 @@ export async function stopAll(layout: Layout, options: { keep: boolean; except?:
   const outcomes = await Promise.all(
     running.map(async (name) => [name, await endProcess(layout, name, STOP_GRACE_MS)] as const),
   );
-  for (const [name, outcome] of outcomes) if (outcome === 'killed') tellKilled(name);
+  for (const [name, outcome] of outcomes) if (outcome === 'killed') printKilled(name);
   const isClean =
     options.keep || (await removeRemains(names.map((name) => ({ directory: layout.data(name), runtime }))));
   const ended = running.length === 0 ? 'no node was running' : `stopped ${running.join(' ')}`;
@@ -51,7 +51,7 @@ export async function stopAll(layout: Layout, options: { keep: boolean; except?:
   return isClean ? 0 : 1;
 }
 
-function tellKilled(name: string): void {
+function printKilled(name: string): void {
   console.error(`  ! ${name} did not stop within ${STOP_GRACE_MS / 1000} s and was killed`);
 }
 
@@ -66,7 +66,7 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
   else if (pid !== undefined && started !== undefined) {
     signal(pid, 'SIGTERM');
     if (!(await hasEnded(pid, started, STOP_GRACE_MS))) {
-      tellKilled(name);
+      printKilled(name);
       signal(pid, 'SIGKILL');
       if (!(await hasEnded(pid, started, KILLED_MS)))
         throw new Fault('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');

@@ -1,5 +1,5 @@
 /** `kontiki federation`: begins a federation of clusters, lets others in, shows it and leaves it. */
-import { succeed } from '#src/federation/relay/succession.ts';
+import { succeed } from '#src/federation/relay/handover.ts';
 import type { ToRelay } from '#src/federation/services/relay-table.ts';
 import type { FederationStatus } from '#src/federation/status.ts';
 import type { Accepted } from '#src/federation/workloads/accepts.ts';

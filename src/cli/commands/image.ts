@@ -57,7 +57,7 @@ async function push(args: string[]): Promise<number> {
   const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
   const asked = { method: 'POST', path: '/cluster/v1/images/push', body: { image }, timeoutMs: PUSH_MS };
   const { deliveries } = (await askAny(layout, readCluster(layout), asked)) as { deliveries: Delivery[] };
-  return tell([image], deliveries, flags.values['json'] === true);
+  return printDeliveries([image], deliveries, flags.values['json'] === true);
 }
 
 async function load(args: string[]): Promise<number> {
@@ -84,10 +84,10 @@ async function load(args: string[]): Promise<number> {
   });
   const answer = JSON.parse(body) as { message?: string; images?: string[]; deliveries?: Delivery[] };
   if (status !== 200) throw new Fault('CLI_REFUSED', answer.message ?? `status ${status}`, 'never');
-  return tell(answer.images ?? [], answer.deliveries ?? [], flags.values['json'] === true);
+  return printDeliveries(answer.images ?? [], answer.deliveries ?? [], flags.values['json'] === true);
 }
 
-function tell(images: string[], deliveries: Delivery[], isJson: boolean): number {
+function printDeliveries(images: string[], deliveries: Delivery[], isJson: boolean): number {
   if (isJson) console.log(JSON.stringify({ images, deliveries }, null, 2));
   else console.log(`${images.join(', ')}: loaded`);
   for (const { node, result, why } of isJson ? [] : deliveries)

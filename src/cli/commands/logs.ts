@@ -74,7 +74,7 @@ export async function logsCommand(args: string[]): Promise<number> {
     return 0;
   }
   entries.forEach(print);
-  away.forEach(tellAway);
+  away.forEach(warnMissing);
   if (entries.length === 0) console.error('no such lines');
   if (isCut) console.error("there are older ones: '--limit' gives more, '--until' those before a time");
   return 0;
@@ -131,7 +131,7 @@ function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away'
   const isAll = values['all-namespaces'] === true;
   return (entry) => {
     if (entry.kind === 'away') {
-      tellAway(entry);
+      warnMissing(entry);
       return;
     }
     const pod = isAll ? `${entry.namespace}/${entry.pod}` : entry.pod;
@@ -150,7 +150,7 @@ function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away'
   };
 }
 
-const tellAway = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
+const warnMissing = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
 
 /** Faults: CLI_REFUSED; HTTP_UNREACHABLE when the node goes away. */
 async function follow(answer: HttpAnswer, print: (entry: LogEntry) => void): Promise<void> {

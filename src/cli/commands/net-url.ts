@@ -21,7 +21,7 @@ import {
   servedGateways,
   type Surroundings,
   waysOf,
-} from '#src/network/ingress/ways.ts';
+} from '#src/network/ingress/entry-points.ts';
 import type { Described } from '#src/node/health/why/certificates.ts';
 import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
 import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
@@ -67,12 +67,12 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
         ({ metadata }) => metadata.namespace === namespace && metadata.labels?.[SERVICE_NAME_LABEL] === name,
       ),
   };
-  const { table, told } = tableOf({
+  const { table, reports } = tableOf({
     ...{ ...around, ingresses, classes },
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
   });
   const made = gatewayPart(objects, around);
-  const problems = told.map(({ ingress: { metadata }, problems: all }) => [
+  const problems = reports.map(({ ingress: { metadata }, problems: all }) => [
     `Ingress ${metadata.namespace}/${metadata.name}`,
     all.map(({ message }) => message),
   ]);

@@ -19,7 +19,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import { withAccessFiles } from './access-files.ts';
-import { addressFlags } from './kept-address.ts';
+import { addressFlags } from './last-address.ts';
 
 const DATA = { type: 'string', value: 'DIR', meaning: "required: this node's data directory" } as const;
 const LOG_FILE = {

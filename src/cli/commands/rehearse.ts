@@ -6,7 +6,7 @@ import type { OpenBackup } from '#src/backups/backup.ts';
 import { storeFrom } from '#src/backups/read-store.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { tableOf } from '../help.ts';
 

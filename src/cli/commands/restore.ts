@@ -246,10 +246,10 @@ async function agreed({ to, forgets }: Plan): Promise<boolean> {
 /** Ctrl-C ends the command, and the restore goes on. */
 async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planned, isJson: boolean): Promise<number> {
   let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as Progress;
-  let told = 0;
+  let printedCount = 0;
   for (;;) {
-    if (!isJson) for (const step of steps.slice(told)) console.log(`  ${step}`);
-    told = steps.length;
+    if (!isJson) for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
+    printedCount = steps.length;
     if (end !== undefined || error !== undefined) break;
     await sleep(LOOK_MS);
     ({ steps, end, error } = (await ask(layout, shape, '/look', { id })) as Progress);

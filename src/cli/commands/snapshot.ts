@@ -18,7 +18,7 @@ import { outputTo, type Write, writeOutput } from '#src/host/output-file.ts';
 import { backupKeyId, backupKeyText, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, type OpenBackup, openBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
-import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/leftover.ts';
+import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/stopped-node-data.ts';
 import { rebuild } from '#src/node/rebuild.ts';
 import { storeFrom } from '#src/backups/read-store.ts';
 import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
@@ -85,7 +85,7 @@ async function save(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const layout = from === '' ? layoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
   // Only its owner may read it. It gets its name only after it was read back.
-  const output = await outputTo(file, { isSecret: true, check: (aside) => tell(aside, isJson, file) });
+  const output = await outputTo(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
   let key: string | undefined;
   await output.write(async (write) => {
     if (layout === undefined) key = await saveOffline(from, write);
@@ -235,7 +235,7 @@ async function opening<T>(file: string, use: (backup: OpenBackup, bytes: number)
   }
 }
 
-async function tell(file: string, isJson: boolean, name = file): Promise<void> {
+async function printSummary(file: string, isJson: boolean, name = file): Promise<void> {
   await opening(file, async ({ header, body }, bytes) => {
     const store = await storeFrom(body());
     const keys = store.range({ from: '', to: '~~', limit: 1 }).count;
@@ -255,7 +255,7 @@ async function tell(file: string, isJson: boolean, name = file): Promise<void> {
 
 async function verify(args: string[]): Promise<number> {
   const flags = readFlags(args, VERIFY_FLAGS, 1);
-  await tell(resolve(flags.positionals[0] ?? ''), flags.values['json'] === true);
+  await printSummary(resolve(flags.positionals[0] ?? ''), flags.values['json'] === true);
   return 0;
 }
 

@@ -12,7 +12,7 @@ import { isStateOfMember } from '#src/node/health/health.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { tableOf } from '../help.ts';
 import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
-import { agentStatusIn, tellAgentStatus } from '../local/agent-status.ts';
+import { agentStatusIn, printAgentStatus } from '../local/agent-status.ts';
 import { describeBackups, scheduledBackups, settingsTwice } from '../local/backups.ts';
 import type { NodeHealth } from '../local/health-lines.ts';
 import { addressOf, type Layout, layoutOf, readCluster, type Shape } from '../local/layout.ts';
@@ -253,7 +253,7 @@ export async function statusCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS);
   const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
   const agent = agentStatusIn(layout.directory);
-  if (agent !== undefined) return tellAgentStatus(agent, flags.values['json'] === true);
+  if (agent !== undefined) return printAgentStatus(agent, flags.values['json'] === true);
   const shape = readCluster(layout);
   const status = await clusterStatus(layout, shape);
   const asked = informantOf(status);
@@ -303,11 +303,11 @@ export async function statusCommand(args: string[]): Promise<number> {
     for (const sentence of [...status.slowDisks, ...status.poorLinks]) say(sentence);
     for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) say(`ALERT ${alert}`);
     if ((alerts?.length ?? 0) > ALERTS_SHOWN) say(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);
-    const isTold = (why: string): boolean =>
+    const isExplained = (why: string): boolean =>
       (status.outage !== null && why.startsWith(NO_LEADER)) || status.alarms.some((alarm) => alarm.endsWith(why));
     for (const { name, ready, unready } of lines) {
       if (ready === null) say(`${name} has an older program: ask for it on its own machine`);
-      else if (unready !== null && !isTold(unready)) say(`${name} is not ready: ${unready}`);
+      else if (unready !== null && !isExplained(unready)) say(`${name} is not ready: ${unready}`);
     }
     for (const line of evictions) say(line);
     for (const line of volumes) console.log(line);
@@ -341,7 +341,7 @@ function detourOf(shape: Shape, { nodes }: ClusterStatus): string | undefined {
 
 const ANSWER_MS_MAX = 3000;
 
-interface Told {
+interface AlertsAnswer {
   data?: { alerts?: { state: string; labels: Record<string, string>; annotations: Record<string, string> }[] };
 }
 
@@ -353,8 +353,8 @@ async function firingAlerts(layout: Layout, shape: Shape, node: string): Promise
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const request = { method: 'GET', path: '/prometheus/api/v1/alerts', timeoutMs: ANSWER_MS_MAX };
-  const told = (await askNode(readCredentials(layout), asked, request)) as Told | undefined;
-  const firing = told?.data?.alerts?.filter(({ state }) => state === 'firing');
+  const answer = (await askNode(readCredentials(layout), asked, request)) as AlertsAnswer | undefined;
+  const firing = answer?.data?.alerts?.filter(({ state }) => state === 'firing');
   return firing?.map(({ labels, annotations }) => {
     const { alertname = '', ...others } = labels;
     const places = Object.entries(others).map(([name, value]) => `${name}=${value}`);

@@ -15,7 +15,7 @@ export async function telemetryCommand(): Promise<number> {
   const telemetry = createTelemetryProcess({
     clock: createClock(),
     directory: process.cwd(),
-    tell(message) {
+    send(message) {
       if (process.connected) process.send?.(message);
     },
     ended: () => finished.resolve(0),

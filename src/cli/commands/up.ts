@@ -16,7 +16,7 @@ import {
   writeNewClusterFile,
 } from '#src/host/cluster-files.ts';
 import type { Form } from '../help.ts';
-import { untilEnded } from '../local/ended.ts';
+import { untilEnded } from '../local/down-notice.ts';
 import { hasData, prepareToJoin, timesOf } from '../local/rejoin.ts';
 import { STOP_GRACE_MS, stopAll } from './down.ts';
 import { endProcess, logTail, runningPid, spawnServer, waitFor } from '../local/processes.ts';
@@ -262,7 +262,7 @@ function line(mark: string, name: string, text: string): void {
   console.log(`  ${mark} ${name.padEnd(11)} ${text}`);
 }
 
-async function tell(
+async function printSummary(
   layout: Layout,
   shape: Shape,
   times: NodeTimes,
@@ -403,7 +403,13 @@ export async function upCommand(args: string[]): Promise<number> {
       for (const name of made(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
     throw error;
   }
-  await tell(layout, shape, timesOf(layout, shape, outcome.status.leader), outcome, performance.now() - started);
+  await printSummary(
+    layout,
+    shape,
+    timesOf(layout, shape, outcome.status.leader),
+    outcome,
+    performance.now() - started,
+  );
   if (flags.values['detach']) return 0;
   return await stayUntilInterrupted(layout, signal, flags.values['keep'] === true);
 }

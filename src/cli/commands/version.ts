@@ -11,13 +11,13 @@ export function versionCommand(args: string[]): Promise<number> {
   const commit = commitOf();
   const { gitVersion } = versionInfo(commit);
   const { min, max } = COMMAND_VERSIONS;
-  const told = {
+  const info = {
     version: versionOf(commit),
     kubernetes: gitVersion,
     commandVersions: { min, max },
     node: process.versions.node,
   };
-  if (flags.values['json'] === true) console.log(JSON.stringify(told, null, 2));
+  if (flags.values['json'] === true) console.log(JSON.stringify(info, null, 2));
   else
     console.log(
       `kontiki ${versionOf(commit)}, serves Kubernetes ${gitVersion}, command versions ${min} to ${max}, node ${process.versions.node}`,

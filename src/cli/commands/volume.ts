@@ -132,7 +132,7 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const unique = uniqueName(volume, all);
   const full = claim === undefined || claim === unique ? unique : `${id} (${claim})`;
   const name = isDeleted ? `${id} (deleted, kept for ${snapshotsText(snapshots)})` : full;
-  const told = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots }) => {
+  const descriptions = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots }) => {
     const behind = isEmpty ? 'empty' : !missingMiB ? 'behind' : `${missingMiB} MiB behind`;
     const notes = [
       ...(state === 'whole' ? [] : [behind]),
@@ -144,7 +144,7 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   });
   const few = copies.length < wanted ? ` of ${wanted}` : '';
   const written = writer === undefined ? '-' : `${writer}${more.isUnmounted ? ' (not mounted)' : ''}`;
-  return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, written, told.join(', ') + few, loss];
+  return [name, `${Math.round(bytes / MEBIBYTE)} MiB`, written, descriptions.join(', ') + few, loss];
 }
 
 /** What an administrator has to know or decide beyond the table. */

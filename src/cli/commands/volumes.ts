@@ -19,7 +19,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
   const { answerFor } = await import('#src/volumes/process/content.ts');
-  const { inherit } = await import('#src/volumes/process/succession.ts');
+  const { inherit } = await import('#src/volumes/process/handover.ts');
   const { positionals } = readFlags(args, {}, 1);
   const directory = resolve(positionals[0]!);
   // Threads inherit both from the one that starts them, and those that write and sync files start with the first such work.

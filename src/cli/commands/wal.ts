@@ -6,7 +6,7 @@ import { decodeCommand } from '#src/consensus/store/codec.ts';
 import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import { endOf, readLog, type ReadLog } from '#src/node/leftover.ts';
+import { endOf, readLog, type ReadLog } from '#src/node/stopped-node-data.ts';
 import { tableOf } from '../help.ts';
 import { missingOf, openDirectory, type OpenDirectory } from '../local/data-directory.ts';
 import { asTyped } from '../self.ts';
@@ -43,7 +43,7 @@ async function dump(args: string[]): Promise<number> {
       for (const entry of shown) console.log(JSON.stringify(describe(entry)));
       // Goes to the error output, so that programs can count the entries on the standard output.
       if (left > 0) console.error(more);
-      return tellTrouble(opened, log);
+      return printDamage(opened, log);
     }
     if (snapshot !== undefined) console.log(`snapshot up to index ${snapshot.meta.index}, term ${snapshot.meta.term}`);
     for (const entry of shown) {
@@ -52,7 +52,7 @@ async function dump(args: string[]): Promise<number> {
       for (const line of what) console.log(`    ${line}`);
     }
     if (left > 0) console.log(more);
-    return tellTrouble(opened, log);
+    return printDamage(opened, log);
   } finally {
     await opened.disk.unlock();
   }
@@ -132,8 +132,8 @@ async function verify(args: string[]): Promise<number> {
     const log = await readLog(opened);
     if (log.sound !== undefined) await checkSnapshot(opened, log.sound);
     if (isJson) console.log(JSON.stringify(factsOf(log), null, 2));
-    else if (log.sound !== undefined) tell(log.sound);
-    return tellTrouble(opened, log);
+    else if (log.sound !== undefined) printLog(log.sound);
+    return printDamage(opened, log);
   } catch (error) {
     if (!isFault(error, 'WAL_CORRUPT') && !isFault(error, 'DISK_NOT_FOUND')) throw error;
     if (isJson) console.log(JSON.stringify({ sound: false, trouble: error.message }, null, 2));
@@ -150,7 +150,7 @@ const remedyOf = (path: string): string =>
   );
 
 /** The exit code: 1 when something is wrong with this log. */
-function tellTrouble({ path }: OpenDirectory, log: ReadLog): number {
+function printDamage({ path }: OpenDirectory, log: ReadLog): number {
   if (log.diverged !== undefined)
     console.error(`the state made of this log has ${log.diverged}; once started, the node takes its leader's`);
   if (log.repairTo === undefined) return 0;
@@ -180,7 +180,7 @@ function factsOf({ sound, repairTo, trouble }: ReadLog): unknown {
   };
 }
 
-function tell({ hardState, snapshot, entries, segments, end, epoch }: Found): void {
+function printLog({ hardState, snapshot, entries, segments, end, epoch }: Found): void {
   const { currentTerm, votedFor, commitIndex } = hardState;
   console.log(
     tableOf([

@@ -1,5 +1,5 @@
 /** `kontiki why pod/web`: follows what an object waits for back to the cause. Any node that answers can tell. */
-import type { Explanation } from '#src/node/health/why/look.ts';
+import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { askAny } from '../local/admin.ts';
 import { layoutOf, readCluster } from '../local/layout.ts';

@@ -1,5 +1,5 @@
 /** Completion for bash. It works without the package bash-completion. */
-import { type CommandTold, type Offer, quoted, tasksOf, valueOffer, type Way, waysOf } from './ways.ts';
+import { type CommandDescription, type Offer, quoted, tasksOf, valueOffer, type Way, waysOf } from './grammar.ts';
 
 const BASH_HEAD = `# Completion of kontiki for bash, made by 'kontiki completion bash'.
 _kontiki_offer() {
@@ -43,7 +43,7 @@ complete -F _kontiki kontiki
 `;
 
 /** Completion for bash. It works without the package bash-completion. */
-export function bashCompletion(commands: readonly CommandTold[]): string {
+export function bashCompletion(commands: readonly CommandDescription[]): string {
   const names = [...commands.map(({ name }) => name), 'help'];
   return [
     BASH_HEAD,

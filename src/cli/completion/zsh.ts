@@ -1,5 +1,5 @@
 /** Completion for zsh, as a file `_kontiki` in its `fpath`, or read by `source`. */
-import { quoted, tasksOf, valueOffer, waysOf, type CommandTold, type Offer, type Way } from './ways.ts';
+import { quoted, tasksOf, valueOffer, waysOf, type CommandDescription, type Offer, type Way } from './grammar.ts';
 
 const ZSH_HEAD = `#compdef kontiki
 # Completion of kontiki for zsh, made by 'kontiki completion zsh'.
@@ -16,12 +16,12 @@ if [[ \${funcstack[1]} = _kontiki ]]; then _kontiki "$@"; else compdef _kontiki 
 `;
 const ACTIONS = { directory: '_files -/', file: '_files', node: '_kontiki_nodes', nothing: ' ' };
 
-export function zshCompletion(commands: readonly CommandTold[]): string {
-  const told = commands.map(({ name, summary }) => `    ${quoted(`${escaped(name)}:${summary}`)}\n`).join('');
+export function zshCompletion(commands: readonly CommandDescription[]): string {
+  const entries = commands.map(({ name, summary }) => `    ${quoted(`${escaped(name)}:${summary}`)}\n`).join('');
   return [
     ZSH_HEAD,
     '  local -a commands=(\n',
-    told,
+    entries,
     '  )\n',
     '  if (( CURRENT == 2 )); then _describe command commands; return; fi\n',
     '  shift words; (( CURRENT-- ))\n',
@@ -32,7 +32,7 @@ export function zshCompletion(commands: readonly CommandTold[]): string {
   ].join('');
 }
 
-function branchOf(command: CommandTold): string {
+function branchOf(command: CommandDescription): string {
   const ways = waysOf(command);
   const tasks = tasksOf(ways);
   if (tasks.length === 0) return `    ${command.name}) ${ways.map(argumentsOf).join('')} ;;\n`;

@@ -18,7 +18,7 @@ export function agentStatusIn(directory: string): WrittenStatus | undefined {
 }
 
 /** `kontiki status` on the machine of an agent. The exit code is 0 only while a server answers the agent. */
-export function tellAgentStatus(agent: WrittenStatus, isJson: boolean): number {
+export function printAgentStatus(agent: WrittenStatus, isJson: boolean): number {
   const isRunning = startTimeOf(agent.pid) !== undefined;
   const { name, server, apis } = agent;
   if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));

@@ -26,8 +26,8 @@ export async function scheduledBackups(layout: Layout, shape: Shape, node: strin
   const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { data } = (found ?? {}) as { data?: BackupRecord };
   if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
-  const { settings: _, bytes, ...told } = data;
-  return { ...told, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
+  const { settings: _, bytes, ...fields } = data;
+  return { ...fields, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
 }
 
 /** Which place counts, for each section of the cluster's settings that is set in two. `node`: as above. */
@@ -39,11 +39,11 @@ export async function settingsTwice(layout: Layout, shape: Shape, node: string):
   const { group, version, resource } = SETTINGS;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
   const sections = Object.keys(own?.spec ?? {}) as Section[];
-  const told = sections.map(async (section) => {
+  const lines = sections.map(async (section) => {
     const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SECTIONS[section].name}`);
     return whichCounts(section, { own, map: map as { data?: Record<string, string> } | undefined });
   });
-  return (await Promise.all(told)).flat();
+  return (await Promise.all(lines)).flat();
 }
 
 export function describeBackups(backups: Backups | undefined, nowMs: number): string[] {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { makeSpaceToStart } from '#src/drivers/disk/start-room.ts';
+import { makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
 import type { Layout } from './layout.ts';

@@ -97,7 +97,7 @@ export async function startMachine(directory: string, settings?: Settings): Prom
     },
   );
   if (status === 'agent') {
-    tellAgent({ layout, line, pid });
+    printAgent({ layout, line, pid });
     await printHealth(() => Promise.resolve([agentStatusIn(layout.directory) ?? []].flat()), line);
     return 0;
   }
@@ -140,7 +140,7 @@ async function untilAgentRuns(
   });
 }
 
-function tellAgent({
+function printAgent({
   layout,
   line,
   pid,

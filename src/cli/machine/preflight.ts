@@ -43,8 +43,8 @@ export async function preflightMachine(data: string, file: string, settings?: Se
   for (const finding of findings)
     if (finding.level === 'warning') for (const line of findingLines(finding, NAME_WIDTH)) console.log(line);
   if (!hasErrors(findings)) return;
-  const told = findings.filter(({ level }) => level === 'error');
-  const lines = told.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));
+  const errors = findings.filter(({ level }) => level === 'error');
+  const lines = errors.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));
   throw new Fault('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
 }
 

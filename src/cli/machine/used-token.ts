@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { USED_TOKEN } from '#src/cluster/join.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';

@@ -33,12 +33,12 @@ export async function coreFrom(
 }
 
 /** `kontiki`, `./core.ts`, or `python3 raft.py`. Faults: UsageError when the module does not exist. */
-export function coreChoice(told: string): CoreChoice {
-  if (told === OWN) return OWN;
-  const run = told.split(' ').filter((word) => word !== '');
+export function coreChoice(given: string): CoreChoice {
+  if (given === OWN) return OWN;
+  const run = given.split(' ').filter((word) => word !== '');
   const [path = ''] = run;
   if (run.length > 1 || !/\.[mc]?[jt]s$/.test(path)) return { run };
-  if (!existsSync(path)) throw new UsageError(`--core is '${told}', and there is no such file`);
+  if (!existsSync(path)) throw new UsageError(`--core is '${given}', and there is no such file`);
   return resolve(path);
 }
 
@@ -55,9 +55,9 @@ const LAST_WORDS = 300;
 const WORDS_MAX = 1024 * 1024;
 
 /** In JSON commands are texts, in base64. */
-type Told = Omit<Work, 'decided'> & { decided?: string[] };
+type WorkLine = Omit<Work, 'decided'> & { decided?: string[] };
 interface Answer {
-  works?: Told[];
+  works?: WorkLine[];
   leader?: NodeId | null;
   wakeMs?: number | null;
   shown?: Record<string, string | number>;
@@ -215,8 +215,8 @@ class Line {
       .trim()
       .slice(-LAST_WORDS);
     this.close();
-    const told = words === '' ? '' : `; its last words: ${words}`;
-    throw new Fault('LAB_CORE', `the program '${this.#run.join(' ')}' ${what}${told}`, 'never');
+    const lastOutput = words === '' ? '' : `; its last words: ${words}`;
+    throw new Fault('LAB_CORE', `the program '${this.#run.join(' ')}' ${what}${lastOutput}`, 'never');
   }
 }
 

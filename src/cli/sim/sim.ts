@@ -19,7 +19,7 @@ import { runNodesSeed, withTurns } from './event-loop.ts';
 import { huntMutants } from './mutants.ts';
 import { type SimOptions, TIERS } from './options.ts';
 import { isSearch, SEARCH_FLAGS, searchCommand } from './search.ts';
-import { addTo, emptyTotals, type SeedOutcome, tellTotals, type Totals } from './totals.ts';
+import { addTo, emptyTotals, type SeedOutcome, printTotals, type Totals } from './totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(SITE_MISTAKES)];
 
@@ -136,7 +136,7 @@ async function runSeeds(
     if (outcome.failed || flags.values['quiet'] !== true) console.log(outcome.lines.join('\n'));
   }
   totals.tookMs = Math.round(performance.now() - startedMs);
-  if (!silent && totals.seeds > 1) tellTotals(totals);
+  if (!silent && totals.seeds > 1) printTotals(totals);
   return totals;
 }
 

@@ -63,7 +63,7 @@ export function addTo(totals: Totals, seed: number, outcome: SeedOutcome): void 
   totals.traceHash = (mixed >>> 0).toString(16).padStart(8, '0');
 }
 
-export function tellTotals(totals: Totals): void {
+export function printTotals(totals: Totals): void {
   const { seeds, failed, failedSeeds, virtualMs, tookMs, counts, faults, violations } = totals;
   const seconds = tookMs / 1000;
   const many = (record: Record<string, number>): string =>

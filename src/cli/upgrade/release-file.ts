@@ -67,8 +67,8 @@ async function ofExecutable(path: string, head: string): Promise<string> {
 }
 
 async function ofPackage(path: string): Promise<string> {
-  const told = await output(path, 'dpkg-deb', ['--field', path, 'Package', 'Architecture']);
-  const field = (name: string): string => new RegExp(`^${name}: (.*)$`, 'm').exec(told)?.[1] ?? '';
+  const fields = await output(path, 'dpkg-deb', ['--field', path, 'Package', 'Architecture']);
+  const field = (name: string): string => new RegExp(`^${name}: (.*)$`, 'm').exec(fields)?.[1] ?? '';
   if (field('Package') !== 'kontiki') throw refused(path, `it is the package '${field('Package')}'`);
   if (field('Architecture') !== DEBIAN[process.arch])
     throw refused(

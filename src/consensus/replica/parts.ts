@@ -3,7 +3,9 @@
  * Imports go one way: consensus/ ← state/ ← writes/ and reads/ ← members/ ← replica.ts.
  * A constructor only keeps the record: the parts that are made after it are not there yet.
  */
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';

@@ -7,7 +7,9 @@
  * and members/ (members.ts).
  */
 import { pause } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Reader } from '#src/base/store/view.ts';
@@ -125,7 +127,7 @@ class Member implements Replica, Shared {
   start(): void {
     if (this.#stage !== 'created') return;
     this.#stage = 'running';
-    this.members.tellAddresses();
+    this.members.announceAddresses();
     if (this.#diverged !== undefined) this.state.refill.begin(this.state.applier.appliedIndex, this.#diverged);
     this.consensus.start();
   }

@@ -4,7 +4,7 @@
  * acknowledged entry was in it (raft's doubt.ts).
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { notePath, readNote, removeNote, writeNote } from './notes.ts';

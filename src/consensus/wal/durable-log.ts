@@ -1,5 +1,6 @@
 /** The log on the disk. A batch is written behind the last one, or as the first of a new segment. */
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { HardState, Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import type { BatchPart } from './batch.ts';

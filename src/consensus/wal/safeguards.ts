@@ -2,7 +2,7 @@
  * The decisions on which the durability of the log hangs. Each is a small function of its own, so that a mistake can take its place
  * (mutations.ts): tests and the simulator have to find each mistake.
  */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { type BatchPart, recordsOf } from './batch.ts';
 import { noteDoubt } from './doubt.ts';

@@ -6,7 +6,8 @@
  * Read next: interface.ts, format.ts (the bytes), writer.ts and durable-log.ts (group commit), segments.ts and
  * interface.ts (the files), recovery.ts (torn tail or damage), repair.ts and salvage.ts (a damaged log), notes.ts.
  */
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';

@@ -3,7 +3,7 @@
  * name. A refusal is a fault, which the other side and the log are told.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Link } from '#src/base/ports/transport.ts';

@@ -1,6 +1,6 @@
 /** Answers the requests that come over one peer link. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { estimateBytes, type Outbox } from './outbox.ts';
 

@@ -3,7 +3,8 @@
  * for a sign of life: a connection that the other side has lost would else keep them for as long as TCP has patience.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Link } from '#src/base/ports/transport.ts';
 import { createStreamEnd, type StreamEnd } from './byte-stream.ts';

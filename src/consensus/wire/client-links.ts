@@ -5,7 +5,8 @@
  * Owns: the client side's link too (`connectClient`), so that both ends share one handshake.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Link, LinkIdentity, Transport } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';

@@ -10,7 +10,9 @@ import { FRAME_BYTES_MAX, type Hello } from './frames.ts';
 import { SILENT } from './heartbeat.ts';
 import { closeBulk, KnownPeers, type Peer } from './known-peers.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 
 const CONNECT_TIMEOUT_MS = 1500;
 /** Links of a kind that one peer may have open here: it needs one, and those given up unheard take SILENCE_MAX_MS to go. */
@@ -104,10 +106,10 @@ export class Links {
           ? handlers.request(name, method, payload)
           : Promise.reject(new Fault('WIRE_REFUSED', `agents may not ask for '${method}'`, 'never')),
       onClose: (reason, established) => this.#ended(peer, established, reason),
-      isToldRefusal(reason) {
-        const isTold = peer.refusedFor === reason;
+      isRefusalReported(reason) {
+        const isReported = peer.refusedFor === reason;
         peer.refusedFor = reason;
-        return isTold;
+        return isReported;
       },
     });
   }

@@ -2,7 +2,8 @@
  * One peer link: hello, messages, requests.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Link } from '#src/base/ports/transport.ts';
 import { createAnswers } from './answers.ts';
 import { Calls } from './calls.ts';
@@ -45,7 +46,7 @@ export interface PeerLinkOptions {
   servesMax?: number;
   onClose: (reason: string, self: PeerLink) => void;
   /** Whether this refusal is in the log already: a removed member that still runs asks again and again. */
-  isToldRefusal?: (reason: string) => boolean;
+  isRefusalReported?: (reason: string) => boolean;
 }
 
 export function createPeerLink(options: PeerLinkOptions): PeerLink {
@@ -140,7 +141,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
     } catch (error) {
       // Our own mistakes are not a peer's: they must stop the node, not the link.
       if (!isFault(error)) throw error;
-      const level = options.isToldRefusal?.(error.message) === true ? 'debug' : 'warn';
+      const level = options.isRefusalReported?.(error.message) === true ? 'debug' : 'warn';
       log[level]('a peer link is refused', { peer, code: error.code, error: error.message });
       end(error.message);
     }

@@ -1,6 +1,6 @@
 /**
  * GET /ui/api/network and GET /ui/api/reach: Services with their endpoints, the ways into the cluster, and who may talk to whom.
- * Read next: ways.ts.
+ * Read next: external-routes.ts.
  */
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
@@ -15,8 +15,8 @@ import { workloadFinder } from '../workloads.ts';
 import type { NetworkNow, Reach } from './answer.ts';
 import { askedEnds, reachOf, type ReachQuestion, requireSight } from './reach.ts';
 import { servicesNow } from './services.ts';
-import { talksOf } from './talks.ts';
-import { waysOf } from './ways.ts';
+import { talksOf } from './policy-summaries.ts';
+import { waysOf } from './external-routes.ts';
 
 const gatewayKind = (resource: string) => ({ group: GROUP, version: 'v1', resource });
 

@@ -7,7 +7,8 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { StoreEvent, Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
@@ -66,24 +67,24 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
   let running: Promise<number> | undefined;
   /** The revision up to which all changes are told. Undefined: the process has to be asked. */
   let known: number | undefined;
-  let toldMs = -Infinity;
+  let reportedMs = -Infinity;
 
-  const tell = (question: string, body: unknown): Promise<unknown> => ask(question, body, { timeoutMs: ASK_MS_MAX });
+  const send = (question: string, body: unknown): Promise<unknown> => ask(question, body, { timeoutMs: ASK_MS_MAX });
 
   /** The revision up to which everything is told, after a new beginning if need be. */
-  async function told(): Promise<number> {
+  async function sentRevision(): Promise<number> {
     const { revision, compactedRevision } = view();
     if (known !== undefined && known >= compactedRevision && known <= revision) return known;
-    const reach = (await tell('objects.reach', null)) as Reach | null;
+    const reach = (await send('objects.reach', null)) as Reach | null;
     if (reach !== null && reach.revision >= compactedRevision && reach.revision <= revision) return reach.revision;
     if (reach !== null)
       log.info('the objects of the past are kept anew: the store no longer has all changes since this node last ran');
-    await tell('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies Reach);
+    await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies Reach);
     return revision;
   }
 
   async function round(): Promise<number> {
-    const from = (known = await told());
+    const from = (known = await sentRevision());
     const { revision: until } = view();
     if (until === from) return 0;
     const changes = await changesIn(view(), { from, until });
@@ -100,13 +101,13 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
       [chars, allChars] = [chars + length, allChars + length];
       message.push({ revision: change.revision, atMs: timeOf(change.revision), key, was });
       if (chars < MESSAGE_CHARS_MAX) continue;
-      await tell('objects.add', { changes: message } satisfies Added);
+      await send('objects.add', { changes: message } satisfies Added);
       [message, chars] = [[], 0];
     }
-    if (changes.size > 0 || clock.monotonicMs() - toldMs >= CALM_MS) {
+    if (changes.size > 0 || clock.monotonicMs() - reportedMs >= CALM_MS) {
       const through = { revision: until, atMs: clock.wallMs() };
-      await tell('objects.add', { changes: message, through } satisfies Added);
-      toldMs = clock.monotonicMs();
+      await send('objects.add', { changes: message, through } satisfies Added);
+      reportedMs = clock.monotonicMs();
     }
     known = until;
     return changes.size;

@@ -25,7 +25,7 @@ export function createAcme(http: Http): Acme {
           : { externalAccountBinding: { kid: externalAccount.id, hmacKey: externalAccount.key } }),
       });
       const way = trusting(http, authorityPem);
-      await told(way, () => enter(client, settings));
+      await withFaults(way, () => enter(client, settings));
       const account = accountWith(client, way, async (names, keyPem) => {
         const [, request] = await library.crypto.createCsr({ altNames: [...names] }, keyPem);
         return request;
@@ -56,7 +56,7 @@ function accountWith(
   const orderAt = (url: string): Promise<Order> => client.getOrder({ url } as Order);
   return {
     order: (names, replacedPem) =>
-      told(way, async () => {
+      withFaults(way, async () => {
         const identifiers = names.map((value) => ({ type: 'dns', value }));
         const replaces = replacedPem === undefined ? undefined : certificateId(replacedPem);
         const order = await client
@@ -77,7 +77,7 @@ function accountWith(
         return { url: order.url, challenges };
       }),
     validate: (url) =>
-      told(way, async () => {
+      withFaults(way, async () => {
         for (const authorization of await client.getAuthorizations(await orderAt(url))) {
           const challenge = challengeOf(authorization);
           if (authorization.status === 'pending' && challenge.status === 'pending')
@@ -85,7 +85,7 @@ function accountWith(
         }
       }),
     look: (url) =>
-      told(way, async (): Promise<AcmeProgress> => {
+      withFaults(way, async (): Promise<AcmeProgress> => {
         const order = await orderAt(url);
         const againMs = lastWaitMs();
         if (order.status !== 'invalid')
@@ -98,10 +98,10 @@ function accountWith(
         return { status: order.status, problems };
       }),
     finalize: (url, { names, keyPem }) =>
-      told(way, async () => {
+      withFaults(way, async () => {
         await client.finalizeOrder(await orderAt(url), await requestFor(names, keyPem));
       }),
-    download: (url) => told(way, async () => await client.getCertificate(await orderAt(url))),
+    download: (url) => withFaults(way, async () => await client.getCertificate(await orderAt(url))),
   };
 }
 
@@ -112,7 +112,7 @@ function challengeOf({ challenges, identifier }: Authorization): Authorization['
 }
 
 /** What the authority has answered, if it is not what the library can go on with, is a refusal. */
-async function told<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
+async function withFaults<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
   try {
     return await way(work);
   } catch (error) {

@@ -43,12 +43,12 @@ export function createRenewals(
     JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
   let place: string | null | undefined;
   /** What was told of each certificate, until it is time to ask again: an order that goes on looks at it each second. */
-  const known = new Map<string, { told: AcmeRenewal; dueMs: number }>();
+  const known = new Map<string, { window: AcmeRenewal; dueMs: number }>();
 
   return async (certificatePem) => {
     const id = certificateId(certificatePem);
     const before = known.get(id ?? '');
-    if (before !== undefined && before.dueMs > Date.now()) return before.told;
+    if (before !== undefined && before.dueMs > Date.now()) return before.window;
     if (place === undefined) {
       const { renewalInfo } = read((await get(directory)).body);
       place = typeof renewalInfo === 'string' ? renewalInfo : null;
@@ -60,9 +60,9 @@ export function createRenewals(
     const [fromMs, untilMs] = [Date.parse(start), Date.parse(end)];
     if (!(fromMs < untilMs)) return undefined;
     const againMs = retryAfterMs(headers) ?? AGAIN_MS.usual;
-    const told = { fromMs, untilMs, againMs: Math.min(Math.max(againMs, AGAIN_MS.min), AGAIN_MS.max) };
+    const window = { fromMs, untilMs, againMs: Math.min(Math.max(againMs, AGAIN_MS.min), AGAIN_MS.max) };
     if (known.size >= KNOWN_MAX) known.clear();
-    known.set(id, { told, dueMs: Date.now() + told.againMs });
-    return told;
+    known.set(id, { window, dueMs: Date.now() + window.againMs });
+    return window;
   };
 }

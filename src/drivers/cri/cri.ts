@@ -7,7 +7,7 @@
 import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
@@ -199,17 +199,17 @@ function createLooks(
       now.set(id, { state, event: { type: 'sandboxExited', podUid, sandboxId: id } });
     for (const { id, podUid, sandboxId, state } of containers)
       now.set(id, { state, event: { type: 'containerExited', podUid, sandboxId, containerId: id } });
-    const tell = (event: RuntimeEvent): void => {
+    const emit = (event: RuntimeEvent): void => {
       for (const listener of listeners) listener(event);
     };
     for (const [id, { state, event }] of now) {
       const was = before.get(id)?.state;
       if (was === state) continue;
-      if (state === 'exited' || state === 'notReady') tell(event);
-      if (state === 'running') tell({ ...event, type: 'containerStarted' });
+      if (state === 'exited' || state === 'notReady') emit(event);
+      if (state === 'running') emit({ ...event, type: 'containerStarted' });
     }
     for (const [id, { state, event }] of before)
-      if (!now.has(id) && (state === 'running' || state === 'ready')) tell(event);
+      if (!now.has(id) && (state === 'running' || state === 'ready')) emit(event);
     before = now;
   }
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
 import { referenceOf } from '../engines/demo-image.ts';

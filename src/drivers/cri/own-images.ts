@@ -4,7 +4,7 @@ import { createWriteStream, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { importImages } from '../engines/ctr.ts';
 import { demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
 import { pauseImage } from '../engines/pause-image.ts';

@@ -1,5 +1,5 @@
 /** Finds out what the driver has to know of containerd, and loads the images that it needs, before the first Pod. */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { CriEngine } from './client.ts';
 import { type CniPlaces, hasOtherNetwork, installPlugin } from './cni.ts';
 import { createCriImages } from './images.ts';

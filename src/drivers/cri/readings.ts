@@ -1,6 +1,6 @@
 /** Containers as containerd and the machine tell of them: their states, last words and what they use. */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerState, ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
 import { isOfContainer } from '../engines/container-processes.ts';
@@ -63,8 +63,8 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
       containerId: id,
       verbose: true,
     });
-    const told = JSON.parse(info['info'] ?? '{}') as { sandboxID?: string; pid?: number };
-    const state = containerState(status, { sandboxId: told.sandboxID ?? '', pid: told.pid });
+    const parsed = JSON.parse(info['info'] ?? '{}') as { sandboxID?: string; pid?: number };
+    const state = containerState(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
     if (state.state === 'running')
       await rotateLog(id, status.logPath).catch((error: unknown) =>
         log.debug('a log grows on', { container: id, error: messageOf(error) }),

@@ -3,10 +3,10 @@
  * the kernel ends unless it is renewed. So a machine whose node process has died gives them up by itself. The machine's own servers
  * cannot be reached there.
  */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
-import { tellNeighbours } from './arp.ts';
+import { announceToNeighbours } from './arp.ts';
 import { tableName } from './ruleset.ts';
 
 /** A machine whose node process has died has it for so long beside the one that has taken over. Clients of both are served. */
@@ -75,7 +75,7 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
         if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
         devices.set(address, device);
         // Each time: after a cut link was mended, neighbours may still know another holder.
-        await tellNeighbours(address, device);
+        await announceToNeighbours(address, device);
       }
       for (const address of gone) {
         await run(ip, ['address', 'del', `${address}/32`, 'dev', devices.get(address) ?? '']).catch(() => ''); // Its time was over.

@@ -44,7 +44,7 @@ function sendRaw(frame: Buffer, device: string): void {
 }
 
 /** False when nothing here can say it; neighbours then learn it when their entries age. */
-export async function tellNeighbours(ip: string, device: string): Promise<boolean> {
+export async function announceToNeighbours(ip: string, device: string): Promise<boolean> {
   const mac = networkInterfaces()[device]?.find((one) => one.mac !== '00:00:00:00:00:00')?.mac;
   if (mac === undefined) return false;
   try {

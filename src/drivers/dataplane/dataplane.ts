@@ -1,11 +1,11 @@
 /**
  * The data plane driver: picks what this process may do. Root with ip, nft and nsenter: routed
  * veths and nftables. Otherwise: addresses of the engine or of loopback, and a userspace proxy.
- * Read next: routed.ts, ruleset.ts (the table as text), remains.ts.
+ * Read next: routed.ts, ruleset.ts (the table as text), leftovers.ts.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 import type { HostPortRules } from './host-port-rules.ts';

@@ -1,6 +1,6 @@
 /** Looks at the other firewalls of the host at intervals: each look lists all of their rules. */
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { attempt, observe } from '#src/base/problems.ts';

@@ -3,7 +3,7 @@
  * kubernetes/pkg/proxy/healthcheck/service_health.go, 1.36.
  */
 import { createServer, type Server } from 'node:http';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { HealthCheck } from '#src/base/ports/dataplane.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -1,7 +1,7 @@
 /** Prepares the host for the network of Pods: a bridge with the node's address, routes, and settings of the kernel. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';

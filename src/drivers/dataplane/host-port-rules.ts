@@ -4,10 +4,10 @@
  * away, never those of another server.
  */
 import type { NodeNetwork, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';
-import { placesOf, type HostPortPlaces } from '../host-ports/places.ts';
+import { placesOf, type HostPortPlaces } from '../host-ports/listen-addresses.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, inFamily, IPV4, IPV6, isOfRange, type Family } from './family.ts';
 import { policyTableName } from './policy-ruleset.ts';

@@ -63,8 +63,8 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
       throw error;
     }
     if (!answer?.dev || answer.type === 'local') return undefined;
-    const told = Math.min(await mtuOf(answer.dev), answer.metrics?.[0]?.mtu ?? Infinity);
-    const mtu = ping === undefined ? told : await largest(told, (size) => passes(ping, to, size));
+    const upperBound = Math.min(await mtuOf(answer.dev), answer.metrics?.[0]?.mtu ?? Infinity);
+    const mtu = ping === undefined ? upperBound : await largest(upperBound, (size) => passes(ping, to, size));
     return { device: answer.dev, isDirect: answer.gateway === undefined, mtu };
   }
 
@@ -101,9 +101,9 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
 }
 
 /** The largest size up to `told` that passes; `told` where not even the smallest one is answered, which says nothing. */
-export async function largest(told: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
-  if (told <= MTU_MIN || (await passesAt(told)) || !(await passesAt(MTU_MIN))) return told;
-  let [good, bad] = [MTU_MIN, told];
+export async function largest(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
+  if (upperBound <= MTU_MIN || (await passesAt(upperBound)) || !(await passesAt(MTU_MIN))) return upperBound;
+  let [good, bad] = [MTU_MIN, upperBound];
   while (bad - good > 1) {
     const middle = (good + bad) >> 1;
     if (await passesAt(middle)) good = middle;

@@ -2,13 +2,13 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { run } from '../system/commands.ts';
 import { attach, hostSideOf } from './attach.ts';
 import { deviceOf } from './devices.ts';
 import { hasDevice, ipBatch, ipv6TableOf, keepLinkForwarding } from './host-network.ts';
-import { hasIpv6 } from './remains.ts';
+import { hasIpv6 } from './leftovers.ts';
 import { reportRestored } from './restored.ts';
 import { routedRanges } from './routes.ts';
 

@@ -1,6 +1,6 @@
 /** Keeps the nftables table with the NetworkPolicies of this node's Pods as wanted. */
 import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, familyOf } from './family.ts';
 import type { HostPortProgram } from './host-port-rules.ts';

@@ -1,5 +1,5 @@
 /** Reports that something in the kernel that Kontiki made was undone by another program, and was put back. */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const RESTORED: ExpiringProblemKind = {

@@ -6,7 +6,7 @@
  */
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import type { Dataplane, NodeNetwork, TestResult } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import { createAnnouncer } from './announcer.ts';
 import { createFlowCleaner } from './conntrack.ts';
@@ -20,7 +20,7 @@ import { devicePrefix } from './devices.ts';
 import { familyOf } from './family.ts';
 import { createHostPortProgram, type HostPortRules } from './host-port-rules.ts';
 import { hasDevice, hasKernelIpv6, ipBatch, keepForwarding, keepOwnRoutes, prepareHost } from './host-network.ts';
-import { removeClusterNetwork } from './remains.ts';
+import { removeClusterNetwork } from './leftovers.ts';
 import { createRouteKeeper } from './routes.ts';
 import { createWireguard, type Wireguard } from './wireguard.ts';
 import { createServiceFamilies } from './service-families.ts';

@@ -43,11 +43,11 @@ export interface Claim {
   /** The lowest has it: no external address takes a ClusterIP away. */
   rank: 0 | 1;
   /** Passes each element to `tell`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
-  elements: (tell: Tell) => void;
+  elements: (emit: EmitElement) => void;
   chains: string[];
 }
 
-type Tell = (container: string, element: string) => void;
+type EmitElement = (container: string, element: string) => void;
 
 /** By what only one Service port can have. To be made anew rather than kept: texts are most of what a table would hold. */
 export type Claims = ReadonlyMap<string, Claim>;
@@ -75,9 +75,9 @@ export function claimsOf(service: ServicePort, isPod: IsPod): Claims {
   for (const key of externalIps.map(keyOf)) claims.set(key, addressClaim(key, outer, '', 1));
   for (const key of clusterIps.map(keyOf)) claims.set(key, addressClaim(key, inner, '', 0));
   for (const key of (restricted?.ips ?? []).map(keyOf)) {
-    const elements = (tell: Tell): void => {
-      tell('closed', key);
-      for (const range of restricted?.ranges ?? []) tell('allowed', `${range}. ${key}`);
+    const elements = (emit: EmitElement): void => {
+      emit('closed', key);
+      for (const range of restricted?.ranges ?? []) emit('allowed', `${range}. ${key}`);
     };
     claims.set(`closed ${key}`, { rank: 0, elements, chains: [] });
   }
@@ -85,17 +85,17 @@ export function claimsOf(service: ServicePort, isPod: IsPod): Claims {
   for (const all of [service.endpoints, service.internal?.host ?? [], service.outside ?? []])
     for (const { ip, away } of all)
       if (!away)
-        claims.set(`hairpin ${ip}`, { rank: 0, elements: (tell) => tell('hairpin', `${ip}. ${ip}`), chains: [] });
+        claims.set(`hairpin ${ip}`, { rank: 0, elements: (emit) => emit('hairpin', `${ip}. ${ip}`), chains: [] });
   // Another machine, or a Pod in its network, would answer past this one.
   for (const { ip, node, away } of service.endpoints)
     if ((away !== undefined || node === undefined) && !isPod(ip))
-      claims.set(`host ${ip}`, { rank: 0, elements: (tell) => tell('hosts', ip), chains: [] });
+      claims.set(`host ${ip}`, { rank: 0, elements: (emit) => emit('hosts', ip), chains: [] });
   return claims;
 }
 
 function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): Claim {
   const chains = targetsIn(way).flatMap(({ chain }) => (chain ? [`${prefix}${chain}`] : []));
-  return { rank, elements: (tell) => tellElements(key, way, prefix, tell), chains };
+  return { rank, elements: (emit) => emitElements(key, way, prefix, emit), chains };
 }
 
 const targetsIn = ({ target, pods, outside }: Way): Target[] => [
@@ -104,18 +104,18 @@ const targetsIn = ({ target, pods, outside }: Way): Target[] => [
   ...(outside ? [outside] : []),
 ];
 
-function tellElements(key: string, way: Way, prefix: '' | 'n', tell: Tell): void {
+function emitElements(key: string, way: Way, prefix: '' | 'n', emit: EmitElement): void {
   const { target, pods, outside } = way;
   const verdict = ({ chain }: Target): string => (chain === undefined ? 'return' : `goto ${prefix}${chain}`);
   const all = targetsIn(way);
-  if (target.chain !== undefined) tell(`${prefix}cnt`, `${key}: ${verdict(target)}`);
-  if (target.chain !== undefined && prefix === 'n') tell('nport', key);
-  if (outside) tell(`${prefix}out`, `${key}: ${verdict(outside)}`);
+  if (target.chain !== undefined) emit(`${prefix}cnt`, `${key}: ${verdict(target)}`);
+  if (target.chain !== undefined && prefix === 'n') emit('nport', key);
+  if (outside) emit(`${prefix}out`, `${key}: ${verdict(outside)}`);
   for (const { endpoints, ids, offset } of all) {
-    endpoints.forEach(({ ip, port }, i) => tell(`${prefix}ep`, `${key}. ${ids[i] ?? offset + i}: ${ip}. ${port}`));
-    ids.forEach((id, i) => tell(`${prefix}pick`, `${key}. ${offset + i}: ${id}`));
+    endpoints.forEach(({ ip, port }, i) => emit(`${prefix}ep`, `${key}. ${ids[i] ?? offset + i}: ${ip}. ${port}`));
+    ids.forEach((id, i) => emit(`${prefix}pick`, `${key}. ${offset + i}: ${id}`));
   }
-  for (const { podCidr, target: own } of pods) tell('pods', `${podCidr}. ${key}: ${verdict(own)}`);
+  for (const { podCidr, target: own } of pods) emit('pods', `${podCidr}. ${key}: ${verdict(own)}`);
   // Node ports are never refused: they share their addresses with the machine.
-  if (prefix === '' && all.some(({ chain }) => chain === undefined)) tell('noep', key);
+  if (prefix === '' && all.some(({ chain }) => chain === undefined)) emit('noep', key);
 }

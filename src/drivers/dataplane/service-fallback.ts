@@ -3,7 +3,7 @@
  * this machine's, and the userspace proxy listens there.
  */
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { run } from '../system/commands.ts';

@@ -1,13 +1,13 @@
 /** The Services of both families of addresses: a table of nftables for each family that the node has, or else the userspace proxy. */
 import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { attempt } from '#src/base/problems.ts';
 import { devicePrefix } from './devices.ts';
 import { inFamily, IPV4, IPV6 } from './family.ts';
 import { ipv6TableOf } from './host-network.ts';
-import { hasIpv6, removeIpv6 } from './remains.ts';
+import { hasIpv6, removeIpv6 } from './leftovers.ts';
 import { selfTestService } from './self-test.ts';
 import { createServiceFallback } from './service-fallback.ts';
 import { createServiceProgram } from './service-program.ts';

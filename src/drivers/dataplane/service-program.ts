@@ -5,7 +5,7 @@
  */
 import { randomInt } from 'node:crypto';
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { inSlices, Slices } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';

@@ -57,13 +57,13 @@ export class ServiceTable {
   *#load(services: readonly ServicePort[]): Generator<undefined, void> {
     let first = new Map<string, string[]>();
     let few = new Map<string, string[]>();
-    const tell = (container: string, element: string): void => {
+    const emit = (container: string, element: string): void => {
       put(few, container, element);
       const list = few.get(container)!;
       if (list.length === JOINED) put(first, container, list.splice(0).join());
     };
     const take = (claim: Claim): void => {
-      claim.elements(tell);
+      claim.elements(emit);
       for (const chain of claim.chains) this.#chains.set(chain, (this.#chains.get(chain) ?? 0) + 1);
     };
     let isContested = false;
@@ -154,8 +154,8 @@ export class ServiceTable {
   /** All elements by container, some of them joined by commas. */
   elements(): Map<string, string[]> {
     const all = this.#first ?? new Map<string, string[]>();
-    const tell = (container: string, element: string): void => put(all, container, element);
-    if (!this.#first) atOnce(this.#eachHeld(({ elements }) => elements(tell)));
+    const emit = (container: string, element: string): void => put(all, container, element);
+    if (!this.#first) atOnce(this.#eachHeld(({ elements }) => elements(emit)));
     this.#first = undefined;
     return all;
   }

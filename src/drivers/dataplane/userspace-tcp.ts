@@ -1,6 +1,6 @@
 /** TCP without privileges: a listener at the address of a Service, and a connection towards an endpoint for each client. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { CarriedStream, Carrier, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import { KEEP_ALIVE } from '../host-ports/host-ports.ts';
 import { writeTo } from '../system/pipes.ts';

@@ -6,9 +6,9 @@
  */
 import { isIPv4 } from 'node:net';
 import { assert } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Carrier, Dataplane, NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { isLoopback } from '../host-ports/places.ts';
+import { isLoopback } from '../host-ports/listen-addresses.ts';
 import { createHealthChecks } from './health-checks.ts';
 import type { HostPortRules } from './host-port-rules.ts';
 import { createOwnership, type Ownership } from './ownership.ts';

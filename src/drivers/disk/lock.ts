@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '../clock.ts';
-import { keepStartRoom, makeSpaceToStart } from './start-room.ts';
+import { keepStartRoom, makeSpaceToStart } from './start-reserve.ts';
 
 interface Holder {
   pid: number;

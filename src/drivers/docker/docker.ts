@@ -1,6 +1,6 @@
 /**
  * The runtime on a Docker engine: a Pod is a sandbox container that holds its namespaces, and
- * containers that join it, or one container that has them itself (lone-pods.ts). Labels and a Pod's
+ * containers that join it, or one container that has them itself (single-container-pods.ts). Labels and a Pod's
  * files hold all state, so that a node killed with -9 finds everything.
  * Several nodes share an engine; each sees what carries its data directory's label.
  * Read next: sandboxes.ts and containers.ts (what is done), specs.ts (what is created), states.ts (what is read).
@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerState, ImageVerification, Runtime, RuntimeInfo, SandboxState } from '#src/base/ports/runtime.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
@@ -26,8 +26,8 @@ import { createEvents } from './events.ts';
 import { ANSWER_TIMEOUT_MS, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
 import { readImageDirectory } from './image-directory.ts';
 import { createImages } from './images.ts';
-import { endRestarted, findMembers, gateOf, withStartFailure } from './lone-containers.ts';
-import { createLonePods, networkOf } from './lone-pods.ts';
+import { endRestarted, findMembers, gateOf, withStartFailure } from './single-containers.ts';
+import { createLonePods, networkOf } from './single-container-pods.ts';
 import { createNetworks, networkName } from './networks.ts';
 import { listSandboxes, removeSandbox, runSandbox, stopSandbox } from './sandboxes.ts';
 import { attachTo, openLogs, startExec, whatWasSaid } from './sessions.ts';

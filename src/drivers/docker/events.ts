@@ -1,6 +1,6 @@
 /** The engine's event stream: starts and ends of this node's containers; reconnects by itself. */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
 import { type Engine, opened } from './engine.ts';
@@ -38,7 +38,7 @@ export function createEvents(options: {
   /** The connection in use; replaced by each reconnect and gone without listeners. */
   let session: { stream?: NodeJS.ReadableStream; timer?: NodeJS.Timeout } | undefined;
 
-  function tell(raw: EngineEvent): void {
+  function dispatch(raw: EngineEvent): void {
     if (raw.timeNano !== undefined) since = (raw.timeNano / 1e9).toFixed(3);
     const id = raw.Actor?.ID;
     const attributes = raw.Actor?.Attributes ?? {};
@@ -61,7 +61,7 @@ export function createEvents(options: {
     // Listening alone is no reason for the node to stay alive.
     (stream as { socket?: { unref(): void } }).socket?.unref();
     if (session !== own) return close(own);
-    for await (const line of jsonLines(stream as unknown as AsyncIterable<Buffer>)) tell(line as EngineEvent);
+    for await (const line of jsonLines(stream as unknown as AsyncIterable<Buffer>)) dispatch(line as EngineEvent);
   }
 
   function start(): void {

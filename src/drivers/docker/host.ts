@@ -2,13 +2,13 @@
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import { Fault } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { SubPaths } from '../volumes/sub-path-mounts.ts';
 import { call, type Engine, withDeadline } from './engine.ts';
 import type { Images } from './images.ts';
-import type { LonePod, LonePods } from './lone-pods.ts';
+import type { LonePod, LonePods } from './single-container-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
 import type { RemappedRoot } from './user-namespace.ts';
 

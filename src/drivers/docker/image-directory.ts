@@ -32,8 +32,8 @@ export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: s
 /** The directory of a snapshotter; undefined: unknown. Faults: of `ctr`. */
 export async function snapshotDirectory(containerd: string, snapshotter: string): Promise<string | undefined> {
   const filter = `type==io.containerd.snapshotter.v1,id==${snapshotter}`;
-  const told = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);
-  return /^\s+root\s+(\/.*?)\s*$/m.exec(told)?.[1];
+  const output = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);
+  return /^\s+root\s+(\/.*?)\s*$/m.exec(output)?.[1];
 }
 
 /** Finds the directory of a Docker engine's images and containers, if it is on this machine. */

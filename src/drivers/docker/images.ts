@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { Fault } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
 import { referenceOf } from '../engines/demo-image.ts';
 import { isDemo } from '../engines/demo-name.ts';

@@ -1,7 +1,7 @@
 /** The Docker network of a cluster, for nodes that may not make network devices themselves. */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { call, callOr, type Engine, engineFault, statusOf } from './engine.ts';
-import { onceOnEngine } from './once.ts';
+import { onceOnEngine } from './engine-lock.ts';
 
 interface Networks {
   ensure(): Promise<void>;

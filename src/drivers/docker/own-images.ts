@@ -1,13 +1,13 @@
 /** The images that are made here when the engine has none: kontiki/pause for sandboxes, and kontiki/demo. */
 import { Readable } from 'node:stream';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage } from '#src/base/ports/runtime.ts';
 import { demoChanges, demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
 import { pauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
 import { call, type Engine, opened, saidBy } from './engine.ts';
-import { onceOnEngine, WORK_MS_MAX } from './once.ts';
+import { onceOnEngine, WORK_MS_MAX } from './engine-lock.ts';
 import { finishProgress } from './pull.ts';
 
 const BUILD_LOCK = 'kontiki-demo-build';

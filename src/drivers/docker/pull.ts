@@ -14,8 +14,8 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
 export function failureIn(line: unknown): string | undefined {
   // Releases to come send no `error`, and the oldest sent nothing else.
   const { error, errorDetail } = (line ?? {}) as { error?: unknown; errorDetail?: { message?: unknown } | null };
-  const told = errorDetail?.message ?? error;
-  if (typeof told === 'string' && told !== '') return told;
+  const reason = errorDetail?.message ?? error;
+  if (typeof reason === 'string' && reason !== '') return reason;
   return error || errorDetail ? 'the engine failed without saying why' : undefined;
 }
 

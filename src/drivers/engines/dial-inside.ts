@@ -30,7 +30,7 @@ process.on('message', ({ id, port, hosts }) => {
   next(hosts, 'it has no address');
 });`;
 
-interface Told {
+interface ChildMessage {
   id: number;
   /** Present when no address answered. */
   why?: string;
@@ -52,11 +52,11 @@ class Helper {
     this.#child.stderr?.on('data', (chunk: Buffer) => {
       this.#said = (this.#said + chunk.toString('utf8')).slice(0, SAID_CHARACTERS_MAX);
     });
-    this.#child.on('message', (told: Told, socket: Socket | undefined) => {
+    this.#child.on('message', (message: ChildMessage, socket: Socket | undefined) => {
       // The caller may have given up while the socket was on its way here.
-      const answer = this.#waiting.get(told.id);
+      const answer = this.#waiting.get(message.id);
       if (answer === undefined) socket?.destroy();
-      else answer(socket ?? told.why ?? 'the connection could not be handed over');
+      else answer(socket ?? message.why ?? 'the connection could not be handed over');
     });
     this.#child.once('error', (error) => this.#fail(error.message));
     this.#child.once('close', () => this.#fail(this.#said.trim() || 'the helper in its namespace has ended'));

@@ -5,11 +5,11 @@
  * none. Several nodes may share a host, so a port that is taken is tried again at each look, and its Pod runs meanwhile.
  */
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { HostPortRules, LedPort } from '../dataplane/host-port-rules.ts';
-import { type MayEnter, type Opened, EVERY, partsOf, type PortPart } from './places.ts';
+import { type MayEnter, type Opened, EVERY, partsOf, type PortPart } from './listen-addresses.ts';
 import { forwardUdp, ownAddresses } from './udp.ts';
 
 const CONNECTIONS_MAX = 4096;

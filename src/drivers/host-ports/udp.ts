@@ -5,8 +5,8 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { EVERY } from './places.ts';
-import type { MayEnter, Opened } from './places.ts';
+import { EVERY } from './listen-addresses.ts';
+import type { MayEnter, Opened } from './listen-addresses.ts';
 
 const CLIENTS_MAX = 1024;
 const IDLE_MS = 60_000;

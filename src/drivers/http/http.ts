@@ -17,7 +17,7 @@ import { fetchOnce, openOnce } from './client.ts';
 import { serveStreams } from './http2-streams.ts';
 import { endIdleConnections, IDLE_TIMES, type IdleTimes, TCP_KEEPALIVE_MS } from './idle-connections.ts';
 import { listenOn } from './listen.ts';
-import { listenForPassed } from './passage.ts';
+import { listenForPassed } from './unix-socket-forward.ts';
 import { fingerprintOf, requestOf, trustHelper } from './request.ts';
 import { Http1Response, ignored } from './response.ts';
 import { plainAnswer, upgradeOf } from './upgrade.ts';

@@ -153,9 +153,11 @@ export const passedFor = ({ remoteAddress, client }: HttpRequest): Record<string
 });
 
 function peerIn(headers: HttpHeaders): Peer {
-  const told = headers[PASSED_FOR];
+  const header = headers[PASSED_FOR];
   delete headers[PASSED_FOR];
-  return told === undefined ? { remoteAddress: '', client: undefined } : (JSON.parse(decodeURIComponent(told)) as Peer);
+  return header === undefined
+    ? { remoteAddress: '', client: undefined }
+    : (JSON.parse(decodeURIComponent(header)) as Peer);
 }
 
 export function requestOfStream(

@@ -2,7 +2,7 @@
  * The operator's log: one line per event on stderr, as text or as JSON. Imports: ports.
  */
 import { logOf } from '#src/base/log.ts';
-import type { Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 
 const ranks: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };

@@ -5,7 +5,7 @@
 import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { KUBELET_FOLDER } from './folder.ts';
 
 const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources', 'pods'];

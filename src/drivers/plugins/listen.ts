@@ -3,7 +3,7 @@ import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginAnswers } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { shortPath } from './socket-path.ts';

@@ -7,7 +7,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { basename, join, relative } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { quietClock } from '#src/drivers/clock.ts';

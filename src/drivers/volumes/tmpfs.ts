@@ -1,7 +1,7 @@
 /** emptyDir volumes in memory: one tmpfs per volume, shared by the Pod's containers. Needs root. */
 import { readFileSync } from 'node:fs';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { findProgram, run } from '../system/commands.ts';
 

@@ -1,5 +1,7 @@
 /** The wire between clusters: of one opening of a member, to all other members. */
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Link, LinkKind, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { addressOf } from '../member.ts';

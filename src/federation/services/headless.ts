@@ -70,7 +70,7 @@ export function exportedEndpoints(
 }
 
 /** An endpoint in another cluster. */
-export interface FarEndpoint {
+export interface RemoteEndpoint {
   cluster: ClusterName;
   host: string;
   ports: ImportedPort[];
@@ -78,11 +78,11 @@ export interface FarEndpoint {
   name: string;
 }
 
-export function farEndpoints(
+export function remoteEndpoints(
   name: string,
   self: ClusterName,
   exports: ReadonlyMap<ClusterName, ExportRecord>,
-): FarEndpoint[] {
+): RemoteEndpoint[] {
   return [...exports].flatMap(([cluster, { type, endpoints = [] }]) =>
     type !== 'Headless' || cluster === self
       ? []
@@ -101,7 +101,7 @@ function endpointName(service: string, cluster: ClusterName, host: string): stri
 
 /** A Service of its own, as imports.ts makes it of exports. */
 export function endpointExport(
-  { cluster, ports }: FarEndpoint,
+  { cluster, ports }: RemoteEndpoint,
   { since }: MergedExport,
   asked: ServiceKey,
 ): MergedExport {

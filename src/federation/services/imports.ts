@@ -5,7 +5,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { type ImportedPort, type MergedExport, portKey } from './exports.ts';
-import type { FarEndpoint } from './headless.ts';
+import type { RemoteEndpoint } from './headless.ts';
 import type { Outlet } from './relay-table.ts';
 
 const MANAGED_BY = { 'endpointslice.kubernetes.io/managed-by': 'kontiki-federation' };
@@ -36,7 +36,7 @@ export interface ImportInput {
   /** Whether another Service has this outlet. */
   isTaken: (port: number) => boolean;
   /** Of a headless Service: the endpoints in other clusters, with the addresses that lead to them. */
-  far?: readonly (FarEndpoint & { ip: string })[];
+  far?: readonly (RemoteEndpoint & { ip: string })[];
 }
 
 export interface Imported {

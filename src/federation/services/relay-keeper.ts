@@ -1,7 +1,8 @@
 /** Runs the relay of a node while its cluster has a table for it. A relay that dies is started again. */
 import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { FromRelay, RelayTable, ToRelay } from './relay-table.ts';
@@ -18,7 +19,7 @@ const RELAY_FAILS: ExpiringProblemKind = {
 const COMMAND = 'federation-relay';
 const RETRY_MS = 2_000;
 
-export interface RelayKeeperOptions {
+export interface RelaySupervisorOptions {
   companions: Companions;
   clock: Clock;
   log: Log;
@@ -34,14 +35,14 @@ export interface RelayKeeperOptions {
   announce: (port: number) => Promise<void>;
 }
 
-export class RelayKeeper {
+export class RelaySupervisor {
   readonly #relay: KeptCompanion;
   readonly #announcing: Loop;
   #table: RelayTable | undefined;
   /** Where the relay takes connections of other clusters. */
   #port = 0;
 
-  constructor(options: RelayKeeperOptions) {
+  constructor(options: RelaySupervisorOptions) {
     const { companions, clock, log, host, port, podSide, datagramSide, credentials, announce } = options;
     this.#relay = keepCompanion({
       ...{ companions, clock, log, command: COMMAND, needs: { folder: RELAY_FOLDER } },

@@ -36,9 +36,9 @@ import {
   addressIn,
   endpointExport,
   exportedEndpoints,
-  farEndpoints,
+  remoteEndpoints,
   publishedEndpoints,
-  type FarEndpoint,
+  type RemoteEndpoint,
 } from './headless.ts';
 import { derivedFrom, IMPORT_TYPE, ImportWrites, keyOf } from './import-writes.ts';
 import { numbersOf, planImport, type RelayPlace, serviceImportOf } from './imports.ts';
@@ -89,7 +89,7 @@ class ServiceRounds {
   /** The ports of the nodes that lead to other clusters, each with the export that has it. */
   readonly #outlets = new Map<number, ServiceKey>();
   /** The endpoints of headless Services in other clusters, in this round. */
-  readonly #far = new Map<ServiceKey, FarEndpoint[]>();
+  readonly #far = new Map<ServiceKey, RemoteEndpoint[]>();
   /** The slices of this round by the Service that they are of. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
@@ -326,7 +326,7 @@ class ServiceRounds {
     for (const [key, one] of merged) {
       if (one.type !== 'Headless') continue;
       const [namespace = '', name = ''] = key.split('/');
-      const far = farEndpoints(name, this.#federation.self, exports.get(key) ?? new Map());
+      const far = remoteEndpoints(name, this.#federation.self, exports.get(key) ?? new Map());
       this.#far.set(key, far);
       for (const endpoint of far)
         all.set(`${namespace}/${endpoint.name}`, endpointExport(endpoint, one, `${key}/${endpoint.host}`));
@@ -335,7 +335,7 @@ class ServiceRounds {
   }
 
   /** With the addresses that lead there. Those in silent clusters keep theirs, but count only when there are no others. */
-  #farAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (FarEndpoint & { ip: string })[] {
+  #farAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
     const all = (this.#far.get(key) ?? []).flatMap((endpoint) => {
       const ip = addressIn(services.get(`${namespace}/${importedName(endpoint.name)}`));

@@ -7,7 +7,8 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { isFields } from '#src/api/patch/merge-patch.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Slices } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';

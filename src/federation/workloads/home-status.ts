@@ -57,7 +57,7 @@ export class HomeStatus {
   }
 
   /** Warnings of other clusters become Events of the object at home, once for each text. */
-  #recordWarnings(key: ObjectKey, object: KubeObject, { reported }: SpreadObject): void {
+  #recordWarnings(key: ObjectKey, object: KubeObject, { reported }: PropagatedObject): void {
     const before = this.#warned.get(key) ?? new Set<string>();
     const now = new Set<string>();
     for (const [cluster, { warnings = [], applied, message: why }] of reported) {
@@ -76,7 +76,7 @@ export class HomeStatus {
     writer: LocalWriter,
     key: ObjectKey,
     object: KubeObject & { status?: unknown },
-    spread: SpreadObject,
+    spread: PropagatedObject,
   ): Promise<void> {
     this.#recordWarnings(key, object, spread);
     const resource = this.#context.local.resourceOf(typeOf(object));
@@ -109,7 +109,7 @@ function isOver({ kind, spec, status }: Finished, nowMs: number): boolean {
   return end?.lastTransitionTime !== undefined && nowMs >= Date.parse(end.lastTransitionTime) + seconds * 1000;
 }
 
-export interface SpreadObject {
+export interface PropagatedObject {
   record: ObjectRecord;
   placement: PlacementRecord;
   reported: Map<ClusterName, ShareRecord>;
@@ -120,7 +120,7 @@ const SUMMED = new Set(['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 
 export const hasSummedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
 
 /** The status of the object itself; undefined when that is not the business of the federation. */
-export function statusAtHome({ record, reported, placement }: SpreadObject): Record<string, unknown> | undefined {
+export function statusAtHome({ record, reported, placement }: PropagatedObject): Record<string, unknown> | undefined {
   if (!hasSummedStatus(record.object)) return undefined;
   const copies = Object.keys(placement.shares).map((cluster) => {
     const share = reported.get(cluster);
@@ -133,7 +133,7 @@ export function statusAtHome({ record, reported, placement }: SpreadObject): Rec
   return summedStatus(record.object.kind ?? '', copies, record.generation);
 }
 
-export function bindingOf({ record, placement, reported }: SpreadObject): KubeObject {
+export function bindingOf({ record, placement, reported }: PropagatedObject): KubeObject {
   const { apiVersion = '', kind = '', metadata = {} } = record.object;
   const { name = '', namespace } = metadata;
   const inNamespace = namespace === undefined ? {} : { namespace };

@@ -1,7 +1,7 @@
 /** Errors of single objects in a leader's rounds: an error does not hold up other objects, is retried, and is logged once. */
 import { isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const OBJECT_WAITS: ExpiringProblemKind = {

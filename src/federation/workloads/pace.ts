@@ -1,7 +1,8 @@
 /** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 
 /** Changes are looked for this often, and collected meanwhile. */
 const ROUND_MS = 250;

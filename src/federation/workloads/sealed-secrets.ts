@@ -9,7 +9,7 @@
  * single cluster that does not run it can read it.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';

@@ -13,7 +13,7 @@ import type { FederationWork } from '#src/federation/federation.ts';
 import { Rounds } from './rounds.ts';
 import type { WorkloadsOptions } from './round.ts';
 
-export const spreadWorkloads =
+export const propagateWorkloads =
   (options: WorkloadsOptions): FederationWork =>
   (federation) => {
     const rounds = new Rounds(options, federation);

@@ -4,7 +4,8 @@
  * Read next: drivers.ts, volumes.ts, actors/controllers/csi/ for the leader's side.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import { isText, misfit } from '#src/base/shape.ts';

@@ -12,7 +12,7 @@ export interface Driver {
   readonly stages: boolean;
   readonly expands: boolean;
   /** Tells a volume for one Pod from one for the Pods of a node. */
-  readonly tellsOnePod: boolean;
+  readonly supportsSinglePod: boolean;
   /** Mounts for a group, which then need not be given all files. */
   readonly takesGroup: boolean;
   call(method: string, request: object, timeoutMs: number): Promise<object>;
@@ -74,7 +74,7 @@ export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<R
     topology,
     stages: rpcs.includes(NODE_RPC.stage),
     expands: rpcs.includes(NODE_RPC.expand),
-    tellsOnePod: rpcs.includes(NODE_RPC.onePod),
+    supportsSinglePod: rpcs.includes(NODE_RPC.onePod),
     takesGroup: rpcs.includes(NODE_RPC.mountGroup),
     abilities: [
       ...abilities.flatMap((type) => CONTROLLER_RPC[type] ?? []),

@@ -1,7 +1,8 @@
 /** The CSI drivers of this node: taken up when they register, and shown to the cluster in its CSINode. */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import { readCsiNode, writeCsiNode, writeNode } from './csi-node.ts';

@@ -1,5 +1,5 @@
 /** The calls to a CSI driver that mount a volume on this node and unmount it (CSI: NodeStageVolume to NodeUnstageVolume). */
-import { toldTo, type VolumeCapability } from '#src/api/csi-volumes.ts';
+import { capabilityForDriver, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { Driver } from './driver-facts.ts';
@@ -77,7 +77,7 @@ const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undef
 /** The part that the requests to stage and to publish have in common. */
 function requestOf({ note, driver, folder }: Mount, volume: CsiVolume): object {
   const group = groupOf(volume);
-  const capability = toldTo(volume.capability, driver.tellsOnePod);
+  const capability = capabilityForDriver(volume.capability, driver.supportsSinglePod);
   const volumeCapability =
     group !== undefined && driver.takesGroup
       ? { ...capability, mount: { ...capability.mount, volumeMountGroup: String(group) } }
@@ -133,7 +133,7 @@ export async function expand(
     volumeId: note.handle,
     volumePath: folder.pathFor(driver.plugin, note.target),
     capacityRange: { requiredBytes: bytes },
-    volumeCapability: toldTo(capability, driver.tellsOnePod),
+    volumeCapability: capabilityForDriver(capability, driver.supportsSinglePod),
     secrets,
     ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
   };

@@ -6,7 +6,7 @@ import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
 import { REPLICATED } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { createSweeper } from '../devices.ts';

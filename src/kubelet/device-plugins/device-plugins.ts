@@ -6,7 +6,8 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { type Allocation, type Allocations, createAllocations } from './allocations.ts';

@@ -2,7 +2,8 @@
  * The plug-ins of devices on this node, and what each says of its devices. A plug-in registers again when it or the node was away:
  * until then its devices count for nothing.
  */
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

@@ -1,6 +1,6 @@
 /** Measures what a Pod uses of a resource of which its machine runs short. */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
@@ -10,7 +10,7 @@ import type { Consumer, Shortage } from './pressure.ts';
 export interface Victim extends Consumer {
   worker: PodWorker;
   /** The sentence about the Pod's usage, for its status. */
-  told: string;
+  message: string;
 }
 
 interface Meters {
@@ -35,15 +35,15 @@ export async function consumptionOf(
     if (shortage === 'memory') {
       const used = sum((await meters.runtime.usage(worker.runningIds())).map(({ memoryBytes }) => memoryBytes));
       const more = used > requested ? ', has larger consumption of memory' : '';
-      const told = `The pod was using ${ki(used)}, request is ${ki(requested)}${more}. `;
-      return { worker, pod, used, requested, told };
+      const message = `The pod was using ${ki(used)}, request is ${ki(requested)}${more}. `;
+      return { worker, pod, used, requested, message };
     }
     if (shortage === 'disk' || shortage === 'imageDisk')
-      return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, told: '' };
+      return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, message: '' };
   } catch (error) {
     meters.log.debug('a pod cannot be measured', { pod: pod.metadata.name, error: messageOf(error) });
   }
-  return { worker, pod, used: 0, requested, told: '' };
+  return { worker, pod, used: 0, requested, message: '' };
 }
 
 /** Volumes lie with the node's data, containers with the images. Only the use of the disk that is short counts. */

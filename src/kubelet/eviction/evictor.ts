@@ -5,7 +5,8 @@
 import type { NodeCondition } from '#src/api/objects/node.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -36,16 +37,20 @@ const CALM_MS = 300_000;
 /** Removed in one look. */
 const IMAGES_MAX = 20;
 
-interface Told {
+interface ConditionText {
   type: NodeCondition['type'];
   reason: string;
   message: string;
 }
 
 /** The condition is the same for both disks. */
-const DISK: Told = { type: 'DiskPressure', reason: 'KubeletHasDiskPressure', message: 'kubelet has disk pressure' };
+const DISK: ConditionText = {
+  type: 'DiskPressure',
+  reason: 'KubeletHasDiskPressure',
+  message: 'kubelet has disk pressure',
+};
 
-const TOLD: Record<Shortage, Told> = {
+const CONDITIONS: Record<Shortage, ConditionText> = {
   memory: {
     type: 'MemoryPressure',
     reason: 'KubeletHasInsufficientMemory',
@@ -88,7 +93,7 @@ export function createEvictor(options: {
 }): Evictor {
   const { clock, log, runtime, room } = options;
   const shortAtMs = new Map<Shortage, number>();
-  let told = '';
+  let reported = '';
   let stopped = false;
   let evictedMs = -Infinity;
   const mates = createMachineMates({ peers: options.peers, bootId: options.bootId, bid });
@@ -103,8 +108,8 @@ export function createEvictor(options: {
     const holding = pressures()
       .map(({ type }) => type)
       .join();
-    if (holding !== told) options.changed();
-    told = holding;
+    if (holding !== reported) options.changed();
+    reported = holding;
     const [first] = shortages;
     if (first && !stopped) await evictOne(now, ...first);
   }
@@ -120,7 +125,7 @@ export function createEvictor(options: {
     log.warn('a pod is evicted', { pod: victim.pod.metadata.name, shortage, because: words });
     evictedMs = clock.monotonicMs();
     options.evicted(SIGNALS[shortage]);
-    victim.worker.ending.endEarly({ reason: 'Evicted', message: words + victim.told, isDisruption: true }, 0);
+    victim.worker.ending.endEarly({ reason: 'Evicted', message: words + victim.message, isDisruption: true }, 0);
   }
 
   /** Answers another node of this machine that asks which Pod would be evicted here. */
@@ -137,7 +142,9 @@ export function createEvictor(options: {
     return evictionOrder(await Promise.all(workers.map((worker) => consumptionOf(worker, shortage, now, options))))[0];
   }
 
-  const pressures = (): Told[] => [...new Set(SHORTAGES.filter(isShort).map((shortage) => TOLD[shortage]))];
+  const pressures = (): ConditionText[] => [
+    ...new Set(SHORTAGES.filter(isShort).map((shortage) => CONDITIONS[shortage])),
+  ];
 
   const loop = createLoop({
     ...{ clock, look: () => room && look(room), pauseMs: LOOK_MS },

@@ -17,7 +17,7 @@ const SPACE: [string, string, (volume: VolumeStats) => number][] = [
   ['inodes_used', 'Files in the volume', ({ space }) => space.inodes - space.inodesFree],
 ];
 
-function tellPods(metrics: Metrics, { sandboxes, containers }: RuntimeView): void {
+function emitPods(metrics: Metrics, { sandboxes, containers }: RuntimeView): void {
   const running = sandboxes.filter(({ state }) => state === 'ready');
   metrics
     .gauge('kubelet_running_pods', 'Pods that have a running sandbox')
@@ -28,7 +28,7 @@ function tellPods(metrics: Metrics, { sandboxes, containers }: RuntimeView): voi
   for (const { state } of containers) states.add({ container_state: state });
 }
 
-function tellVolumes(metrics: Metrics, pods: readonly MeasuredPod[]): void {
+function emitVolumes(metrics: Metrics, pods: readonly MeasuredPod[]): void {
   const volumes = metrics.gauge('volume_manager_total_volumes', 'Volumes that Pods want, and those that are mounted', [
     'plugin_name',
     'state',
@@ -42,7 +42,7 @@ function tellVolumes(metrics: Metrics, pods: readonly MeasuredPod[]): void {
 }
 
 /** A claim of several Pods is one volume. */
-function tellClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] }[]): void {
+function emitClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] }[]): void {
   for (const [name, help, valueOf] of SPACE) {
     const gauge = metrics.gauge(`kubelet_volume_stats_${name}`, help, ['namespace', 'persistentvolumeclaim']);
     for (const { pod, volumes } of found)
@@ -69,10 +69,10 @@ export async function presentMetrics(from: PresentValues): Promise<Metrics> {
   // The present values are built anew each time, so that those of removed objects vanish.
   const now = createMetrics();
   now.gauge('kubelet_node_name', 'The name of this node', ['node']).set({ node: from.nodeName }, 1);
-  tellPods(now, from.view);
-  tellVolumes(now, from.pods);
+  emitPods(now, from.view);
+  emitVolumes(now, from.pods);
   const claims: { pod: Pod; volumes: VolumeStats[] }[] = [];
   for (const asked of from.pods) claims.push({ pod: asked.pod, volumes: await from.disk.claims(asked) });
-  tellClaims(now, claims);
+  emitClaims(now, claims);
   return now;
 }

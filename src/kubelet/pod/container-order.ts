@@ -5,19 +5,19 @@ import { isMain, isOver, type Tracked } from './tracked.ts';
 export interface Steps {
   start?: Tracked[];
   stop?: Tracked[];
-  tell?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
+  event?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
 }
 
 /** `phase`: the state of the Pod's machine. */
 export function nextSteps(phase: string, containers: readonly Tracked[]): Steps {
-  if (phase === 'terminating' || phase === 'expiring') return containers.every(isOver) ? { tell: 'STOPPED' } : {};
+  if (phase === 'terminating' || phase === 'expiring') return containers.every(isOver) ? { event: 'STOPPED' } : {};
   if (phase === 'initializing') return initSteps(containers);
   if (phase !== 'running') return {};
   if (containers.some((tracked) => isMain(tracked) && tracked.state.value !== 'done'))
     return { start: [...lostSidecars(containers), ...toStart(containers)] };
   // Sidecars live as long as the containers they serve.
   const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
-  if (sidecars.length === 0) return { tell: 'ALL_DONE' };
+  if (sidecars.length === 0) return { event: 'ALL_DONE' };
   return { stop: sidecars.filter((tracked) => tracked.state.value !== 'stopping') };
 }
 
@@ -27,16 +27,16 @@ export function nextSteps(phase: string, containers: readonly Tracked[]): Steps 
  */
 function initSteps(containers: readonly Tracked[]): Steps {
   // In a new sandbox init containers do not run if all main containers are done.
-  if (containers.filter(isMain).every(({ state }) => state.value === 'done')) return { tell: 'INITIALIZED' };
+  if (containers.filter(isMain).every(({ state }) => state.value === 'done')) return { event: 'INITIALIZED' };
   const inOrder = containers.filter((candidate) => candidate.isInit);
   for (const [index, tracked] of inOrder.entries()) {
     if (tracked.isSidecar && tracked.state.value === 'running' && tracked.started) continue;
     const isPassed = inOrder.slice(index + 1).some(({ current }) => current !== undefined);
     if (tracked.isSidecar && isPassed && tracked.state.value !== 'waiting') continue;
     if (tracked.state.value !== 'done') return tracked.state.value === 'waiting' ? { start: [tracked] } : {};
-    if (tracked.current?.exitCode !== 0) return { tell: 'ALL_DONE' };
+    if (tracked.current?.exitCode !== 0) return { event: 'ALL_DONE' };
   }
-  return { tell: 'INITIALIZED' };
+  return { event: 'INITIALIZED' };
 }
 
 /** Sidecars that were started before the others, and removed or never started while the node was away. */

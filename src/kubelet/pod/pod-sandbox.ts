@@ -349,7 +349,7 @@ export class PodSandbox {
     const isFirst = this.#retiredAtMs === -Infinity;
     this.#retiredAtMs = clock.monotonicMs();
     this.#state = { ...sandbox, state: 'notReady' };
-    const tell = (message: string, error: unknown): void =>
+    const warn = (message: string, error: unknown): void =>
       log.warn(message, { pod: this.#pod.pod.metadata.name, error: messageOf(error) });
     if (isFirst && sandbox.ip !== undefined) await pause(clock, LAST_SENT_MS);
     // Cleaned up meanwhile, or left to the next life of the node.
@@ -358,7 +358,7 @@ export class PodSandbox {
       await dataplane.detachPod(this.#pod.uid);
       await runtime.stopSandbox(sandbox.id);
     } catch (error) {
-      if (isFirst) tell('the sandbox of a finished pod does not end yet; trying again', error);
+      if (isFirst) warn('the sandbox of a finished pod does not end yet; trying again', error);
       this.#state = sandbox;
       return;
     }
@@ -367,7 +367,7 @@ export class PodSandbox {
     const volumes = this.#kubelet.csi?.unpublish(this.#pod.uid) ?? Promise.resolve();
     for (const result of await Promise.allSettled([volumes, this.#kubelet.devices.unprepare(this.#pod.uid)]))
       if (result.status === 'rejected')
-        tell('a finished pod has not given all of its volumes and devices back yet', result.reason);
+        warn('a finished pod has not given all of its volumes and devices back yet', result.reason);
   }
 
   /** Remove everything that the runtime has of this Pod. */

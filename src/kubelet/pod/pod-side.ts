@@ -20,7 +20,7 @@ export interface PodSide {
   readonly tasks: PodTasks;
   readonly ending: PodEnding;
   /** Sends an event to the machine of the Pod. */
-  tell(event: PodEvent): void;
+  dispatch(event: PodEvent): void;
   /** Sends an event to the machine of a container. */
   send(tracked: Tracked, event: ContainerEvent): void;
   /** Looks at the other containers: they may wait for what has just happened. */
@@ -71,7 +71,7 @@ export class PodEnding {
     if (ENDED.includes(this.#pod.phase)) return true;
     if (this.#pod.phase === 'lost') return false;
     this.#reason ??= ending;
-    this.#pod.tell({ type: 'EXPIRED' });
+    this.#pod.dispatch({ type: 'EXPIRED' });
     const isEnding = this.#pod.phase.startsWith('expir');
     if (isEnding) {
       const { reason, message } = this.#reason;
@@ -89,6 +89,6 @@ export class PodEnding {
   reject(reason: string, message: string): void {
     this.#pod.reports.event('Warning', reason, message);
     this.#reason ??= { reason, message: `Pod was rejected: ${message}`, isRejection: true };
-    this.#pod.tell({ type: 'EXPIRED' });
+    this.#pod.dispatch({ type: 'EXPIRED' });
   }
 }

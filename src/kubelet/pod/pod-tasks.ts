@@ -1,6 +1,6 @@
 /** The asynchronous work for one Pod. A clean-up waits for what is being made, and would else leave it behind. */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const STEP_FAILS: ExpiringProblemKind = {

@@ -135,7 +135,7 @@ export class PodWorker implements PodSide {
     this.#takeEphemeral();
     this.#resize.look();
     const { deletionTimestamp, deletionGracePeriodSeconds: grace = Infinity } = pod.metadata;
-    if (deletionTimestamp !== undefined && before === undefined) this.tell({ type: 'DELETE' });
+    if (deletionTimestamp !== undefined && before === undefined) this.dispatch({ type: 'DELETE' });
     // The shorter grace period also holds for containers that were ending already, for another reason.
     if (deletionTimestamp !== undefined && grace < graceBefore) this.#parts.shorten(grace);
     this.#heedPhase();
@@ -145,7 +145,7 @@ export class PodWorker implements PodSide {
 
   /** Ends the Pod if another client has set a final phase: the Pod may have been replaced since. */
   #heedPhase(): void {
-    if (hasEnded(this.#pod) && !this.isOver && !this.isEnding) this.tell({ type: 'EXPIRED' });
+    if (hasEnded(this.#pod) && !this.isOver && !this.isEnding) this.dispatch({ type: 'EXPIRED' });
   }
 
   /** The API has no such Pod any more: end it here too. */
@@ -155,7 +155,7 @@ export class PodWorker implements PodSide {
     // Removing its file is the ordinary way to end a static Pod; to delete another one at once needs force.
     const graceSeconds = isStatic(this.#pod) ? Number(this.#pod.spec?.terminationGracePeriodSeconds ?? 1) : 1;
     this.#pod = deletedPod(this.#pod, graceSeconds, this.#kubelet.clock.wallMs());
-    this.tell({ type: 'DELETE' });
+    this.dispatch({ type: 'DELETE' });
     // The Pod may have been ending already, with its whole grace period.
     this.#parts.shorten(graceSeconds);
   }
@@ -172,7 +172,7 @@ export class PodWorker implements PodSide {
     if (this.#sandbox.madeAtMs >= seen.takenAtMs) return;
     if (this.#sandbox.state && sandbox?.state !== 'ready' && ['initializing', 'running'].includes(this.#state.value)) {
       this.reports.event('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
-      this.tell({ type: 'SANDBOX_LOST' });
+      this.dispatch({ type: 'SANDBOX_LOST' });
     }
   }
 
@@ -277,7 +277,7 @@ export class PodWorker implements PodSide {
   }
 
   /** Sends an event to the machine of the Pod. */
-  tell(event: PodEvent): void {
+  dispatch(event: PodEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = podStepper.step(this.#state, event);
     if (changed) this.#journal.note(event.type, this.#state.value, state.value);
@@ -313,10 +313,10 @@ export class PodWorker implements PodSide {
   /** Act on a container's change: it may concern the Pod and the other containers. */
   progress(): void {
     this.#parts.proceed();
-    const { start = [], stop = [], tell } = nextSteps(this.#state.value, this.containers);
+    const { start = [], stop = [], event: podEvent } = nextSteps(this.#state.value, this.containers);
     for (const tracked of start) this.send(tracked, { type: 'START' });
     for (const tracked of stop) this.send(tracked, { type: 'STOP' });
-    if (tell !== undefined) this.tell({ type: tell });
+    if (podEvent !== undefined) this.dispatch({ type: podEvent });
   }
 
   // ── intents of the Pod ──────────────────────────────────────────────────────────────────────
@@ -348,7 +348,7 @@ export class PodWorker implements PodSide {
       case 'dropSandbox':
         this.tasks.run(async () => {
           await this.#removal.dropSandbox(this.containers);
-          this.tell({ type: 'STOPPED' });
+          this.dispatch({ type: 'STOPPED' });
         });
         break;
       case 'cleanUp':
@@ -359,14 +359,14 @@ export class PodWorker implements PodSide {
         break;
       case 'timer':
         this.#timer?.cancel();
-        this.#timer = this.#kubelet.clock.after(intent.delayMs, () => this.tell({ type: 'TIMER.retry' }));
+        this.#timer = this.#kubelet.clock.after(intent.delayMs, () => this.dispatch({ type: 'TIMER.retry' }));
         break;
     }
   }
 
   async #prepare(attempt: number): Promise<void> {
     const isMade = (this.isAdmitted || (await isTaken(this.#kubelet, this))) && (await this.#sandbox.prepare(attempt));
-    if (!this.#closed) this.tell({ type: isMade ? 'PREPARED' : 'FAILED' });
+    if (!this.#closed) this.dispatch({ type: isMade ? 'PREPARED' : 'FAILED' });
   }
 
   async #retire(): Promise<void> {
@@ -377,7 +377,7 @@ export class PodWorker implements PodSide {
   async #cleanUp(): Promise<void> {
     try {
       await this.#removal.cleanUp();
-      this.tell({ type: 'CLEANED' });
+      this.dispatch({ type: 'CLEANED' });
     } catch (error) {
       const pod = this.#pod.metadata.name;
       this.#kubelet.log.warn(
@@ -386,7 +386,7 @@ export class PodWorker implements PodSide {
         NOT_CLEANED,
       );
       this.reports.event('Warning', 'FailedCleanUp', `Failed to remove the Pod from its node: ${messageOf(error)}`);
-      this.tell({ type: 'FAILED' });
+      this.dispatch({ type: 'FAILED' });
     }
   }
 

@@ -4,7 +4,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { binaryQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 

@@ -58,7 +58,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
   let step: 'pull' | 'config' | 'create' | 'start' = 'pull';
   let { leftover } = options;
   let made: string | undefined;
-  let tellImage = (): void => undefined;
+  let reportImage = (): void => undefined;
   try {
     const policy = policyOf(spec);
     const begun = kubelet.clock.monotonicMs();
@@ -66,8 +66,8 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     if (!found) return { ok: false, reason: '', message: '', leftover };
     const { pulled, bytes, user } = found;
     const took = goDuration(kubelet.clock.monotonicMs() - begun);
-    tellImage = () => {
-      tellImage = () => undefined;
+    reportImage = () => {
+      reportImage = () => undefined;
       event(
         'Normal',
         'Pulled',
@@ -95,7 +95,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     if (options.replaced?.state === 'created') await discard(kubelet, options.replaced.id);
     const { id, notes = [] } = await runtime.createContainer(options.sandboxId, wanted);
     made = id;
-    tellImage();
+    reportImage();
     for (const note of notes) event('Warning', 'Adjusted', note);
     event('Normal', 'Created', 'Container created');
     step = 'start';
@@ -112,7 +112,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
       await discard(kubelet, made).catch(() => (leftover = made));
     }
     // The process runtime finds out only here that an image without a command is nothing to it.
-    if (!isFault(error, 'RUNTIME_IMAGE_PULL')) tellImage();
+    if (!isFault(error, 'RUNTIME_IMAGE_PULL')) reportImage();
     return { ...failure(options, step, error), leftover };
   }
 }

@@ -268,7 +268,7 @@ function mergeConditions(before: PodCondition[], wanted: Wanted[], view: PodView
   ];
 }
 
-const toldOf = ({ reason, message }: Ending): Pick<Ending, 'reason' | 'message'> => ({ reason, message });
+const reasonAndMessage = ({ reason, message }: Ending): Pick<Ending, 'reason' | 'message'> => ({ reason, message });
 
 export function podStatus(view: PodView, scheme: string): PodStatus {
   const before = view.pod.status ?? {};
@@ -283,7 +283,7 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
     phase,
     conditions: mergeConditions(before.conditions ?? [], conditionsOf(view, phase), view),
     ...(view.machine === 'expired' && view.ending
-      ? toldOf(view.ending)
+      ? reasonAndMessage(view.ending)
       : {
           ...(before.message === undefined ? {} : { message: before.message }),
           ...(before.reason === undefined ? {} : { reason: before.reason }),

@@ -130,18 +130,18 @@ export class Stop {
 
   #ask(): void {
     this.#state = 'asked';
-    void this.#tell();
+    void this.#sendStopSignal();
     this.#endMs = Math.max(this.#endMs, this.#kubelet.clock.monotonicMs() + SIGNAL_MIN_MS);
     this.#wait();
   }
 
   /** Sends the stop signal until the engine has taken it: killed without it, the container would lose unwritten data. */
-  async #tell(): Promise<void> {
+  async #sendStopSignal(): Promise<void> {
     const wasUnaware = this.#isUnaware;
     const isTaken = await this.#signal(this.#options.container.stopSignal ?? SIGNAL_DEFAULT);
     if (this.#state !== 'asked') return;
     this.#isUnaware = !isTaken;
-    if (!isTaken) this.#again = this.#kubelet.clock.after(AGAIN_MS, () => void this.#tell());
+    if (!isTaken) this.#again = this.#kubelet.clock.after(AGAIN_MS, () => void this.#sendStopSignal());
     else if (wasUnaware) {
       // The grace period begins now.
       this.#endMs = this.#kubelet.clock.monotonicMs() + Math.max(this.#graceMs, SIGNAL_MIN_MS);

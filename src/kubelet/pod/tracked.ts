@@ -115,7 +115,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   // The resources that were granted last; a spec that has changed since is judged anew.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // A restart of the node changes nothing of it: a Service keeps its endpoint until a probe says otherwise.
-  const told = isTheSameRun(stored, current) ? stored : undefined;
+  const reported = isTheSameRun(stored, current) ? stored : undefined;
   const tracked: Tracked = {
     spec,
     isInit,
@@ -134,8 +134,8 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     allocated: granted ?? spec.resources ?? {},
     applied: granted ?? spec.resources ?? {},
     prober: undefined,
-    started: told?.started === true,
-    ready: told?.ready === true,
+    started: reported?.started === true,
+    ready: reported?.ready === true,
     // A container from an earlier life of this node has already run its postStart hook.
     isPastHook: spec.lifecycle?.postStart === undefined || current !== undefined,
     timer: undefined,

@@ -6,7 +6,7 @@ import { secondAddress } from '#src/api/second-family.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { isAlone } from './alone.ts';
+import { isAlone } from './single-container.ts';
 import { dnsOf } from './dns.ts';
 
 /** The limit of the kernel for a hostname. */

@@ -182,11 +182,11 @@ function addLimits(text: Figures, labels: Labels, { pod }: PodStats, name: strin
 
 export function cadvisorText(stats: NodeStats): string {
   const text = new Text(stats.atMs);
-  tellCadvisor(stats, text);
+  emitCadvisor(stats, text);
   return text.toString();
 }
 
-export function tellCadvisor(stats: MeasuredNode, text: Figures): void {
+export function emitCadvisor(stats: MeasuredNode, text: Figures): void {
   const { own, machine, disk, network } = stats;
   const root = { ...NOBODY, id: '/' };
   if (own) {

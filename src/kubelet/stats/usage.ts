@@ -5,7 +5,8 @@
 import type { Usage, UsageReport } from '#src/api/usage.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ContainerState, ContainerUsage, Runtime } from '#src/base/ports/runtime.ts';
 

@@ -21,7 +21,8 @@ import {
   VOLUME_PROTECTION,
 } from '#src/api/volume-binding.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { NodeCache } from '#src/client/cache.ts';

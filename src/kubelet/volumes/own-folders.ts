@@ -3,7 +3,7 @@
  * from its host is given that of its node, and one that mounts what lies above it finds the node's own in its place.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -38,7 +38,7 @@ export function createOwnFolders(options: {
   log: Log;
 }): OwnFolders {
   const { pathOf, volumes, log } = options;
-  const told = new Set<string>();
+  const reported = new Set<string>();
 
   /**
    * Returns true if the path is a folder or can be made one: a mount needs that, and the Pod may have its own mount read-only.
@@ -48,9 +48,9 @@ export function createOwnFolders(options: {
       await volumes.openHostPath({ path, type: 'DirectoryOrCreate' });
       return true;
     } catch (error) {
-      if (!told.has(path))
+      if (!reported.has(path))
         log.warn(`Pods do not find what is this node's at ${path}`, { error: messageOf(error) }, NOT_SHOWN);
-      told.add(path);
+      reported.add(path);
       return false;
     }
   };

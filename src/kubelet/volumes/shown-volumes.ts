@@ -8,7 +8,7 @@ import type { Volume } from '#src/api/objects/volume.ts';
 import { claimNameOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createSweeper } from '../devices.ts';
 import type { ClaimReferences } from './claims.ts';
@@ -54,7 +54,7 @@ export function createShownVolumes(options: {
   /** The Pods whose volumes are mounted, by uid: an agent that comes later wants to see them, too. */
   const present = new Map<string, { pod: Pod; paths: ReadonlyMap<string, string> }>();
   let notes: Map<string, Note> | undefined;
-  let hasTold = false;
+  let hasReported = false;
 
   const known = async (): Promise<Map<string, Note>> => {
     const found = notes ?? ((await folder?.notes()) as object[] | undefined) ?? [];
@@ -93,8 +93,9 @@ export function createShownVolumes(options: {
         if (here !== undefined) await showEach(here.pod, here.paths);
       });
     } catch (error) {
-      if (!hasTold) log.warn('backup agents do not find the volumes of Pods', { error: messageOf(error) }, NOT_SHOWN);
-      hasTold = true;
+      if (!hasReported)
+        log.warn('backup agents do not find the volumes of Pods', { error: messageOf(error) }, NOT_SHOWN);
+      hasReported = true;
     }
   };
   const hideOne = async (note: Note, all: Map<string, Note>): Promise<void> => {

@@ -17,7 +17,7 @@ import { inlineVolumeOf } from '../csi/volume-source.ts';
 import type { CsiVolumes } from '../csi/volumes.ts';
 import { containerOf, decodeBase64, fieldOf, type PodFacts, type References, resourceOf } from '../spec/environment.ts';
 import { openClaim, tendClaim } from './claims.ts';
-import { leftVolume } from './left-volumes.ts';
+import { leftVolume } from './leftover-volumes.ts';
 import type { OwnFolders } from './own-folders.ts';
 import type { PodTokens } from './tokens.ts';
 

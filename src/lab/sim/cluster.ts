@@ -201,7 +201,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     // Looked at after every event: the status of a node costs much more than the members that it knows, and that of a replica, too.
     const ready = (): boolean => this.#allVote(early) && [...early, ...this.agents].every((node) => isReady(node));
     if (!(await this.until(ready, 30_000)))
-      throw new Fault('SIM_UP', `the cluster did not come up:\n${this.#tell()}`, 'never');
+      throw new Fault('SIM_UP', `the cluster did not come up:\n${this.#describe()}`, 'never');
   }
 
   /** Returns true if every node knows that the final number of members votes. */
@@ -388,11 +388,11 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       if (level === 'warn') this.#options.onPolicyFault?.(String(fields['error']));
       return;
     }
-    const told = message.startsWith('impossible transition')
+    const line = message.startsWith('impossible transition')
       ? JSON.stringify(fields)
       : Object.values(fields).find((value) => typeof value === 'string' && mistake.test(value));
-    if (told === undefined) return;
-    this.report({ kind: 'mistake', message: `${name} ${subsystem}: ${message}: ${String(told)}` });
+    if (line === undefined) return;
+    this.report({ kind: 'mistake', message: `${name} ${subsystem}: ${message}: ${String(line)}` });
   }
 
   /** Reads a file that the first node leaves on its disk for its operator. */
@@ -412,11 +412,11 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     };
     look();
     if (!(await this.until(() => text !== undefined, 30_000)))
-      throw new Fault('SIM_UP', `${node.name} did not write ${path}:\n${this.#tell()}`, 'never');
+      throw new Fault('SIM_UP', `${node.name} did not write ${path}:\n${this.#describe()}`, 'never');
     return text ?? '';
   }
 
-  #tell(): string {
+  #describe(): string {
     return describeNodes([...this.nodes, ...this.agents]);
   }
 }

@@ -1,6 +1,7 @@
 /** A log in memory: lines that tests read and a failing run prints. Imports: ports. */
 import { logOf } from '#src/base/log.ts';
-import type { Clock, Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 
 export interface LogLine {

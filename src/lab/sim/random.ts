@@ -1,6 +1,6 @@
 /** The Random port from a seed. */
 import { assert } from '#src/base/fault.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { toHex } from '#src/base/sha256.ts';
 
 /** Bytes and uuids that repeat with the seed; uuids keep the form of RFC 9562 version 4. */

@@ -120,7 +120,7 @@ export function endContainer(host: SimRuntimeHost, id: string, exitCode: number,
     finishedAtMs: wallMsOf(host),
   };
   const { podUid, sandboxId } = container.state;
-  tell(host, { type: 'containerExited', podUid, sandboxId, containerId: id });
+  emit(host, { type: 'containerExited', podUid, sandboxId, containerId: id });
 }
 
 /** Removes a sandbox's network namespace with all its containers, as a power cut of the host does. */
@@ -130,10 +130,10 @@ export function loseSandbox(host: SimRuntimeHost, id: string): void {
   const sandbox = host.sandboxes.get(id);
   if (!sandbox) return;
   host.sandboxes.set(id, { ...sandbox, state: 'notReady' });
-  tell(host, { type: 'sandboxExited', podUid: sandbox.podUid, sandboxId: id });
+  emit(host, { type: 'sandboxExited', podUid: sandbox.podUid, sandboxId: id });
 }
 
-export function tell(host: SimRuntimeHost, event: RuntimeEvent): void {
+export function emit(host: SimRuntimeHost, event: RuntimeEvent): void {
   for (const listener of host.listeners) listener(event);
 }
 

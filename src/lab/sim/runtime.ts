@@ -25,7 +25,7 @@ import {
   SIGKILL_EXIT,
   type SimContainer,
   type SimRuntimeHost,
-  tell,
+  emit,
   wallMsOf,
 } from './runtime-host.ts';
 
@@ -212,7 +212,7 @@ function begin(host: SimRuntimeHost, container: SimContainer): void {
     pid: host.next,
     startedAtMs: wallMsOf(host),
   };
-  tell(host, { type: 'containerStarted', podUid, sandboxId, containerId: id });
+  emit(host, { type: 'containerStarted', podUid, sandboxId, containerId: id });
   // The timer belongs to the world, because a container outlives its node.
   if (program.runMs !== undefined) host.world.after(program.runMs, () => endContainer(host, id, program.exitCode ?? 0));
 }

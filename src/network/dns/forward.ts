@@ -4,11 +4,13 @@
  * was sent went in a circle.
  */
 import { decode, type Answer, type Question, encode } from 'dns-packet';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/datagrams.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createBoundedCache } from './bounded-cache.ts';
-import { CODE, nothing, type Told, UDP_BYTES_MAX } from './message.ts';
+import { CODE, nothing, type Reply, UDP_BYTES_MAX } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const LOOP: ExpiringProblemKind = {
@@ -31,7 +33,7 @@ const NEGATIVE_SECONDS_MAX = 30;
 const FAILURE_MS = 1000;
 /** This many letters in the same mix of cases are no accident. */
 const TELLING_LETTERS = 12;
-const TOLD_AGAIN_MS = 60_000;
+const REPORT_AGAIN_MS = 60_000;
 
 export interface Upstreams {
   /** Resolvers for all names outside of the stub domains. */
@@ -42,7 +44,7 @@ export interface Upstreams {
 
 export interface Forwarder {
   /** Never rejects: a name that cannot be resolved is answered with SERVFAIL, and with REFUSED where there is no resolver. */
-  ask(question: Question, options: { dnssec: boolean }): Promise<Told>;
+  ask(question: Question, options: { dnssec: boolean }): Promise<Reply>;
   /** Returns true if this is a question of ours that a resolver has sent on to us. */
   isEcho(spokenName: string): boolean;
   /** A resolver that asks us what we ask it, as a sentence for the node's condition. */
@@ -64,7 +66,7 @@ export function createForwarder(options: {
 }): Forwarder {
   const { datagrams, clock, random, log, upstreams } = options;
   const held = createBoundedCache<Held>(CACHED_MAX);
-  const inFlight = new Map<string, Promise<Told>>();
+  const inFlight = new Map<string, Promise<Reply>>();
   /** The letters in which names are being asked for. */
   const spoken = new Set<string>();
   const resolver = createResolver({ datagrams, clock, random, log, spoken });
@@ -81,7 +83,7 @@ export function createForwarder(options: {
     return chosen.toSorted((a, b) => isAvoided(a) - isAvoided(b));
   }
 
-  async function look(key: string, question: Question, dnssec: boolean): Promise<Told> {
+  async function look(key: string, question: Question, dnssec: boolean): Promise<Reply> {
     const servers = serversFor(question.name);
     if (servers.length === 0) return nothing(CODE.REFUSED);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
@@ -92,13 +94,13 @@ export function createForwarder(options: {
         const code = codeOf(message);
         if (code !== CODE.NOERROR && code !== CODE.NXDOMAIN)
           throw new Fault('DNS_REFUSED', `it answered with code ${code}`, 'elsewhere');
-        const told = readTold(message, 0);
-        const seconds = secondsToKeep(told, question.type);
+        const reply = readReply(message, 0);
+        const seconds = secondsToKeep(reply, question.type);
         const atMs = clock.monotonicMs();
         if (seconds > 0 && message.length <= CACHED_BYTES_MAX && !isCut(message))
           held.set(key, { message: Uint8Array.from(message), atMs, untilMs: atMs + 1000 * seconds });
         failedAtMs.delete(nameOf(server));
-        return told;
+        return reply;
       } catch (error) {
         const hasAnswered = error instanceof Fault && error.code === 'DNS_REFUSED';
         // A resolver that cannot find this name may be the only one that knows others.
@@ -122,7 +124,7 @@ export function createForwarder(options: {
       if (known && known.untilMs > nowMs)
         return known.message.length === 0
           ? nothing(CODE.SERVFAIL)
-          : readTold(known.message, Math.floor((nowMs - known.atMs) / 1000));
+          : readReply(known.message, Math.floor((nowMs - known.atMs) / 1000));
       const running = inFlight.get(key);
       if (running) return await running;
       if (inFlight.size >= IN_FLIGHT_MAX) return nothing(CODE.SERVFAIL);
@@ -136,7 +138,7 @@ export function createForwarder(options: {
       if (spokenName === spokenName.toLowerCase()) return false;
       const nowMs = clock.monotonicMs();
       const servers = upstreams().servers.map(nameOf).join(', ');
-      if (circle === undefined || nowMs - circle.atMs > TOLD_AGAIN_MS)
+      if (circle === undefined || nowMs - circle.atMs > REPORT_AGAIN_MS)
         log.warn(
           'a resolver of this machine asks this node what it is asked by it; set dns.upstream',
           { servers },
@@ -146,13 +148,13 @@ export function createForwarder(options: {
       return true;
     },
     trouble() {
-      if (circle === undefined || clock.monotonicMs() - circle.atMs > TOLD_AGAIN_MS) return undefined;
+      if (circle === undefined || clock.monotonicMs() - circle.atMs > REPORT_AGAIN_MS) return undefined;
       return `names outside of the cluster are asked in a circle: the resolver of this machine (${circle.servers}) asks this node; name another one in the setting dns.upstream`;
     },
   };
 }
 
-function readTold(message: Uint8Array, ageSeconds: number): Told {
+function readReply(message: Uint8Array, ageSeconds: number): Reply {
   const packet = decode(Buffer.from(message));
   const aged = (records: readonly Answer[] = []): Answer[] =>
     records.flatMap((record) =>
@@ -170,7 +172,7 @@ function readTold(message: Uint8Array, ageSeconds: number): Told {
 }
 
 /** RFC 2308 §5: how long nothing stays nothing is told by the zone's own record. */
-function secondsToKeep({ code, answers, authorities }: Told, asked: string): number {
+function secondsToKeep({ code, answers, authorities }: Reply, asked: string): number {
   // An alias to a name without such records is none.
   const isNegative = code !== CODE.NOERROR || !answers.some(({ type }) => type === asked || asked === 'ANY');
   const ttls = answers.map((one) => ('ttl' in one ? (one.ttl ?? 0) : 0));

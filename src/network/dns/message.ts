@@ -86,7 +86,7 @@ function questionEnd(bytes: Buffer): number | undefined {
   return end <= bytes.length && end - HEADER_BYTES <= 259 ? end : undefined;
 }
 
-export interface Told {
+export interface Reply {
   code: number;
   answers: readonly Answer[];
   authorities: readonly Answer[];
@@ -95,7 +95,7 @@ export interface Told {
 }
 
 /** A code alone. */
-export const nothing = (code: number): Told => ({
+export const nothing = (code: number): Reply => ({
   code,
   answers: [],
   authorities: [],
@@ -120,7 +120,7 @@ function recordBytes(record: Answer, owner: Uint8Array): Buffer {
 }
 
 /** Writes as many records as the client takes; it may ask for the others over TCP. */
-export function writeReply(asked: Asked, told: Told): Buffer {
+export function writeReply(asked: Asked, reply: Reply): Buffer {
   const owner = Buffer.from(asked.questionBytes.subarray(0, -4));
   const spoken = owner.toString('latin1');
   // Records carry the name in the letters of the question, so that it can be named by its place.
@@ -156,18 +156,18 @@ export function writeReply(asked: Asked, told: Told): Buffer {
     }
     return taken;
   };
-  const answers = fit(told.answers);
-  const authorities = fit(told.authorities);
+  const answers = fit(reply.answers);
+  const authorities = fit(reply.authorities);
   // Additional records are optional: the answer is complete without them.
   const isCut = isFull;
-  const additionals = fit(told.additionals);
+  const additionals = fit(reply.additionals);
   const flags =
     FLAG.response |
     FLAG.available |
-    (told.authoritative ? FLAG.authoritative : 0) |
+    (reply.authoritative ? FLAG.authoritative : 0) |
     (isCut ? FLAG.truncated : 0) |
     (asked.recursionDesired ? FLAG.desired : 0) |
-    (told.code & 15);
+    (reply.code & 15);
   const counts = [1, answers.length, authorities.length, additionals.length + edns.length] as const;
   return Buffer.concat([
     header(asked.id, { flags, counts }),

@@ -3,11 +3,11 @@ import type { Answer } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { DatagramClient } from '#src/base/ports/datagrams.ts';
 import { answer } from './answer.ts';
 import type { Forwarder, Upstreams } from './forward.ts';
-import { type Asked, CODE, nothing, readQuestion, type Told, writeRefusal, writeReply } from './message.ts';
+import { type Asked, CODE, nothing, readQuestion, type Reply, writeRefusal, writeReply } from './message.ts';
 import { createReplies, nextReply } from './replies.ts';
 import { firstSearchOf, searched, searchesOf } from './search.ts';
 import { addressKey, type DnsView } from './view.ts';
@@ -47,14 +47,14 @@ export function createResponder(options: {
     return pods.length === 1 && pods[0]?.metadata.namespace === namespace ? pods[0] : undefined;
   }
 
-  async function lookFurther(asked: Asked, pod: NetworkPod | undefined): Promise<Told | undefined> {
+  async function lookFurther(asked: Asked, pod: NetworkPod | undefined): Promise<Reply | undefined> {
     const { question, edns } = asked;
     const dnssec = edns?.dnssec === true;
     const found = answer(question, view);
     if (found === undefined) return await forwarder.ask(question, { dnssec });
     if (found.next) {
-      const told = await forwarder.ask(found.next, { dnssec });
-      return { ...told, answers: [...found.answers, ...told.answers] };
+      const response = await forwarder.ask(found.next, { dnssec });
+      return { ...response, answers: [...found.answers, ...response.answers] };
     }
     const searches = pod && searchesOf(pod, view.zone, surroundings().searches);
     return searches && (await searched(question, searches, { view, ask: (next) => forwarder.ask(next, { dnssec }) }));
@@ -79,8 +79,8 @@ export function createResponder(options: {
       return;
     }
     const searchedBy = found.code === 'NXDOMAIN' ? firstSearchOf(asked.question, view.zone) : undefined;
-    const told: Told = { ...found, code: CODE[found.code], authoritative: true };
-    const turns = inTurns(asked, told, client.way === 'udp' ? TURNS_MAX : 1);
+    const response: Reply = { ...found, code: CODE[found.code], authoritative: true };
+    const turns = inTurns(asked, response, client.way === 'udp' ? TURNS_MAX : 1);
     const fresh = { question: message, replies: turns, turn: 0, searchedBy };
     const reply = nextReply(fresh, message);
     // Pods come and go too often for all answers to be forgotten each time.
@@ -111,8 +111,8 @@ export function createResponder(options: {
   ): Promise<void> {
     let reply: Uint8Array | undefined;
     try {
-      const told = await lookFurther(asked, pod);
-      reply = told && writeReply(asked, told);
+      const response = await lookFurther(asked, pod);
+      reply = response && writeReply(asked, response);
     } catch (error) {
       log.warn('a question could not be answered', { name: asked.question.name, error: messageOf(error) });
     }
@@ -124,12 +124,12 @@ export function createResponder(options: {
 }
 
 /** Many programs take the first address: each gets its turn at being that. */
-function inTurns(asked: Asked, told: Told, turnsMax: number): Buffer[] {
-  const { answers } = told;
+function inTurns(asked: Asked, response: Reply, turnsMax: number): Buffer[] {
+  const { answers } = response;
   const isPlain = answers.length > 1 && answers.every(({ type }) => type === 'A' || type === 'AAAA');
   const turns = isPlain ? Math.min(answers.length, turnsMax) : 1;
   return Array.from({ length: turns }, (_, turn) => {
     const turned: Answer[] = [...answers.slice(turn), ...answers.slice(0, turn)];
-    return writeReply(asked, { ...told, answers: turned });
+    return writeReply(asked, { ...response, answers: turned });
   });
 }

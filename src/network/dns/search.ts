@@ -5,7 +5,7 @@
 import type { Answer, Question } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import { answer, TTL_SECONDS } from './answer.ts';
-import { CODE, type Told } from './message.ts';
+import { CODE, type Reply } from './message.ts';
 import type { DnsView } from './view.ts';
 
 const SEARCHES_MAX = 32;
@@ -30,8 +30,8 @@ export function firstSearchOf({ name, type }: Question, zone: string): string | 
 export async function searched(
   question: Question,
   searches: readonly string[],
-  { view, ask }: { view: DnsView; ask: (question: Question) => Promise<Told> },
-): Promise<Told | undefined> {
+  { view, ask }: { view: DnsView; ask: (question: Question) => Promise<Reply> },
+): Promise<Reply | undefined> {
   const [first, ...others] = searches;
   const lower = question.name.toLowerCase();
   if (first === undefined || !lower.endsWith(`.${first}`)) return undefined;
@@ -45,14 +45,14 @@ export async function searched(
   for (const name of new Set(names.filter((one) => one.includes('.')))) {
     const found = answer({ ...question, name }, view);
     if (found?.code === 'NXDOMAIN') continue;
-    const told: Told =
+    const reply: Reply =
       found === undefined || found.next
         ? await ask(found?.next ?? { ...question, name })
         : { ...found, code: CODE.NOERROR, authoritative: true };
-    if (told.code === CODE.NXDOMAIN) continue;
-    if (told.code !== CODE.NOERROR) return undefined;
+    if (reply.code === CODE.NXDOMAIN) continue;
+    if (reply.code !== CODE.NOERROR) return undefined;
     const alias: Answer = { type: 'CNAME', name: lower, class: 'IN', ttl: TTL_SECONDS, data: name };
-    return { ...told, answers: [alias, ...(found?.next ? found.answers : []), ...told.answers] };
+    return { ...reply, answers: [alias, ...(found?.next ? found.answers : []), ...reply.answers] };
   }
   return undefined;
 }

@@ -4,7 +4,8 @@
  * Owns: the listeners, and what is known of other clusters at these addresses.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
 import { refuseOthers } from './other-clusters.ts';
 import type { Responder } from './respond.ts';

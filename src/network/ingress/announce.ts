@@ -4,7 +4,8 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createApplier } from '#src/network/applier.ts';
@@ -22,12 +23,12 @@ export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
     // The usual ports are left out: clients try them anyway.
-    const told =
+    const announced =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
     const before = found.get(ip);
     // If several nodes share an address, the usual ports, or else the lowest ones, are enough.
-    if (before === undefined || (before.ports?.[0]?.port ?? 0) > (told.ports?.[0]?.port ?? 0))
-      found.set(ip, { ip, ...told });
+    if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
+      found.set(ip, { ip, ...announced });
   }
   return [...found.values()].toSorted((a, b) => ((a.ip ?? '') < (b.ip ?? '') ? -1 : 1));
 }

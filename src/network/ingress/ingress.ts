@@ -3,14 +3,16 @@
  * runs only while there is a table. The leader's node also writes the status of Ingresses, and Events about their problems.
  * Owns: when a table is made, and who is told of what it shows.
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, which runs as a process of its own.
- * Read next: stock.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
+ * Read next: object-cache.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
  */
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { readSettings } from '#src/client/cluster-settings.ts';
 import { createApplier } from '#src/network/applier.ts';
-import type { Clock, Timer, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -21,11 +23,11 @@ import { type Refused, type Wanted, wantedOf } from './acme/wanted.ts';
 import { createAnnouncer, PORTS_ANNOTATION } from './announce.ts';
 import { createGateways } from './gateway/gateway.ts';
 import { createKeeper } from './keeper.ts';
-import { Ledger } from './ledger.ts';
+import { Ledger } from './pending-changes.ts';
 import { type IngressSettings, STRICT_TRANSPORT_DEFAULT } from './messages.ts';
 import type { Certificate } from './route.ts';
 import { createRunner } from './runner.ts';
-import { createIngressStock } from './stock.ts';
+import { createIngressStock } from './object-cache.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createEventRecorder, type EventNote, type EventRecorder, type Subject } from '#src/client/event-recorder.ts';
@@ -242,7 +244,7 @@ function createCertificates(options: {
   let timer: Timer | undefined;
   /** The time of the next check, by certificate. */
   let due = new Map<string, number>();
-  const tell = createTeller(recorder, log);
+  const recordEvent = createEventReporter(recorder, log);
   const accountFor = createAccounts(acme);
   const turnMs = createTurns(clock);
 
@@ -254,7 +256,7 @@ function createCertificates(options: {
       const restMs = atMs - clock.monotonicMs();
       const ground = {
         ...{ ...options, vault, settings, turnMs, account: () => accountFor(settings, vault) },
-        tell: (note: EventNote) => tell(certificate.about, note, orderNameOf(certificate)),
+        recordEvent: (note: EventNote) => recordEvent(certificate.about, note, orderNameOf(certificate)),
       };
       next.set(key, restMs > 0 ? atMs : clock.monotonicMs() + (await tried(certificate, ground)));
     };
@@ -272,14 +274,14 @@ function createCertificates(options: {
     for (const { metadata } of secrets.list().filter(isOrder))
       if (!names.has(metadata?.name ?? '')) await vault.drop(metadata?.name ?? '');
     for (const { about, message } of refused)
-      tell(about, { type: 'Warning', reason: 'CertificateRefused', message }, message);
+      recordEvent(about, { type: 'Warning', reason: 'CertificateRefused', message }, message);
     if (wanted.length === 0) return;
     const named = await readSettings(client, 'certificates');
     const settings = settingsOf(named?.data);
     let againMs = SETTINGS_MS;
     if ('problem' in settings)
       for (const { about } of wanted)
-        tell(about, {
+        recordEvent(about, {
           type: 'Warning',
           reason: 'NoAuthority',
           message: (named ? `${named.place}: ` : '') + settings.problem,
@@ -347,15 +349,15 @@ async function tried(one: Wanted, ground: Ground): Promise<number> {
     // Someone else, such as the previous leader, has written first. The next try continues from what is stored.
     if (isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists')) return TROUBLE_MS_MIN;
     const message = `Secret ${one.secretName} cannot be written: ${messageOf(error)}`;
-    ground.tell({ type: 'Warning', reason: 'CertificateFailed', message });
+    ground.recordEvent({ type: 'Warning', reason: 'CertificateFailed', message });
     return TROUBLE_MS;
   }
 }
 
-type Tell = (about: Subject, note: EventNote, of?: string) => void;
+type RecordEvent = (about: Subject, note: EventNote, of?: string) => void;
 
 /** Says everything once. `of` tells apart the messages about several certificates of one object. */
-function createTeller(recorder: EventRecorder, log: Log): Tell {
+function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {
   /** The text of the last Event, by object, reason and certificate. */
   const said = new Map<string, string>();
   return (about, note, of = '') => {

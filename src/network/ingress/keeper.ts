@@ -3,13 +3,15 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Ingress, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createApplier } from '#src/network/applier.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { addressesOf } from './announce.ts';
 import { secretsOf, type Problem } from './annotations.ts';
-import { keyOf, type Told } from './sites.ts';
+import { keyOf, type IngressReport } from './sites.ts';
 
 const INGRESSES: ResourceRef = { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' };
 const REPAIR_MS = 60_000;
@@ -22,7 +24,7 @@ export interface Keeper {
   start(): void;
   stop(): void;
   /** Takes the Ingresses about which there may be something new, by their keys; null: it is gone. */
-  keep(told: ReadonlyMap<string, Told | null>): void;
+  keep(reports: ReadonlyMap<string, IngressReport | null>): void;
   /** An Ingress has another status than before, and is the same otherwise. */
   saw(ingress: Ingress): void;
   /** Takes the certificate problems that the proxy of this node found, by Secret. */
@@ -41,7 +43,7 @@ export function createKeeper(options: {
 }): Keeper {
   const { client, clock, log } = options;
   const recorder = createEventRecorder({ ...options, component: 'ingress' });
-  const all = new Map<string, Told>();
+  const all = new Map<string, IngressReport>();
   /** The keys of those that are to be looked at. */
   const due = new Set<string>();
   let certificates: Readonly<Record<string, string>> = {};
@@ -52,7 +54,7 @@ export function createKeeper(options: {
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
   let addresses: IngressLoadBalancerIngress[] = [];
 
-  const problemsOf = ({ ingress, problems }: Told): Problem[] => [
+  const problemsOf = ({ ingress, problems }: IngressReport): Problem[] => [
     ...problems,
     ...secretsOf(ingress).flatMap((secret): Problem[] => {
       const problem = certificates[secret];
@@ -62,7 +64,7 @@ export function createKeeper(options: {
     }),
   ];
 
-  function speak(key: string, one: Told): void {
+  function speak(key: string, one: IngressReport): void {
     const { metadata } = one.ingress;
     const about = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata };
     const before = said.get(key);

@@ -1,9 +1,10 @@
 /** Keeps the proxy of this node running while there is traffic for it. One that dies is started again with the whole table. */
 import { keepCompanion } from '#src/base/kept-companion.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import type { Ledger } from './ledger.ts';
+import type { Ledger } from './pending-changes.ts';
 import { END_MS_MAX, type FromProxy, type ProxySettings } from './messages.ts';
 
 const PORT_CLOSED: ProblemKind = {

@@ -1,18 +1,18 @@
 /**
  * The routes of all Ingresses, kept up to date one Ingress at a time: the cost of a change does not depend on how many there are.
  * Owns: which of several competing routes counts, and who uses which Service and Secret.
- * Read next: drafts.ts (what one Ingress becomes), parts.ts (the form of the result).
+ * Read next: ingress-routes.ts (what one Ingress becomes), parts.ts (the form of the result).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Problem } from './annotations.ts';
 import { secretsOf } from './annotations.ts';
 import { divide } from './canary.ts';
-import { madeOf, type Draft, type Guard, type Made, type Referred } from './drafts.ts';
+import { madeOf, type Draft, type Guard, type Made, type Referred } from './ingress-routes.ts';
 import { sorted, type Kind, type Parts } from './parts.ts';
 import { refreshed, type FoundPool } from './pools.ts';
 import { CHALLENGE_PATH, type Route } from './route.ts';
 
-export interface Told {
+export interface IngressReport {
   ingress: Ingress;
   problems: Problem[];
   /** It belongs to no controller, and certainly not to this one. */
@@ -133,16 +133,16 @@ export class Sites {
   }
 
   /** Decides about the hosts and paths that have changed. Returns the Ingresses that may have to be told something; null: it is gone. */
-  settle(): Map<string, Told | null> {
+  settle(): Map<string, IngressReport | null> {
     for (const id of this.#touched) this.#settlePlace(id);
     this.#touched.clear();
-    const told = new Map<string, Told | null>();
+    const reports = new Map<string, IngressReport | null>();
     for (const key of this.#news) {
       const entry = this.#entries.get(key);
-      told.set(key, entry === undefined ? null : { ingress: entry.ingress, problems: this.#problemsOf(entry) });
+      reports.set(key, entry === undefined ? null : { ingress: entry.ingress, problems: this.#problemsOf(entry) });
     }
     this.#news.clear();
-    return told;
+    return reports;
   }
 
   #problemsOf(entry: Entry): Problem[] {

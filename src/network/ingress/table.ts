@@ -6,12 +6,12 @@
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { isOurs } from './classes.ts';
-import { STILL } from './stock.ts';
-import type { Referred } from './drafts.ts';
+import { STILL } from './object-cache.ts';
+import type { Referred } from './ingress-routes.ts';
 import { certificateFrom } from './gateway/listeners.ts';
 import { nothingHeld, tableIn } from './parts.ts';
 import type { Table } from './route.ts';
-import { Sites, type Told } from './sites.ts';
+import { Sites, type IngressReport } from './sites.ts';
 
 export interface Facts extends Referred {
   ingresses: readonly Ingress[];
@@ -21,7 +21,7 @@ export interface Facts extends Referred {
 export interface Tabled {
   table: Table;
   /** One entry for each Ingress of this controller, the oldest first. */
-  told: Told[];
+  reports: IngressReport[];
 }
 
 export function tableOf({ ingresses, classes, ...referred }: Facts): Tabled {
@@ -32,9 +32,9 @@ export function tableOf({ ingresses, classes, ...referred }: Facts): Tabled {
     else parts.set(key, part);
   });
   for (const one of ingresses) if (isOurs(one, classes)) sites.put(one);
-  const told = [...sites.settle().values()].filter((one) => one !== null);
+  const reports = [...sites.settle().values()].filter((one) => one !== null);
   const { listeners: _none, ...table } = tableIn(held);
-  return { table, told: told.toSorted(byAge) };
+  return { table, reports: reports.toSorted(byAge) };
 }
 
 /** Why the certificate in a stored Secret cannot be used. Whether the proxies have one from before is not known here. */
@@ -43,7 +43,7 @@ export function spoiledIn(secret: Secret | undefined): string | undefined {
   return 'problem' in found ? `${found.problem}; ${STILL}, if there was one` : undefined;
 }
 
-function byAge({ ingress: a }: Told, { ingress: b }: Told): number {
+function byAge({ ingress: a }: IngressReport, { ingress: b }: IngressReport): number {
   const [left, right] = [a, b].map(
     ({ metadata }) => `${metadata.creationTimestamp ?? ''} ${metadata.namespace ?? ''}/${metadata.name ?? ''}`,
   );

@@ -27,7 +27,7 @@ import type { Dns } from '#src/network/dns/dns.ts';
 import type { PodNetwork } from '#src/network/policy-enforcer.ts';
 import type { Proxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import type { Carrier } from '#src/volumes/records/carrier.ts';
+import type { ProcessClient } from '#src/volumes/records/process-client.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import type { AgentReport, Servers } from '../agent-report.ts';
 import { firstStartSucceeded } from '../bootstrap.ts';
@@ -41,7 +41,7 @@ import { dnsOf, healthOf, kubeletOf, type PodGround, podNetworkOf, proxyOf } fro
 import { versionOf } from '../version.ts';
 import { carrierOf } from '../volumes.ts';
 import { WHY_METHOD } from '../why.ts';
-import { createIngressDoor, type IngressDoor } from './ingress-door.ts';
+import { createIngressDoor, type IngressDoor } from './ingress-forward.ts';
 import { createServerChoice, type ServerChoice } from './servers.ts';
 import { agentTelemetryOf } from './telemetry.ts';
 
@@ -100,7 +100,7 @@ interface Parts {
   /** Absent: this agent keeps no history. */
   telemetry: Telemetry | undefined;
   /** Absent: this agent carries no replicated volumes. */
-  volumes: Carrier | undefined;
+  volumes: ProcessClient | undefined;
   door: RelayListener | undefined;
 }
 

@@ -9,7 +9,9 @@ import { AGENT_API, type CarriedHead, type CarriedRequest, decodeHead } from '#s
 import type { Ask } from '#src/client/remote/remote-client.ts';
 import type { AgentKeys } from '#src/cluster/agent-keys.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Relative, Wire } from '#src/consensus/wire/wire.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
@@ -75,7 +77,7 @@ export function createServerChoice(options: {
   let current: string | undefined;
   let isStopped = true;
   let lonelySinceMs: number | undefined;
-  let isLonelyTold = false;
+  let isNoServerReported = false;
   let volumesMark: string | undefined;
   /** Servers of other clusters that were let in, and their clusters. */
   const relatives = new Map<string, string>();
@@ -131,14 +133,14 @@ export function createServerChoice(options: {
     }
   }
 
-  function learn(told: Servers): void {
-    for (const [name, address] of Object.entries(told.peers)) wire.setAddress(name, address);
-    const here = { ...told.agents, ...told.peers };
+  function learn(answer: Servers): void {
+    for (const [name, address] of Object.entries(answer.peers)) wire.setAddress(name, address);
+    const here = { ...answer.agents, ...answer.peers };
     for (const name of Object.keys({ ...servers.agents, ...servers.peers }))
       if (here[name] === undefined) wire.setAddress(name, undefined);
-    const isNews = JSON.stringify(told) !== JSON.stringify(servers);
-    servers = told;
-    if (isNews) options.changed(told);
+    const isNews = JSON.stringify(answer) !== JSON.stringify(servers);
+    servers = answer;
+    if (isNews) options.changed(answer);
   }
 
   function take(name: string, { isLed: _now, keys, volumes, ...places }: Servers): void {
@@ -148,7 +150,7 @@ export function createServerChoice(options: {
     relatives.clear();
     if (heir !== undefined) options.onHeir(heir);
     lonelySinceMs = undefined;
-    isLonelyTold = false;
+    isNoServerReported = false;
     wire.reachOut(false);
     if (keys !== undefined) options.onKeys(keys);
     if (Object.keys(places.peers).length > 0) learn(places);
@@ -161,12 +163,12 @@ export function createServerChoice(options: {
     const heard = heardNow(wire);
     for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {
       try {
-        const told = (await wire.request(name, REPORT_METHOD, options.report(), {
+        const answer = (await wire.request(name, REPORT_METHOD, options.report(), {
           timeoutMs: REPORT_TIMEOUT_MS,
         })) as Servers;
         // A server that is cut off from the others can change nothing; one of them may.
-        if (told.isLed === false) unled ??= () => take(name, told);
-        else return take(name, told);
+        if (answer.isLed === false) unled ??= () => take(name, answer);
+        else return take(name, answer);
       } catch (error) {
         if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
         log.debug('a server took no report', { server: name, why: messageOf(error) });
@@ -178,8 +180,8 @@ export function createServerChoice(options: {
     if (nowMs - lonelySinceMs < LONELY_MS) return;
     wire.reachOut(true);
     if (isForsaken()) lookForHeirs();
-    if (!isLonelyTold) log.warn(`${noServer().message}; its Pods run on`);
-    isLonelyTold = true;
+    if (!isNoServerReported) log.warn(`${noServer().message}; its Pods run on`);
+    isNoServerReported = true;
   }
 
   const isForsaken = (): boolean => lonelySinceMs !== undefined && clock.monotonicMs() - lonelySinceMs >= FOLLOW_MS;

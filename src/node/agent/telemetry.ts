@@ -6,7 +6,8 @@ import type { Client } from '#src/client/client.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { askServer, KEEPS_NONE, refuseOthers, type Ask } from '#src/telemetry/between-nodes.ts';
 import { createPodAnswers } from '#src/telemetry/pods.ts';
@@ -51,7 +52,7 @@ export function agentTelemetryOf(
         apiAddress: apiAddressOf(config),
       };
     },
-    follow: ({ ask: tell, log }) => followServers({ clock, log, tell, view: () => ask('metrics.view') }),
+    follow: ({ ask: send, log }) => followServers({ clock, log, send, view: () => ask('metrics.view') }),
   });
 }
 
@@ -72,15 +73,15 @@ async function askAny(
 }
 
 /** Tells the process what a server says of this agent's Pods, whenever that has changed. Without a server, all stays as it is. */
-function followServers(options: { clock: Clock; log: Log; view: () => Promise<unknown>; tell: Ask }): Follower {
-  const { clock, log, view, tell } = options;
-  let told = '';
+function followServers(options: { clock: Clock; log: Log; view: () => Promise<unknown>; send: Ask }): Follower {
+  const { clock, log, view, send } = options;
+  let lastSent = '';
 
   async function look(): Promise<void> {
     const found = await view();
     const text = JSON.stringify(found);
-    if (text !== told) await tell('metrics.use', found, { timeoutMs: ASK_MS_MAX });
-    told = text;
+    if (text !== lastSent) await send('metrics.use', found, { timeoutMs: ASK_MS_MAX });
+    lastSent = text;
   }
 
   const loop = createLoop({
@@ -98,7 +99,7 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
     start: () => loop.start(),
     stop: () => loop.stop(),
     again() {
-      told = '';
+      lastSent = '';
     },
   };
 }

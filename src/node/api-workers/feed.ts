@@ -30,7 +30,7 @@ export type FromFed =
 
 /** Parts and commands that may be under way, and how many of them are acknowledged at a time. */
 const UNDER_WAY_MAX = 32;
-const TOLD_AT_ONCE = 8;
+const REPORTED_AT_ONCE = 8;
 /** Events of one command. */
 const EVENTS_MAX = 1024;
 /** Beyond this the events are read from the history again. */
@@ -245,7 +245,7 @@ export class FedReader implements Reader {
 
   #took(): void {
     this.#taken += 1;
-    if (this.#taken % TOLD_AT_ONCE === 0) this.#send({ type: 'took', count: TOLD_AT_ONCE });
+    if (this.#taken % REPORTED_AT_ONCE === 0) this.#send({ type: 'took', count: REPORTED_AT_ONCE });
   }
 
   local(): StoreView {

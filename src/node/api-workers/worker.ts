@@ -8,7 +8,7 @@ import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import { createRecords } from '#src/cluster/records.ts';
 import { unhex } from '#src/cluster/join.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Log, LogFields, LogLevel } from '#src/base/ports/clock.ts';
+import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import type { Connection, HttpClientIdentity, HttpRequest, HttpServer, Passage } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -71,11 +71,11 @@ export interface ApiWorker {
 export function createApiWorker(options: {
   ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys'>;
   passage: Passage;
-  tell: (message: FromWorker) => void;
+  send: (message: FromWorker) => void;
   failed: (error: unknown) => void;
 }): ApiWorker {
-  const { ports, tell } = options;
-  const reader = new FedReader(ports.clock, tell);
+  const { ports, send } = options;
+  const reader = new FedReader(ports.clock, send);
   let keys: Keys | undefined;
   let serving: Serving | undefined;
   return {
@@ -86,13 +86,13 @@ export function createApiWorker(options: {
         serving?.renew();
       } else if (message.type === 'end') options.failed(new Error('its state had to be read anew'));
       else if (message.type === 'begin') {
-        tell({ type: 'begun' });
+        send({ type: 'begun' });
         keys = { ...message.keys, peer: { certificatePem: '', privateKeyPem: '' } };
         const given = { ...options, ...message.settings, keys, reader };
         reader.ready
           .then(async () => {
             serving = await serve(given);
-            tell({ type: 'ready' });
+            send({ type: 'ready' });
           })
           .catch(options.failed);
       } else reader.take(message);
@@ -109,11 +109,11 @@ interface Serving {
 }
 
 async function serve(
-  given: Pick<Parameters<typeof createApiWorker>[0], 'ports' | 'passage' | 'tell'> &
+  given: Pick<Parameters<typeof createApiWorker>[0], 'ports' | 'passage' | 'send'> &
     WorkerSettings & { keys: Keys; reader: FedReader },
 ): Promise<Serving> {
-  const { config, identity, keys, reader, passage, tell } = given;
-  const ports = { ...given.ports, log: tellingLog(tell, config.logLevel) };
+  const { config, identity, keys, reader, passage, send } = given;
+  const ports = { ...given.ports, log: forwardingLog(send, config.logLevel) };
   const { clock, random, crypto, log } = ports;
   const records = createRecords({ proposer: NO_WRITES, reader });
   const sealing = createSealing({
@@ -139,7 +139,7 @@ async function serve(
       isWithdrawn: (fingerprint) => records.access.isWithdrawn(fingerprint),
       withdrawn: () => records.access.withdrawn(),
       used: (fingerprint, { name, expiresMs }) => {
-        tell({ type: 'used', fingerprint, client: { name, ...(expiresMs === undefined ? {} : { expiresMs }) } });
+        send({ type: 'used', fingerprint, client: { name, ...(expiresMs === undefined ? {} : { expiresMs }) } });
         return Promise.resolve();
       },
     },
@@ -155,7 +155,7 @@ async function serve(
         ...{ policy: config.audit.policy, random, isConfidential: sealing.isWanted },
         sink: {
           write(line) {
-            tell({ type: 'audit', line });
+            send({ type: 'audit', line });
             return true;
           },
         },
@@ -168,7 +168,7 @@ async function serve(
     ...{ clock, pauseMs: LOOK_MS },
     look() {
       access.look();
-      tell({ type: 'counted', counted: metrics.counted() });
+      send({ type: 'counted', counted: metrics.counted() });
     },
   });
   loop.start();
@@ -202,13 +202,13 @@ const NO_WRITES: Proposer = {
 const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** The lines stand in the server's log. */
-function tellingLog(tell: (message: FromWorker) => void, least: LogLevel): Log {
-  const problems = createProblemSender(tell);
+function forwardingLog(send: (message: FromWorker) => void, least: LogLevel): Log {
+  const problems = createProblemSender(send);
   const scope = (subsystem: string): Log =>
     logOf({
       ...{ scope, problems },
       write(level, message, fields) {
-        if (RANKS[level] >= RANKS[least]) tell({ type: 'log', level, subsystem, message, fields });
+        if (RANKS[level] >= RANKS[least]) send({ type: 'log', level, subsystem, message, fields });
       },
     });
   return scope('apiserver');

@@ -85,7 +85,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
   };
   const workers = Array.from({ length: count }, hire);
   let turn = 0;
-  let toldKeys = '';
+  let sentKeys = '';
 
   function hire(): Worker {
     const worker: Worker = {
@@ -171,8 +171,8 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     look() {
       const keys = keysNow();
       const text = JSON.stringify(keys);
-      if (text !== toldKeys && toldKeys !== '') for (const { kept } of workers) kept.send({ type: 'keys', keys });
-      toldKeys = text;
+      if (text !== sentKeys && sentKeys !== '') for (const { kept } of workers) kept.send({ type: 'keys', keys });
+      sentKeys = text;
       workers.forEach(look);
     },
   });

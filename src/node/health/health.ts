@@ -5,7 +5,8 @@
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Problem, ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
 import { createSelfTests, type Probe, type SelfTest, type SelfTests } from './self-tests.ts';

@@ -3,7 +3,8 @@
  * Read next: probes.ts (what is tested).
  */
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { TestResult } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';

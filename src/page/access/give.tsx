@@ -4,8 +4,8 @@ import { useState } from 'preact/hooks';
 import { kindOf } from '../cluster/kinds.ts';
 import { may, rightsStore } from '../cluster/rights.ts';
 import type { Outcome, Step } from '../edit/steps.ts';
-import { TakeBack } from '../object/take-back.tsx';
-import { Later } from '../parts/later.tsx';
+import { TakeBack } from '../object/undo-notice.tsx';
+import { Later } from '../parts/lazy.tsx';
 import { useStore } from '../parts/store.ts';
 import type { Named, Roles } from './who-may.ts';
 

@@ -14,13 +14,13 @@ export class LiveObject {
   problem = '';
   readonly #kind: Kind;
   readonly #place: { namespace: string; name: string };
-  readonly #tell: () => void;
+  readonly #notify: () => void;
   readonly #work = new AbortController();
 
-  constructor(kind: Kind, place: { namespace: string; name: string }, tell: () => void) {
+  constructor(kind: Kind, place: { namespace: string; name: string }, notify: () => void) {
     this.#kind = kind;
     this.#place = place;
-    this.#tell = tell;
+    this.#notify = notify;
     void this.#run(this.#work.signal);
   }
 
@@ -66,6 +66,6 @@ export class LiveObject {
 
   #is(state: LiveObject['state']): void {
     this.state = state;
-    this.#tell();
+    this.#notify();
   }
 }

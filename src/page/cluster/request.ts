@@ -42,7 +42,7 @@ export const token = new Store<string | undefined>(undefined);
 /** Whether the last request reached the node. */
 export const isReached = new Store(true);
 /** Called when the node does not accept the user's login any more. */
-export const onStranger = { tell: (): void => undefined };
+export const onStranger = { notify: (): void => undefined };
 
 /** @throws Refusal; TypeError if the node cannot be reached. */
 export async function request(path: string, asked: Asked = {}): Promise<Response> {
@@ -70,7 +70,7 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
   if (answer.ok) return answer;
   const refusal = new Refusal(answer.status, await answer.json().catch(() => ({})));
   // Another cluster may refuse what is good here.
-  if (answer.status === 401 && bearer === token.value && (isHome || apiRoot === '')) onStranger.tell();
+  if (answer.status === 401 && bearer === token.value && (isHome || apiRoot === '')) onStranger.notify();
   throw refusal;
 }
 

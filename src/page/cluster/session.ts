@@ -28,7 +28,7 @@ const ANONYMOUS = 'system:anonymous';
 export const session = new Store<Session>({ state: 'opening' });
 
 export async function openSession(): Promise<void> {
-  onStranger.tell = () => {
+  onStranger.notify = () => {
     const { state, user } = session.value;
     if (state !== 'in') return;
     forget();

@@ -192,7 +192,7 @@ function parseObjects(text: string, namespace: string): { steps: Step[]; mistake
   for (const document of parseAllDocuments(text, EDITED)) {
     if (!('errors' in document)) continue;
     const [from, to] = document.range ?? [0, 1];
-    const tell = (message: string): void => void mistakes.push({ from, to: Math.max(from + 1, to), message });
+    const complain = (message: string): void => void mistakes.push({ from, to: Math.max(from + 1, to), message });
     const read = readEdited(document);
     mistakes.push(...read.mistakes);
     const value = read.value as (KubeObject & { items?: KubeObject[] }) | null;
@@ -200,10 +200,10 @@ function parseObjects(text: string, namespace: string): { steps: Step[]; mistake
     for (const object of value.kind === 'List' && Array.isArray(value.items) ? value.items : [value]) {
       const { kind: name, apiVersion } = object ?? {};
       const kind = name === undefined ? undefined : kindNamed(name, apiVersion);
-      if (typeof name !== 'string' || typeof apiVersion !== 'string') tell('apiVersion or kind is missing');
-      else if (kind === undefined) tell(`the cluster has no kind ${name} in ${apiVersion}`);
+      if (typeof name !== 'string' || typeof apiVersion !== 'string') complain('apiVersion or kind is missing');
+      else if (kind === undefined) complain(`the cluster has no kind ${name} in ${apiVersion}`);
       else if (typeof object.metadata?.name !== 'string' || object.metadata.name === '')
-        tell(`metadata.name of the ${name} is missing`);
+        complain(`metadata.name of the ${name} is missing`);
       else steps.push(stepOf(kind, placed(kind, object, namespace)));
     }
   }

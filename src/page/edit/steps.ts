@@ -79,7 +79,7 @@ export interface Run {
 export async function runSteps(
   steps: readonly Step[],
   run: Run,
-  tell: (outcomes: readonly Outcome[]) => void,
+  onProgress: (outcomes: readonly Outcome[]) => void,
 ): Promise<readonly Outcome[]> {
   const outcomes: Outcome[] = [];
   const left = [...steps.entries()];
@@ -92,7 +92,7 @@ export async function runSteps(
       const skipped: Outcome = { step, state: 'skipped', lines: [], problem: '' };
       const outcome = isDone ? earlier : isStopped ? skipped : await runStep(step, run, steps, earlier?.attempt);
       outcomes[at] = outcome;
-      tell(outcomes.filter(Boolean));
+      onProgress(outcomes.filter(Boolean));
     }
   };
   const isOrdered = run.isWhole || steps.some(({ does }) => does.by === 'apply' || does.by === 'create');

@@ -10,7 +10,7 @@ import { useRedraw, useStore } from '../parts/store.ts';
 import { Age } from '../parts/time.tsx';
 import { LongTable, type Column } from '../parts/table.tsx';
 import { route, viewHref } from '../route.ts';
-import { Refused } from '../views/refused.tsx';
+import { Refused } from '../views/forbidden.tsx';
 import { ReleaseView } from './release-view.tsx';
 import { revisionOf, toneOfRelease, useRecords, type Revision } from './revisions.ts';
 

@@ -30,11 +30,11 @@ export function Distribution(props: {
     const place = scaled(low) + ((scaled(high) - scaled(low)) * at) / (TICKS - 1);
     return isLog ? 10 ** place : place;
   });
-  const told = series
+  const description = series
     .map(({ name, points }) => `${name}: median ${tell(points[Math.floor(points.length / 2)]?.[0] ?? 0)} ${unit}`)
     .join('; ');
   return (
-    <svg class="distribution" viewBox={`0 0 ${width} ${height}`} role="img" aria-label={told}>
+    <svg class="distribution" viewBox={`0 0 ${width} ${height}`} role="img" aria-label={description}>
       {PARTS.map((part) => (
         <g key={part}>
           <line class="grid" x1={left} x2={width - right} y1={y(part)} y2={y(part)} />

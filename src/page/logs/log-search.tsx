@@ -276,23 +276,23 @@ function useFound(query: Readonly<Record<string, string>>): Found {
   return found;
 }
 
-type Tell = (found: Found) => void;
+type OnFound = (found: Found) => void;
 
-async function search(path: string, signal: AbortSignal, tell: Tell): Promise<void> {
+async function search(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
   const answer = await request(path, { signal });
   const { entries, isCut, away } = (await answer.json()) as { entries: Entry[]; isCut: boolean; away: Entry[] };
   const missing = away.map((one) => ({ ...one, kind: 'away' as const }));
-  if (!signal.aborted) tell({ state: 'done', rows: [...entries, ...missing].map(rowOf), isCut, problem: '' });
+  if (!signal.aborted) onFound({ state: 'done', rows: [...entries, ...missing].map(rowOf), isCut, problem: '' });
 }
 
 /** Goes on until the answer ends. */
-async function follow(path: string, signal: AbortSignal, tell: Tell): Promise<void> {
+async function follow(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
   const answer = await request(path, { accept: '*/*', signal });
   let rows: Row[] = [];
   let timer: ReturnType<typeof setTimeout> | undefined;
   const draw = (): void => {
     timer = undefined;
-    if (!signal.aborted) tell({ state: 'following', rows: rows.slice(), isCut: false, problem: '' });
+    if (!signal.aborted) onFound({ state: 'following', rows: rows.slice(), isCut: false, problem: '' });
   };
   draw();
   try {

@@ -121,7 +121,7 @@ function Origin({ from, namespace }: { from: From | string; namespace: string })
   );
 }
 
-type Told = ReturnType<typeof variableOf>;
+type Variable = ReturnType<typeof variableOf>;
 
 /** Variables that are named while the list is closed. */
 const NAMED = 4;
@@ -142,7 +142,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
   const maps = useConfigMaps(namespace, isOpen ? names : []);
   if (env.length + envFrom.length === 0) return null;
   // As for the container, a variable of its own comes before one of the same name from a whole object.
-  const others = envFrom.flatMap(({ prefix = '', configMapRef, secretRef }): Told[] => {
+  const others = envFrom.flatMap(({ prefix = '', configMapRef, secretRef }): Variable[] => {
     const from: From = configMapRef
       ? { kind: 'ConfigMap', name: configMapRef.name }
       : { kind: 'Secret', name: secretRef?.name ?? '' };
@@ -152,10 +152,10 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
       .map(([key, value]) => ({ name: prefix + key, from, value }))
       .filter(({ name }) => !own.some((one) => one.name === name));
   });
-  const valueOf = ({ value, from }: Told): string | undefined =>
+  const valueOf = ({ value, from }: Variable): string | undefined =>
     value ??
     (typeof from === 'object' && from.kind === 'ConfigMap' ? maps.get(from.name)?.[from.key ?? ''] : undefined);
-  const columns: readonly Column<Told>[] = [
+  const columns: readonly Column<Variable>[] = [
     { ...{ title: 'Name', value: ({ name }) => name }, cell: ({ name }) => <code>{name}</code> },
     { ...{ title: 'Value', value: valueOf }, cell: (one) => <code>{valueOf(one)}</code> },
     {

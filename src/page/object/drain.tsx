@@ -51,7 +51,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
   }
 
   async function evict(pod: KubeObject): Promise<void> {
-    const tell = (state: string): void =>
+    const show = (state: string): void =>
       setFates((all) => all?.map((fate) => (fate.pod === pod ? { pod, state } : fate)));
     const pods = kindOf('', 'pods');
     const { namespace = '', name: podName } = pod.metadata;
@@ -60,13 +60,13 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
     while (!work.current.signal.aborted) {
       try {
         await request(path, { method: 'POST', body, signal: work.current.signal });
-        tell('terminating …');
+        show('terminating …');
         await untilGone(pod, work.current.signal);
-        tell(GONE);
+        show(GONE);
         return;
       } catch (error) {
         const status = error instanceof Refusal ? error.status : 0;
-        tell(status === 404 ? GONE : wordsOf(error));
+        show(status === 404 ? GONE : wordsOf(error));
         // Status 429 means that the disruption budget allows no eviction at the moment.
         if (status !== 429) return;
         await pause(AGAIN_MS, work.current.signal);

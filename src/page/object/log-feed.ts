@@ -46,7 +46,7 @@ export interface OpenFeed {
 }
 
 /** `share`: how many containers there are, so that each gets its part of the first lines. */
-export function openFeed(of: { isPrevious: boolean; share: number }, tell: (feed: Feed) => void): OpenFeed {
+export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (feed: Feed) => void): OpenFeed {
   const { isPrevious, share } = of;
   const work = new AbortController();
   const { signal } = work;
@@ -64,7 +64,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, tell: (feed
     if (!isInOrder) lines.sort((a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : a.id - b.id));
     isInOrder = true;
     if (lines.length > LINES_MAX) lines = lines.slice(-LINES_MAX);
-    tell({ lines: lines.slice(), problems: [...new Set(problems.values())], isEnd: ended.size === open.size });
+    onChange({ lines: lines.slice(), problems: [...new Set(problems.values())], isEnd: ended.size === open.size });
   };
   const changed = (): void => void (timer ??= setTimeout(draw, DRAW_MS));
 

@@ -93,7 +93,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
     setProblem('');
     setState('Checking admission …');
     try {
-      setPod(await startedOn(node, image, { signal: own.signal, tell: setState }));
+      setPod(await startedOn(node, image, { signal: own.signal, onState: setState }));
       setState('');
     } catch (error) {
       if (own.signal.aborted) return;
@@ -148,7 +148,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
 async function startedOn(
   node: KubeObject,
   image: string,
-  { signal, tell }: { signal: AbortSignal; tell: (state: string) => void },
+  { signal, onState }: { signal: AbortSignal; onState: (state: string) => void },
 ): Promise<string> {
   const [jobs, pods] = [kindOf('batch', 'jobs'), kindOf('', 'pods')];
   if (jobs === undefined || pods === undefined) throw new Error('The cluster has no Jobs.');
@@ -183,7 +183,7 @@ async function startedOn(
     const hasPodEnded = ['Failed', 'Succeeded'].includes(String(at(pod, 'status', 'phase')));
     if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
       throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
-    tell(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
+    onState(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
     await pause(LOOK_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { Command } from '../parts/command.tsx';
-import { Later } from '../parts/later.tsx';
+import { Later } from '../parts/lazy.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { State } from '../parts/state.tsx';
 import { Age } from '../parts/time.tsx';

@@ -7,7 +7,7 @@ import type { KubeObject } from '../cluster/live-object.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import type { Outcome, Step } from '../edit/steps.ts';
 import { countText } from '../parts/amounts.ts';
-import { Later } from '../parts/later.tsx';
+import { Later } from '../parts/lazy.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { thenPath } from './exact.tsx';

@@ -5,7 +5,7 @@ import { kinds, pathOf, type Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { TABLE, type Column, type TableAnswer } from '../cluster/live-table.ts';
 import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { Later } from '../parts/later.tsx';
+import { Later } from '../parts/lazy.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { plural } from '../parts/words.ts';

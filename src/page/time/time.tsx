@@ -26,7 +26,7 @@ import {
   type Query,
   type Span,
 } from './moment.ts';
-import { useCourse, POINTS, type Course, type Point } from './course.ts';
+import { useCourse, POINTS, type Course, type Point } from './timeline.ts';
 import { useEffect, useState } from 'preact/hooks';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import { ObjectLink } from '../parts/dialog.tsx';

@@ -9,7 +9,7 @@ import { ask, request, wordsOf } from '../cluster/request.ts';
 import type { Step } from '../edit/steps.ts';
 import { countText } from '../parts/amounts.ts';
 import { FileButton } from '../parts/file-button.tsx';
-import { Later } from '../parts/later.tsx';
+import { Later } from '../parts/lazy.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { Table, type Column } from '../parts/table.tsx';
 import { State } from '../parts/state.tsx';
@@ -83,7 +83,7 @@ function useLooks(clusters: readonly OtherCluster[]): ReadonlyMap<string, Look |
 }
 
 function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
-  const told = (cluster: Shown): Look | undefined => {
+  const lookOf = (cluster: Shown): Look | undefined => {
     const look = looks.get(keyOf(cluster));
     return typeof look === 'object' ? look : undefined;
   };
@@ -104,10 +104,10 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
     },
     {
       title: 'Nodes',
-      value: (cluster) => told(cluster)?.nodes,
+      value: (cluster) => lookOf(cluster)?.nodes,
       span: (cluster) => (problem(cluster) === undefined ? 1 : 3),
       cell(cluster) {
-        const known = told(cluster);
+        const known = lookOf(cluster);
         if (known !== undefined) return <State state={`${known.ready}/${known.nodes}`} />;
         const why = problem(cluster);
         return (
@@ -119,12 +119,12 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
         );
       },
     },
-    { title: 'Pods', value: (cluster) => told(cluster)?.pods },
+    { title: 'Pods', value: (cluster) => lookOf(cluster)?.pods },
     {
       title: 'Problems',
-      value: (cluster) => told(cluster)?.troubles,
+      value: (cluster) => lookOf(cluster)?.troubles,
       cell(cluster) {
-        const troubles = told(cluster)?.troubles;
+        const troubles = lookOf(cluster)?.troubles;
         if (troubles === undefined) return null;
         return troubles === 0 ? (
           <State state="nothing" tone="good" />

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { type Kind, kinds, pathOf } from '../cluster/kinds.ts';
 import { type LiveTable, type Row, tableOf } from '../cluster/live-table.ts';
-import { TakeBack } from '../object/take-back.tsx';
+import { TakeBack } from '../object/undo-notice.tsx';
 import { amountOf, TOP, type Top } from '../object/usage.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { Cell, isState, LAST_SEEN, sinceMsOf, textIn } from '../parts/cell.tsx';
@@ -15,8 +15,8 @@ import { useRedraw, useStore } from '../parts/store.ts';
 import { type Column, LongTable } from '../parts/table.tsx';
 import { plural } from '../parts/words.ts';
 import { go, listHref, objectHref, route, viewHref } from '../route.ts';
-import { Chosen, ChosenBar, chosenColumn, keyOf } from './chosen.tsx';
-import { Refused } from './refused.tsx';
+import { Chosen, ChosenBar, chosenColumn, keyOf } from './selection.tsx';
+import { Refused } from './forbidden.tsx';
 
 /** Nobody writes these by hand. */
 const MADE_BY_THE_CLUSTER = ['Event', 'Node', 'EndpointSlice', 'Endpoints', 'Lease', 'ControllerRevision'];

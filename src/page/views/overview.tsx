@@ -20,8 +20,8 @@ export function OverviewView(): JSX.Element {
   if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
   const { troubles, changes, counts, room, hidden } = value;
   // The Node object reports a silent member a little later, too; then it is shown only once.
-  const isTold = (name: string): boolean => troubles.some((one) => one.kind === 'Node' && one.name === name);
-  const silent = Object.entries(members.value?.silent ?? {}).filter(([name]) => !isTold(name));
+  const isReported = (name: string): boolean => troubles.some((one) => one.kind === 'Node' && one.name === name);
+  const silent = Object.entries(members.value?.silent ?? {}).filter(([name]) => !isReported(name));
   const bad = troubles.filter(({ severity }) => severity === 'bad');
   const waiting = troubles.filter(({ severity }) => severity === 'wait');
   const count = bad.length + silent.length;

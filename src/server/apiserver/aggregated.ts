@@ -208,14 +208,14 @@ export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteD
   const asking = new Map<string, Promise<Discovered>>();
   const ask = async (key: string, service: ApiService): Promise<Discovered> => {
     const resources = await resourcesOf(aggregation, service);
-    const told: Discovered = {
+    const entry: Discovered = {
       atMs: clock.monotonicMs(),
       freshness: resources === undefined ? 'Stale' : 'Current',
       resources: resources ?? known.get(key)?.resources ?? [],
     };
-    known.set(key, told);
+    known.set(key, entry);
     asking.delete(key);
-    return told;
+    return entry;
   };
   const discovered = (service: ApiService): Promise<Discovered> | Discovered => {
     // When the APIService names another server, the old result does not count.

@@ -5,7 +5,7 @@ import type { Metrics } from '#src/base/metrics.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
 
 /** The values are computed when the metrics are requested. */
-export function tellApiServices(
+export function exportApiServiceMetrics(
   metrics: Metrics,
   from: { kinds: () => readonly Kind[]; remote: () => readonly ApiService[] },
 ): void {

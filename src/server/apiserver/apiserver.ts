@@ -5,7 +5,8 @@
  * Read next: gate.ts (what every request passes), request-info.ts (the path grammar), resources.ts (verbs), list-answer.ts, watch-answer.ts, status.ts.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type {
   Http,
   HttpRequest,
@@ -19,7 +20,7 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
-import { tellApiServices } from './aggregator-metrics.ts';
+import { exportApiServiceMetrics } from './aggregator-metrics.ts';
 import type { AuditOptions } from './audit/audit.ts';
 import { answerComputed, type ComputedApis, computedDiscovery } from './computed.ts';
 import type { Exchange } from './exchange.ts';
@@ -122,7 +123,7 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     answer: (exchange, target) => dispatch(state, exchange, target),
     upgrade: (upgrade, target, caller) => dispatchUpgrade(state, upgrade, { target, ...caller }),
   });
-  tellApiServices(metrics, { kinds: () => registry.kinds.all(), remote: () => registry.aggregation.all() });
+  exportApiServiceMetrics(metrics, { kinds: () => registry.kinds.all(), remote: () => registry.aggregation.all() });
   const servers: HttpServer[] = [];
   let follower: { stop(): void } | undefined;
   const server: ApiServer = {

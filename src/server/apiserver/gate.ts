@@ -5,7 +5,8 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { NotPermitted } from '#src/server/registry/access-questions.ts';
@@ -371,11 +372,11 @@ async function serveInTurn(
     timer?.cancel();
     seat?.release();
     state[info.longRunning ? 'longRunning' : 'short'] -= 1;
-    tellEnd(state);
+    notifyEnd(state);
   }
 }
 
-const tellEnd = ({ settling }: GateState): void => settling?.();
+const notifyEnd = ({ settling }: GateState): void => settling?.();
 
 async function queued(
   { options, fairness }: GateState,
@@ -432,13 +433,13 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
     trail = state.audit?.begin(request, auditedUser(caller), infoOf(handler, judged, target));
     if (stranger !== undefined) throw stranger as Error;
     const annotations: Record<string, string> = {};
-    const told = audited(upgrade, trail);
+    const auditedUpgrade = audited(upgrade, trail);
     if (isRoute(handler)) {
       const asked = { ...askedOf(judged, target), identity };
       await requireNeed(registry, handler, { ...asked, request });
       if (handler.upgrade === undefined) throw notFoundPath();
-      await handler.upgrade(told, asked);
-    } else await consulting(registry, () => handler.upgrade(told, target, { identity, annotations }));
+      await handler.upgrade(auditedUpgrade, asked);
+    } else await consulting(registry, () => handler.upgrade(auditedUpgrade, target, { identity, annotations }));
     trail?.complete(false, annotations);
   } catch (error) {
     trail?.refused(apiErrorOf(error, outage));

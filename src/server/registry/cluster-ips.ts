@@ -5,7 +5,7 @@ import { parseCidr } from '#src/api/cidr.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { baseOf } from '#src/api/second-family.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Key } from '#src/base/store/command.ts';
 import type { RegistryCore } from './core.ts';
 import { serviceIpKey } from './keys.ts';

@@ -1,5 +1,6 @@
 /** The servers outside of the cluster that know users and permissions: an OpenID issuer, and webhooks. */
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { assert, messageOf } from '#src/base/fault.ts';
 import type { AccessWebhook } from './access-questions.ts';

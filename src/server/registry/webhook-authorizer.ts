@@ -5,7 +5,8 @@
  * Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Identity } from '#src/client/client.ts';

@@ -1,6 +1,6 @@
-/** The answers of a node about its own series to the questions of other nodes, which everywhere.ts asks. */
+/** The answers of a node about its own series to the questions of other nodes, which all-nodes-source.ts asks. */
 import type { Edges, Matcher, SeriesStore } from '../series/series.ts';
-import { inTurns } from '../series/turns.ts';
+import { inTurns } from '../series/time-slices.ts';
 import { packEach, packing, packJson } from './pack.ts';
 
 /** The most samples that one node gives to another for one selector. */

@@ -2,7 +2,7 @@
  * Prometheus' HTTP API, as Grafana and other clients use it. Every node answers for the whole cluster. A question that is confined to a
  * namespace finds only series with its label, whatever the expression says.
  * Source: Prometheus 3, web/api/v1.
- * Read next: params.ts, everywhere.ts, status.ts.
+ * Read next: params.ts, all-nodes-source.ts, status.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -14,8 +14,8 @@ import { federationPage } from './federate.ts';
 import { createSilence } from './silence.ts';
 import { alertmanagersOf, countsOf, statusOf, type StatusSources } from './status.ts';
 import { invalid, Params } from './params.ts';
-import { everywhere, keyOf, type Everywhere } from './everywhere.ts';
-import { createRangeMemory } from './remember.ts';
+import { everywhere, keyOf, type Everywhere } from './all-nodes-source.ts';
+import { createRangeMemory } from './query-cache.ts';
 
 export interface ApiQuestion {
   /** The path below `/api/v1/`, or `federate`, `-/ready`, `-/healthy`. */
@@ -156,8 +156,15 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
       if (question.path === 'federate') return await seats(() => federate(question));
       const { data, warnings = [], missing = [] } = await answer(question);
       const away = [...new Set(missing)].toSorted();
-      const told = [...away.map((node) => `node ${node} did not answer: its series may be missing`), ...warnings];
-      const body = { status: 'success', data, ...(told.length > 0 && { warnings: told.slice(0, WARNINGS_MAX) }) };
+      const allWarnings = [
+        ...away.map((node) => `node ${node} did not answer: its series may be missing`),
+        ...warnings,
+      ];
+      const body = {
+        status: 'success',
+        data,
+        ...(allWarnings.length > 0 && { warnings: allWarnings.slice(0, WARNINGS_MAX) }),
+      };
       return { status: 200, body: JSON.stringify(body) };
     } catch (error) {
       const isAsked = error instanceof QueryProblem;

@@ -6,7 +6,7 @@
 import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
 import type { OAuth2Access, ScrapeAccess, ScrapeProxy, ScrapeTarget, TlsAccess } from '#src/telemetry/scrape/target.ts';
 import type { Place, WantedAccess, WantedOAuth2, WantedProxy, WantedTls } from './access-fields.ts';
-import type { Found } from './found.ts';
+import type { Found } from './found-targets.ts';
 import { type ReadObject, Unreadable } from './secret-texts.ts';
 
 /** The address of a Service. The machine's DNS does not know the names of Services. */

@@ -108,7 +108,7 @@ async function posted(
   field: string,
   { sendResolved, httpConfig = {} }: Common,
   { namespace, from }: Place,
-  isTold: boolean,
+  isReported: boolean,
 ): Promise<Pick<Extract<Destination, { type: 'webhook' }>, 'url' | 'address' | 'access' | 'sendResolved'>> {
   // Errors do not repeat the address: often it is a secret itself.
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url))
@@ -121,7 +121,7 @@ async function posted(
     url,
     ...placeOfService(url, from, namespace),
     ...(access && { access }),
-    sendResolved: sendResolved ?? isTold,
+    sendResolved: sendResolved ?? isReported,
   };
 }
 

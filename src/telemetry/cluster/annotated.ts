@@ -1,7 +1,7 @@
 /** Finds the Pods that ask for it by annotations: `prometheus.io/scrape: "true"`, with `port`, `path` and `scheme`. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import { hostPort, isPort, type Labels } from './found.ts';
+import { hostPort, isPort, type Labels } from './found-targets.ts';
 import { openingsOf } from './meta-labels.ts';
 import { INTERVAL_MS } from './monitors.ts';
 

@@ -6,13 +6,15 @@ import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { messageOf, Fault } from '#src/base/fault.ts';
 import type { Ask } from '../between-nodes.ts';
 import type { Follower } from '../telemetry.ts';
 import { checkSettings, secretNamesIn } from '../settings-object.ts';
-import type { Dropped } from './found.ts';
-import { createMistakes } from './mistakes.ts';
+import type { Dropped } from './found-targets.ts';
+import { createMistakes } from './config-events.ts';
 import { createClusterReader, type ClusterReader, type NodeView } from './reader.ts';
 import { createClusterWatch } from './watch.ts';
 import { logSettingsWith } from '../settings.ts';
@@ -58,7 +60,7 @@ export function followCluster(options: {
   const mistaken = createMistakes({ events, clock });
   let leads = false;
   let warned = '';
-  const mirror = createMirror({ ...options, tell: (told, how) => ask('metrics.state', told, how) });
+  const mirror = createMirror({ ...options, send: (state, how) => ask('metrics.state', state, how) });
   const reader = createClusterReader({
     ...{ cache: options.cache, client, parse: readSettings },
     readSettings: (text) => checkSettings(readSettings(text) ?? {}),
@@ -83,7 +85,7 @@ export function followCluster(options: {
     ...options,
     reader,
     mistaken,
-    tell: (view, how) => ask('metrics.use', view, how),
+    send: (view, how) => ask('metrics.use', view, how),
   });
   let unsubscribe: (() => void) | undefined;
   return {
@@ -201,20 +203,20 @@ function createMirror(options: {
   clock: Clock;
   log: Log;
   /** Tells the process some changes. With `isFirst`, it forgets all that it was told before. */
-  tell: (told: { isFirst: boolean; changes: ObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
+  send: (state: { isFirst: boolean; changes: ObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
 }): Mirror {
-  const { cache, clock, log, tell } = options;
+  const { cache, clock, log, send } = options;
   const views: Pick<Informer<KubeObject>, 'start' | 'stop' | 'onChange' | 'resource'>[] = [
     ...MIRRORED.map((resource) => cache.whole<KubeObject>(resource)),
     ...NAMED.map((resource) => cache.metadata(resource)),
   ];
   /** The part that the process does not know yet; undefined while this node does not lead. */
-  let untold: Untold | undefined;
+  let unsent: Unsent | undefined;
   let removals: (() => void)[] = [];
   const sending = createLoop({
     ...{ clock, pauseMs: Infinity, retryMs: GATHER_MS },
     async look() {
-      while (untold !== undefined && isLeft(untold)) await sendSome(untold);
+      while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
     },
     failed: (error) =>
       log.debug('the state of the cluster was not taken; it is told again', { error: messageOf(error) }),
@@ -227,15 +229,15 @@ function createMirror(options: {
   });
   sending.start(Infinity);
 
-  async function sendSome(from: Untold): Promise<void> {
+  async function sendSome(from: Unsent): Promise<void> {
     const some = from.changes.entries().take(CHANGES_MAX).toArray();
     for (const [key] of some) from.changes.delete(key);
     try {
-      const told = { isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) };
-      const answer = (await tell(told, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
+      const batch = { isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) };
+      const answer = (await send(batch, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
       from.isFirst = false;
       // The process has room again for the objects that it left out.
-      if (answer?.wantsAll === true && from === untold && !isLeft(from)) lead(true);
+      if (answer?.wantsAll === true && from === unsent && !isLeft(from)) lead(true);
     } catch (error) {
       // The process may be busy. An object that has changed again in the meantime is told as it is now.
       for (const [key, change] of some) if (!from.changes.has(key)) from.changes.set(key, change);
@@ -246,8 +248,8 @@ function createMirror(options: {
   function lead(leads: boolean): void {
     end();
     if (!leads) return;
-    const changes: Untold['changes'] = new Map();
-    untold = { isFirst: true, changes };
+    const changes: Unsent['changes'] = new Map();
+    unsent = { isFirst: true, changes };
     for (const view of views) {
       const { resource } = view.resource;
       removals.push(
@@ -264,7 +266,7 @@ function createMirror(options: {
   function end(): void {
     for (const remove of removals) remove();
     removals = [];
-    untold = undefined;
+    unsent = undefined;
   }
 
   return {
@@ -280,14 +282,14 @@ function createMirror(options: {
   };
 }
 
-interface Untold {
+interface Unsent {
   /** True until the process has forgotten what it was told before. */
   isFirst: boolean;
   /** The newest change of each object. */
   changes: Map<string, ObjectChange>;
 }
 
-const isLeft = ({ isFirst, changes }: Untold): boolean => isFirst || changes.size > 0;
+const isLeft = ({ isFirst, changes }: Unsent): boolean => isFirst || changes.size > 0;
 
 /** Removes the parts of which no series is made: templates, annotations, images of nodes. */
 function lean(change: ObjectChange): ObjectChange {

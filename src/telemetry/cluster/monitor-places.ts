@@ -5,7 +5,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointPort, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { placeLabels } from './annotated.ts';
-import { bareHost, type Ground, hostPort, isPort, type Labels, type Place } from './found.ts';
+import { bareHost, type Ground, hostPort, isPort, type Labels, type Place } from './found-targets.ts';
 import {
   containerMeta,
   endpointMeta,

@@ -8,7 +8,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import { wantedAccess, type AccessFields } from './access-fields.ts';
-import { addTargets, type Found, type Ground, type Place } from './found.ts';
+import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
 import { isChosen } from './monitor-places.ts';
 import { limitsOf, relabelingsOf, timesOf, type LimitFields, type NamespaceSelector } from './monitors.ts';
 import { ingressPlaces } from './roles.ts';

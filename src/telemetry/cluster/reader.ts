@@ -20,7 +20,7 @@ import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { TelemetryObject } from '../settings-object.ts';
 import { type AddressOf, withAccess } from './access.ts';
 import { type AlertmanagerConfig, readRoutings, type Routings } from './alertmanager-configs.ts';
-import { type Dropped, type Found, hostPort } from './found.ts';
+import { type Dropped, type Found, hostPort } from './found-targets.ts';
 import type { Monitor } from './monitors.ts';
 import type { Probe } from './probes.ts';
 import type { ScrapeConfig } from './scrape-configs.ts';

@@ -9,7 +9,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { fieldValue, parseLabelSelector } from '#src/api/selectors.ts';
-import { bareHost, hostPort, type Ground, type Place } from './found.ts';
+import { bareHost, hostPort, type Ground, type Place } from './found-targets.ts';
 import {
   containerMeta,
   endpointMeta,

@@ -10,7 +10,7 @@ import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import { durationMsOf } from '../durations.ts';
 import { wantedAccess, type AccessFields, type WantedAccess } from './access-fields.ts';
-import { addTargets, type Found, type Ground, type Place } from './found.ts';
+import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
 import { limitsOf, relabelingsOf, timesOf, type LimitFields } from './monitors.ts';
 import { rolePlaces, type KubernetesDiscovery } from './roles.ts';
 

@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { wantedAccess } from './access-fields.ts';
 import { annotated } from './annotated.ts';
-import { addTargets, type Found, type Ground, type Place } from './found.ts';
+import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
 import { podPlaces, servicePlaces } from './monitor-places.ts';
 import { limitsOf, type Monitor, type MonitorEndpoint, relabelingsOf, timesOf } from './monitors.ts';
 import { addProbe, type Probe } from './probes.ts';

@@ -6,10 +6,11 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Client } from '#src/client/client.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Routing } from '#src/telemetry/notify/routing.ts';
-import type { TellMistake } from './mistakes.ts';
+import type { ReportMistake } from './config-events.ts';
 import { listCustom, OPERATOR, type ClusterReader, type NodeView } from './reader.ts';
 import type { GivenGroup } from '../settings-object.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -49,13 +50,13 @@ export function createClusterWatch(options: {
   client: Client;
   clock: Clock;
   log: Log;
-  mistaken: TellMistake;
+  mistaken: ReportMistake;
   nodeName: string;
-  tell: (view: ClusterView, how: { timeoutMs: number }) => Promise<unknown>;
+  send: (view: ClusterView, how: { timeoutMs: number }) => Promise<unknown>;
 }): ClusterWatch {
   const { reader, client, clock, log, mistaken, nodeName } = options;
   let leads = false;
-  let told = '';
+  let lastSent = '';
   let problems: Problems = {};
 
   async function look(): Promise<void> {
@@ -71,8 +72,8 @@ export function createClusterWatch(options: {
       const { routings, mistakes } = leads ? await reader.routings() : { routings: [], mistakes: [] };
       const view: ClusterView = { ...found, ...(leads && { rules }), ...(routings.length > 0 && { routings }) };
       const text = JSON.stringify(view);
-      if (text !== told) problems = (await options.tell(view, { timeoutMs: TELL_MS_MAX })) as Problems;
-      told = text;
+      if (text !== lastSent) problems = (await options.send(view, { timeoutMs: TELL_MS_MAX })) as Problems;
+      lastSent = text;
       for (const { config, why } of mistakes) mistaken(config, 'InvalidConfiguration', why);
       for (const object of objects) {
         const problem = problems[`${object.metadata?.namespace}/${object.metadata?.name}`];
@@ -93,7 +94,7 @@ export function createClusterWatch(options: {
       loop.soon();
     },
     again() {
-      told = '';
+      lastSent = '';
       loop.soon();
     },
   };

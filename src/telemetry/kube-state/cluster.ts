@@ -8,19 +8,19 @@ import {
   amountOf,
   isTrue,
   secondsOf,
-  tellConditions,
-  tellOwners,
-  tellResources,
-  tellStates,
-  tellVersion,
-  type Tell,
+  emitConditions,
+  emitOwners,
+  emitResources,
+  emitStates,
+  emitVersion,
+  type EmitSample,
 } from './samples.ts';
 
 const ROLE = 'node-role.kubernetes.io/';
 /** Alerts about free space leave out a claim where this label is `true`. */
 const EXCLUDED = 'excluded-from-alerts';
 
-export function tellNode({ metadata, spec, status }: Node, tell: Tell): void {
+export function emitNode({ metadata, spec, status }: Node, emit: EmitSample): void {
   const labels = { node: metadata.name ?? '' };
   const {
     kernelVersion = '',
@@ -28,7 +28,7 @@ export function tellNode({ metadata, spec, status }: Node, tell: Tell): void {
     containerRuntimeVersion = '',
     kubeletVersion = '',
   } = status?.nodeInfo ?? {};
-  tell(
+  emit(
     'kube_node_info',
     {
       ...labels,
@@ -43,98 +43,98 @@ export function tellNode({ metadata, spec, status }: Node, tell: Tell): void {
     },
     1,
   );
-  tell('kube_node_created', labels, secondsOf(metadata.creationTimestamp));
-  tell('kube_node_spec_unschedulable', labels, isTrue(spec?.unschedulable));
+  emit('kube_node_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_node_spec_unschedulable', labels, isTrue(spec?.unschedulable));
   for (const { key, value = '', effect } of spec?.taints ?? [])
-    tell('kube_node_spec_taint', { ...labels, key, value, effect }, 1);
+    emit('kube_node_spec_taint', { ...labels, key, value, effect }, 1);
   for (const name of Object.keys(metadata.labels ?? {}))
-    if (name.startsWith(ROLE)) tell('kube_node_role', { ...labels, role: name.slice(ROLE.length) }, 1);
-  tellConditions(tell, 'kube_node_status_condition', labels, status?.conditions);
-  tellResources(tell, 'kube_node_status_capacity', labels, status?.capacity);
-  tellResources(tell, 'kube_node_status_allocatable', labels, status?.allocatable);
+    if (name.startsWith(ROLE)) emit('kube_node_role', { ...labels, role: name.slice(ROLE.length) }, 1);
+  emitConditions(emit, 'kube_node_status_condition', labels, status?.conditions);
+  emitResources(emit, 'kube_node_status_capacity', labels, status?.capacity);
+  emitResources(emit, 'kube_node_status_allocatable', labels, status?.allocatable);
 }
 
-export function tellNamespace({ metadata, status }: Namespace, tell: Tell): void {
+export function emitNamespace({ metadata, status }: Namespace, emit: EmitSample): void {
   const labels = { namespace: metadata.name ?? '' };
-  tell('kube_namespace_created', labels, secondsOf(metadata.creationTimestamp));
-  tellStates(tell, 'kube_namespace_status_phase', labels, {
+  emit('kube_namespace_created', labels, secondsOf(metadata.creationTimestamp));
+  emitStates(emit, 'kube_namespace_status_phase', labels, {
     label: 'phase',
     states: ['Active', 'Terminating'],
     value: status?.phase,
   });
 }
 
-export function tellClaim({ metadata, spec, status }: PersistentVolumeClaim, tell: Tell): void {
+export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', persistentvolumeclaim: metadata.name ?? '' };
   const { storageClassName = '', volumeName = '', volumeMode = '', resources } = spec ?? {};
-  tell(
+  emit(
     'kube_persistentvolumeclaim_info',
     { ...labels, storageclass: storageClassName, volumename: volumeName, volumemode: volumeMode },
     1,
   );
   const excluded = metadata.labels?.[EXCLUDED];
   if (excluded !== undefined)
-    tell('kube_persistentvolumeclaim_labels', { ...labels, label_excluded_from_alerts: excluded }, 1);
+    emit('kube_persistentvolumeclaim_labels', { ...labels, label_excluded_from_alerts: excluded }, 1);
   for (const mode of spec?.accessModes ?? [])
-    tell('kube_persistentvolumeclaim_access_mode', { ...labels, access_mode: mode }, 1);
+    emit('kube_persistentvolumeclaim_access_mode', { ...labels, access_mode: mode }, 1);
   const requested = amountOf(resources?.requests?.['storage']);
-  tell('kube_persistentvolumeclaim_resource_requests_storage_bytes', labels, requested);
-  tellStates(tell, 'kube_persistentvolumeclaim_status_phase', labels, {
+  emit('kube_persistentvolumeclaim_resource_requests_storage_bytes', labels, requested);
+  emitStates(emit, 'kube_persistentvolumeclaim_status_phase', labels, {
     label: 'phase',
     states: ['Lost', 'Bound', 'Pending'],
     value: status?.phase,
   });
 }
 
-export function tellVolume({ metadata, spec, status }: PersistentVolume, tell: Tell): void {
+export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: EmitSample): void {
   const labels = { persistentvolume: metadata.name ?? '' };
-  tell('kube_persistentvolume_info', { ...labels, storageclass: spec?.storageClassName ?? '' }, 1);
-  tell('kube_persistentvolume_capacity_bytes', labels, amountOf(spec?.capacity?.['storage']));
+  emit('kube_persistentvolume_info', { ...labels, storageclass: spec?.storageClassName ?? '' }, 1);
+  emit('kube_persistentvolume_capacity_bytes', labels, amountOf(spec?.capacity?.['storage']));
   if (spec?.claimRef !== undefined)
-    tell(
+    emit(
       'kube_persistentvolume_claim_ref',
       { ...labels, claim_namespace: spec.claimRef.namespace ?? '', name: spec.claimRef.name ?? '' },
       1,
     );
-  tellStates(tell, 'kube_persistentvolume_status_phase', labels, {
+  emitStates(emit, 'kube_persistentvolume_status_phase', labels, {
     label: 'phase',
     states: ['Pending', 'Available', 'Bound', 'Released', 'Failed'],
     value: status?.phase,
   });
 }
 
-export function tellQuota({ metadata, status }: ResourceQuota, tell: Tell): void {
+export function emitQuota({ metadata, status }: ResourceQuota, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', resourcequota: metadata.name ?? '' };
-  tell('kube_resourcequota_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_resourcequota_created', labels, secondsOf(metadata.creationTimestamp));
   for (const type of ['hard', 'used'] as const)
     for (const [resource, amount] of Object.entries(status?.[type] ?? {}))
-      tell('kube_resourcequota', { ...labels, resource, type }, amountOf(amount));
+      emit('kube_resourcequota', { ...labels, resource, type }, amountOf(amount));
 }
 
-export function tellStorageClass(object: StorageClass, tell: Tell): void {
+export function emitStorageClass(object: StorageClass, emit: EmitSample): void {
   const { metadata, provisioner, reclaimPolicy = '', volumeBindingMode = '' } = object;
   const labels = { storageclass: metadata.name ?? '' };
   const settings = { provisioner, reclaim_policy: reclaimPolicy, volume_binding_mode: volumeBindingMode };
-  tell('kube_storageclass_info', { ...labels, ...settings }, 1);
-  tell('kube_storageclass_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_storageclass_info', { ...labels, ...settings }, 1);
+  emit('kube_storageclass_created', labels, secondsOf(metadata.creationTimestamp));
 }
 
 /** Only the metadata of ConfigMaps and Secrets is known here, and the type of a Secret. */
 type Named = KubeObject & { metadata: ObjectMeta; type?: string };
 
-export function tellConfigMap({ metadata }: Named, tell: Tell): void {
+export function emitConfigMap({ metadata }: Named, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', configmap: metadata.name ?? '' };
-  tell('kube_configmap_info', labels, 1);
-  tell('kube_configmap_created', labels, secondsOf(metadata.creationTimestamp));
-  tellVersion(tell, 'kube_configmap', labels, metadata);
+  emit('kube_configmap_info', labels, 1);
+  emit('kube_configmap_created', labels, secondsOf(metadata.creationTimestamp));
+  emitVersion(emit, 'kube_configmap', labels, metadata);
 }
 
-export function tellSecret(object: Named, tell: Tell): void {
+export function emitSecret(object: Named, emit: EmitSample): void {
   const { metadata, type = 'Opaque' } = object;
   const labels = { namespace: metadata.namespace ?? '', secret: metadata.name ?? '' };
-  tell('kube_secret_info', labels, 1);
-  tell('kube_secret_type', { ...labels, type }, 1);
-  tell('kube_secret_created', labels, secondsOf(metadata.creationTimestamp));
-  tellVersion(tell, 'kube_secret', labels, metadata);
-  tellOwners(tell, 'kube_secret_owner', labels, object);
+  emit('kube_secret_info', labels, 1);
+  emit('kube_secret_type', { ...labels, type }, 1);
+  emit('kube_secret_created', labels, secondsOf(metadata.creationTimestamp));
+  emitVersion(emit, 'kube_secret', labels, metadata);
+  emitOwners(emit, 'kube_secret_owner', labels, object);
 }

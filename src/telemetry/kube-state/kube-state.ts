@@ -8,8 +8,8 @@ import type { Metadata } from '../scrape/exposition.ts';
 import { STALE, type Labels, type Sample } from '../series/series.ts';
 import * as cluster from './cluster.ts';
 import { RANKS, rankOf } from './rank.ts';
-import { tellIngress, tellNetworkPolicy, tellService } from './services.ts';
-import { type Tell, isTrue, secondsOf, tellOwners, tellResources, tellStates } from './samples.ts';
+import { emitIngress, emitNetworkPolicy, emitService } from './services.ts';
+import { type EmitSample, isTrue, secondsOf, emitOwners, emitResources, emitStates } from './samples.ts';
 import * as workloads from './workloads.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 
@@ -17,12 +17,12 @@ const PHASES = ['Pending', 'Succeeded', 'Failed', 'Running', 'Unknown'];
 const ANSWERS = ['true', 'false', 'unknown'];
 
 /** Makes the series of Pods and their containers. */
-function tellPod(pod: Pod, tell: Tell): void {
+function emitPod(pod: Pod, emit: EmitSample): void {
   const { metadata, spec, status } = pod;
   const labels = { namespace: metadata.namespace ?? '', pod: metadata.name ?? '', uid: metadata.uid ?? '' };
   const node = spec?.nodeName ?? '';
   const owner = metadata.ownerReferences?.find(({ controller }) => controller);
-  tell(
+  emit(
     'kube_pod_info',
     {
       ...labels,
@@ -36,25 +36,25 @@ function tellPod(pod: Pod, tell: Tell): void {
     },
     1,
   );
-  tellOwners(tell, 'kube_pod_owner', labels, pod);
-  tell('kube_pod_created', labels, secondsOf(metadata.creationTimestamp));
-  tell('kube_pod_start_time', labels, secondsOf(status?.startTime));
-  tell('kube_pod_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
-  tellStates(tell, 'kube_pod_status_phase', labels, { label: 'phase', states: PHASES, value: status?.phase });
+  emitOwners(emit, 'kube_pod_owner', labels, pod);
+  emit('kube_pod_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_pod_start_time', labels, secondsOf(status?.startTime));
+  emit('kube_pod_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
+  emitStates(emit, 'kube_pod_status_phase', labels, { label: 'phase', states: PHASES, value: status?.phase });
   for (const [type, name] of [
     ['Ready', 'kube_pod_status_ready'],
     ['PodScheduled', 'kube_pod_status_scheduled'],
   ] as const) {
     const value = status?.conditions?.find((one) => one.type === type)?.status.toLowerCase();
-    if (value !== undefined) tellStates(tell, name, labels, { label: 'condition', states: ANSWERS, value });
+    if (value !== undefined) emitStates(emit, name, labels, { label: 'condition', states: ANSWERS, value });
   }
   const scheduled = status?.conditions?.find(({ type }) => type === 'PodScheduled');
-  tell('kube_pod_status_unschedulable', labels, scheduled?.reason === 'Unschedulable' ? 1 : undefined);
-  if (status?.reason !== undefined) tell('kube_pod_status_reason', { ...labels, reason: status.reason }, 1);
+  emit('kube_pod_status_unschedulable', labels, scheduled?.reason === 'Unschedulable' ? 1 : undefined);
+  if (status?.reason !== undefined) emit('kube_pod_status_reason', { ...labels, reason: status.reason }, 1);
   for (const volume of spec?.volumes ?? []) {
     const claim = volume.persistentVolumeClaim?.claimName;
     if (claim !== undefined)
-      tell(
+      emit(
         'kube_pod_spec_volumes_persistentvolumeclaims_info',
         { ...labels, volume: volume.name, persistentvolumeclaim: claim },
         1,
@@ -66,58 +66,58 @@ function tellPod(pod: Pod, tell: Tell): void {
   ] as const) {
     for (const { name, resources } of containers ?? []) {
       const own = { ...labels, container: name, node };
-      tellResources(tell, `${prefix}_resource_requests`, own, resources?.requests);
-      tellResources(tell, `${prefix}_resource_limits`, own, resources?.limits);
+      emitResources(emit, `${prefix}_resource_requests`, own, resources?.requests);
+      emitResources(emit, `${prefix}_resource_limits`, own, resources?.limits);
     }
-    for (const one of statuses ?? []) tellContainer(tell, prefix, { ...labels, container: one.name }, one);
+    for (const one of statuses ?? []) emitContainer(emit, prefix, { ...labels, container: one.name }, one);
   }
 }
 
-function tellContainer(
-  tell: Tell,
+function emitContainer(
+  emit: EmitSample,
   prefix: string,
   labels: Record<string, string>,
   { state, lastState, ready, restartCount, image, imageID, containerID = '' }: ContainerStatus,
 ): void {
-  tell(`${prefix}_info`, { ...labels, image, image_id: imageID, container_id: containerID }, 1);
-  tell(`${prefix}_status_ready`, labels, isTrue(ready));
-  tell(`${prefix}_status_restarts_total`, labels, restartCount);
-  tell(`${prefix}_status_running`, labels, isTrue(state?.running !== undefined));
-  tell(`${prefix}_status_waiting`, labels, isTrue(state?.waiting !== undefined));
-  tell(`${prefix}_status_terminated`, labels, isTrue(state?.terminated !== undefined));
-  tell(`${prefix}_state_started`, labels, secondsOf(state?.running?.startedAt ?? state?.terminated?.startedAt));
+  emit(`${prefix}_info`, { ...labels, image, image_id: imageID, container_id: containerID }, 1);
+  emit(`${prefix}_status_ready`, labels, isTrue(ready));
+  emit(`${prefix}_status_restarts_total`, labels, restartCount);
+  emit(`${prefix}_status_running`, labels, isTrue(state?.running !== undefined));
+  emit(`${prefix}_status_waiting`, labels, isTrue(state?.waiting !== undefined));
+  emit(`${prefix}_status_terminated`, labels, isTrue(state?.terminated !== undefined));
+  emit(`${prefix}_state_started`, labels, secondsOf(state?.running?.startedAt ?? state?.terminated?.startedAt));
   const reasons = {
     waiting_reason: state?.waiting?.reason,
     terminated_reason: state?.terminated?.reason,
     last_terminated_reason: lastState?.terminated?.reason,
   };
   for (const [name, reason] of Object.entries(reasons))
-    if (reason !== undefined && reason !== '') tell(`${prefix}_status_${name}`, { ...labels, reason }, 1);
-  tell(`${prefix}_status_last_terminated_exitcode`, labels, lastState?.terminated?.exitCode);
+    if (reason !== undefined && reason !== '') emit(`${prefix}_status_${name}`, { ...labels, reason }, 1);
+  emit(`${prefix}_status_last_terminated_exitcode`, labels, lastState?.terminated?.exitCode);
 }
 
 /** The functions that make series of objects, by the name of the resource. */
-const TELLERS: Readonly<Record<string, (object: never, tell: Tell) => void>> = {
-  pods: tellPod,
-  nodes: cluster.tellNode,
-  namespaces: cluster.tellNamespace,
-  deployments: workloads.tellDeployment,
-  replicasets: workloads.tellReplicaSet,
-  statefulsets: workloads.tellStatefulSet,
-  daemonsets: workloads.tellDaemonSet,
-  jobs: workloads.tellJob,
-  cronjobs: workloads.tellCronJob,
-  horizontalpodautoscalers: workloads.tellAutoscaler,
-  poddisruptionbudgets: workloads.tellDisruptionBudget,
-  persistentvolumeclaims: cluster.tellClaim,
-  persistentvolumes: cluster.tellVolume,
-  storageclasses: cluster.tellStorageClass,
-  resourcequotas: cluster.tellQuota,
-  configmaps: cluster.tellConfigMap,
-  secrets: cluster.tellSecret,
-  services: tellService,
-  ingresses: tellIngress,
-  networkpolicies: tellNetworkPolicy,
+const EMITTERS: Readonly<Record<string, (object: never, emit: EmitSample) => void>> = {
+  pods: emitPod,
+  nodes: cluster.emitNode,
+  namespaces: cluster.emitNamespace,
+  deployments: workloads.emitDeployment,
+  replicasets: workloads.emitReplicaSet,
+  statefulsets: workloads.emitStatefulSet,
+  daemonsets: workloads.emitDaemonSet,
+  jobs: workloads.emitJob,
+  cronjobs: workloads.emitCronJob,
+  horizontalpodautoscalers: workloads.emitAutoscaler,
+  poddisruptionbudgets: workloads.emitDisruptionBudget,
+  persistentvolumeclaims: cluster.emitClaim,
+  persistentvolumes: cluster.emitVolume,
+  storageclasses: cluster.emitStorageClass,
+  resourcequotas: cluster.emitQuota,
+  configmaps: cluster.emitConfigMap,
+  secrets: cluster.emitSecret,
+  services: emitService,
+  ingresses: emitIngress,
+  networkpolicies: emitNetworkPolicy,
 };
 
 export interface ObjectChange {
@@ -163,13 +163,13 @@ export class KubeState {
     const before = this.#remove(name);
     const now = new Map<string, Kept>();
     if (object !== undefined) {
-      const told: Parameters<Tell>[] = [];
-      TELLERS[resource]?.(object as never, (metric, own, value) => {
-        if (value !== undefined && !Number.isNaN(value)) told.push([metric, own, value]);
+      const emitted: Parameters<EmitSample>[] = [];
+      EMITTERS[resource]?.(object as never, (metric, own, value) => {
+        if (value !== undefined && !Number.isNaN(value)) emitted.push([metric, own, value]);
       });
       const rank = rankOf(resource, object);
-      if (this.#makeRoom(told.length, rank)) {
-        for (const [metric, own, value = 0] of told) {
+      if (this.#makeRoom(emitted.length, rank)) {
+        for (const [metric, own, value = 0] of emitted) {
           // The store recognizes a series by its labels object, so the old sample is used again.
           const text = `${metric}${JSON.stringify(own)}`;
           const sample = before?.get(text) ?? { labels: this.#labelsOf(metric, own), value, isStored: false };
@@ -178,7 +178,7 @@ export class KubeState {
         }
         this.#ranks[rank]?.set(name, now);
         this.#series += now.size;
-      } else this.#omit(name, told.length);
+      } else this.#omit(name, emitted.length);
     }
     for (const [text, sample] of before ?? []) if (!now.has(text)) this.#end(sample);
   }
@@ -413,12 +413,12 @@ const FIELDS: Readonly<Record<string, string>> = {
 };
 
 /** Tells the types and the help texts of all series that kube-state can make. */
-function explainAll(tell: (name: string, about: Partial<Metadata>) => void): void {
+function explainAll(emit: (name: string, about: Partial<Metadata>) => void): void {
   for (const [kind, [called, fields]] of Object.entries(KINDS))
     for (const field of fields.split(/\s+/)) {
       const name = field === '' ? `kube_${kind}` : `kube_${kind}_${field}`;
       // In OpenMetrics kube-state-metrics has types of its own for facts and states; as text, and in Prometheus' functions, they are gauges.
       const type = name.endsWith('_total') ? 'counter' : 'gauge';
-      tell(name, { type, help: FIELDS[field]!.replace('%', called) });
+      emit(name, { type, help: FIELDS[field]!.replace('%', called) });
     }
 }

@@ -1,12 +1,12 @@
 /** Makes the series of Services, Ingresses and NetworkPolicies. */
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { secondsOf, tellVersion, type Tell } from './samples.ts';
+import { secondsOf, emitVersion, type EmitSample } from './samples.ts';
 
-export function tellService({ metadata, spec = {}, status }: Service, tell: Tell): void {
+export function emitService({ metadata, spec = {}, status }: Service, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', service: metadata.name ?? '', uid: metadata.uid ?? '' };
   const { clusterIP = '', externalName = '', loadBalancerIP = '', externalTrafficPolicy = '' } = spec;
-  tell(
+  emit(
     'kube_service_info',
     {
       ...{ ...labels, cluster_ip: clusterIP, external_name: externalName, load_balancer_ip: loadBalancerIP },
@@ -14,23 +14,23 @@ export function tellService({ metadata, spec = {}, status }: Service, tell: Tell
     },
     1,
   );
-  tell('kube_service_created', labels, secondsOf(metadata.creationTimestamp));
-  tell('kube_service_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
-  tell('kube_service_spec_type', { ...labels, type: spec.type ?? 'ClusterIP' }, 1);
-  for (const ip of spec.externalIPs ?? []) tell('kube_service_spec_external_ip', { ...labels, external_ip: ip }, 1);
+  emit('kube_service_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_service_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
+  emit('kube_service_spec_type', { ...labels, type: spec.type ?? 'ClusterIP' }, 1);
+  for (const ip of spec.externalIPs ?? []) emit('kube_service_spec_external_ip', { ...labels, external_ip: ip }, 1);
   for (const { ip = '', hostname = '' } of status?.loadBalancer?.ingress ?? [])
-    tell('kube_service_status_load_balancer_ingress', { ...labels, ip, hostname }, 1);
+    emit('kube_service_status_load_balancer_ingress', { ...labels, ip, hostname }, 1);
 }
 
 /** The older way to name the class, which wins. */
 export const INGRESS_CLASS = 'kubernetes.io/ingress.class';
 
-export function tellIngress({ metadata, spec }: Ingress, tell: Tell): void {
+export function emitIngress({ metadata, spec }: Ingress, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', ingress: metadata.name ?? '' };
   const ingressclass = metadata.annotations?.[INGRESS_CLASS] ?? spec?.ingressClassName ?? '_default';
-  tell('kube_ingress_info', { ...labels, ingressclass }, 1);
-  tell('kube_ingress_created', labels, secondsOf(metadata.creationTimestamp));
-  tellVersion(tell, 'kube_ingress', labels, metadata);
+  emit('kube_ingress_info', { ...labels, ingressclass }, 1);
+  emit('kube_ingress_created', labels, secondsOf(metadata.creationTimestamp));
+  emitVersion(emit, 'kube_ingress', labels, metadata);
   for (const { host = '', http } of spec?.rules ?? [])
     for (const { path = '', pathType, backend } of http?.paths ?? []) {
       const { service, resource } = backend;
@@ -40,15 +40,15 @@ export function tellIngress({ metadata, spec }: Ingress, tell: Tell): void {
             ...{ resource_api_group: resource?.apiGroup ?? '', resource_kind: resource?.kind ?? '' },
             resource_name: resource?.name ?? '',
           };
-      tell('kube_ingress_path', { ...labels, host, path, path_type: pathType, ...behind }, 1);
+      emit('kube_ingress_path', { ...labels, host, path, path_type: pathType, ...behind }, 1);
     }
   for (const { hosts = [], secretName = '' } of spec?.tls ?? [])
-    for (const host of hosts) tell('kube_ingress_tls', { ...labels, tls_host: host, secret: secretName }, 1);
+    for (const host of hosts) emit('kube_ingress_tls', { ...labels, tls_host: host, secret: secretName }, 1);
 }
 
-export function tellNetworkPolicy({ metadata, spec }: NetworkPolicy, tell: Tell): void {
+export function emitNetworkPolicy({ metadata, spec }: NetworkPolicy, emit: EmitSample): void {
   const labels = { namespace: metadata.namespace ?? '', networkpolicy: metadata.name ?? '' };
-  tell('kube_networkpolicy_created', labels, secondsOf(metadata.creationTimestamp));
-  tell('kube_networkpolicy_spec_ingress_rules', labels, spec?.ingress?.length ?? 0);
-  tell('kube_networkpolicy_spec_egress_rules', labels, spec?.egress?.length ?? 0);
+  emit('kube_networkpolicy_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_networkpolicy_spec_ingress_rules', labels, spec?.ingress?.length ?? 0);
+  emit('kube_networkpolicy_spec_egress_rules', labels, spec?.egress?.length ?? 0);
 }

@@ -4,21 +4,21 @@ import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
-import { isTrue, secondsOf, tellConditions, tellOwners, type Tell } from './samples.ts';
+import { isTrue, secondsOf, emitConditions, emitOwners, type EmitSample } from './samples.ts';
 
 type Values = Record<string, number | undefined>;
 
 /** Adds `kube_KIND_FIELD{namespace, KIND}` for each value, and the creation time and generation, which all kinds have. */
-function tellAll(tell: Tell, kind: string, metadata: ObjectMeta, values: Values): Record<string, string> {
+function emitAll(emit: EmitSample, kind: string, metadata: ObjectMeta, values: Values): Record<string, string> {
   const labels = { namespace: metadata.namespace ?? '', [kind]: metadata.name ?? '' };
-  tell(`kube_${kind}_created`, labels, secondsOf(metadata.creationTimestamp));
-  tell(`kube_${kind}_metadata_generation`, labels, metadata.generation);
-  for (const [name, value] of Object.entries(values)) tell(`kube_${kind}_${name}`, labels, value);
+  emit(`kube_${kind}_created`, labels, secondsOf(metadata.creationTimestamp));
+  emit(`kube_${kind}_metadata_generation`, labels, metadata.generation);
+  for (const [name, value] of Object.entries(values)) emit(`kube_${kind}_${name}`, labels, value);
   return labels;
 }
 
-export function tellDeployment({ metadata, spec, status }: Deployment, tell: Tell): void {
-  const labels = tellAll(tell, 'deployment', metadata, {
+export function emitDeployment({ metadata, spec, status }: Deployment, emit: EmitSample): void {
+  const labels = emitAll(emit, 'deployment', metadata, {
     spec_replicas: spec?.replicas ?? 1,
     spec_paused: isTrue(spec?.paused),
     status_observed_generation: status?.observedGeneration,
@@ -28,22 +28,22 @@ export function tellDeployment({ metadata, spec, status }: Deployment, tell: Tel
     status_replicas_unavailable: status?.unavailableReplicas ?? 0,
     status_replicas_updated: status?.updatedReplicas ?? 0,
   });
-  tellConditions(tell, 'kube_deployment_status_condition', labels, status?.conditions);
+  emitConditions(emit, 'kube_deployment_status_condition', labels, status?.conditions);
 }
 
-export function tellReplicaSet(set: ReplicaSet, tell: Tell): void {
+export function emitReplicaSet(set: ReplicaSet, emit: EmitSample): void {
   const { metadata, spec, status } = set;
-  const labels = tellAll(tell, 'replicaset', metadata, {
+  const labels = emitAll(emit, 'replicaset', metadata, {
     spec_replicas: spec?.replicas ?? 1,
     status_replicas: status?.replicas ?? 0,
     status_ready_replicas: status?.readyReplicas ?? 0,
     status_observed_generation: status?.observedGeneration,
   });
-  tellOwners(tell, 'kube_replicaset_owner', labels, set);
+  emitOwners(emit, 'kube_replicaset_owner', labels, set);
 }
 
-export function tellStatefulSet({ metadata, spec, status }: StatefulSet, tell: Tell): void {
-  const labels = tellAll(tell, 'statefulset', metadata, {
+export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: EmitSample): void {
+  const labels = emitAll(emit, 'statefulset', metadata, {
     replicas: spec?.replicas ?? 1,
     status_observed_generation: status?.observedGeneration,
     status_replicas: status?.replicas ?? 0,
@@ -53,11 +53,11 @@ export function tellStatefulSet({ metadata, spec, status }: StatefulSet, tell: T
     status_replicas_updated: status?.updatedReplicas ?? 0,
   });
   for (const [name, revision] of Object.entries({ current: status?.currentRevision, update: status?.updateRevision }))
-    if (revision !== undefined) tell(`kube_statefulset_status_${name}_revision`, { ...labels, revision }, 1);
+    if (revision !== undefined) emit(`kube_statefulset_status_${name}_revision`, { ...labels, revision }, 1);
 }
 
-export function tellDaemonSet({ metadata, status }: DaemonSet, tell: Tell): void {
-  tellAll(tell, 'daemonset', metadata, {
+export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitSample): void {
+  emitAll(emit, 'daemonset', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_number_scheduled: status?.currentNumberScheduled ?? 0,
     status_desired_number_scheduled: status?.desiredNumberScheduled ?? 0,
@@ -69,7 +69,7 @@ export function tellDaemonSet({ metadata, status }: DaemonSet, tell: Tell): void
   });
 }
 
-export function tellJob(job: Job, tell: Tell): void {
+export function emitJob(job: Job, emit: EmitSample): void {
   const { metadata, spec, status } = job;
   const labels = { namespace: metadata.namespace ?? '', job_name: metadata.name ?? '' };
   const values: Values = {
@@ -82,40 +82,40 @@ export function tellJob(job: Job, tell: Tell): void {
     status_start_time: secondsOf(status?.startTime),
     status_completion_time: secondsOf(status?.completionTime),
   };
-  for (const [name, value] of Object.entries(values)) tell(`kube_job_${name}`, labels, value);
-  tellOwners(tell, 'kube_job_owner', labels, job);
+  for (const [name, value] of Object.entries(values)) emit(`kube_job_${name}`, labels, value);
+  emitOwners(emit, 'kube_job_owner', labels, job);
   for (const [type, name] of [
     ['Complete', 'complete'],
     ['Failed', 'failed'],
   ] as const) {
     const condition = status?.conditions?.find((one) => one.type === type)?.status.toLowerCase();
-    if (condition !== undefined) tell(`kube_job_${name}`, { ...labels, condition }, 1);
+    if (condition !== undefined) emit(`kube_job_${name}`, { ...labels, condition }, 1);
   }
 }
 
-export function tellCronJob({ metadata, spec, status }: CronJob, tell: Tell): void {
-  const labels = tellAll(tell, 'cronjob', metadata, {
+export function emitCronJob({ metadata, spec, status }: CronJob, emit: EmitSample): void {
+  const labels = emitAll(emit, 'cronjob', metadata, {
     spec_suspend: isTrue(spec?.suspend),
     status_active: status?.active?.length ?? 0,
     status_last_schedule_time: secondsOf(status?.lastScheduleTime),
     status_last_successful_time: secondsOf(status?.lastSuccessfulTime),
   });
   const { schedule = '', concurrencyPolicy = '' } = spec ?? {};
-  tell('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy }, 1);
+  emit('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy }, 1);
 }
 
-export function tellAutoscaler({ metadata, spec, status }: HorizontalPodAutoscaler, tell: Tell): void {
-  const labels = tellAll(tell, 'horizontalpodautoscaler', metadata, {
+export function emitAutoscaler({ metadata, spec, status }: HorizontalPodAutoscaler, emit: EmitSample): void {
+  const labels = emitAll(emit, 'horizontalpodautoscaler', metadata, {
     spec_min_replicas: spec?.minReplicas ?? 1,
     spec_max_replicas: spec?.maxReplicas,
     status_current_replicas: status?.currentReplicas ?? 0,
     status_desired_replicas: status?.desiredReplicas ?? 0,
   });
-  tellConditions(tell, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
+  emitConditions(emit, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
 }
 
-export function tellDisruptionBudget({ metadata, status }: PodDisruptionBudget, tell: Tell): void {
-  tellAll(tell, 'poddisruptionbudget', metadata, {
+export function emitDisruptionBudget({ metadata, status }: PodDisruptionBudget, emit: EmitSample): void {
+  emitAll(emit, 'poddisruptionbudget', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_healthy: status?.currentHealthy ?? 0,
     status_desired_healthy: status?.desiredHealthy ?? 0,

@@ -5,7 +5,8 @@
 import { statfsSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Containers, Gap } from './files/containers.ts';
 import type { History } from './store/history.ts';
 import { troubleOf } from './store/segment.ts';
@@ -42,7 +43,7 @@ export class Keeper {
   readonly #loop: Loop;
   #writtenMs: number;
   #tidiedMs = -Infinity;
-  #hasTold = false;
+  #hasReported = false;
 
   constructor(options: KeeperOptions) {
     this.#options = options;
@@ -82,16 +83,16 @@ export class Keeper {
 
   async #look(): Promise<number | void> {
     const hasMore = await this.#work();
-    if (this.#hasTold) this.#options.log.info('the output of containers is kept again');
-    this.#hasTold = false;
+    if (this.#hasReported) this.#options.log.info('the output of containers is kept again');
+    this.#hasReported = false;
     // A container that writes without a pause is read without one.
     if (hasMore) return 0;
   }
 
   #failed(error: unknown): void {
     const why = messageOf(error);
-    if (!this.#hasTold) this.#options.log.warn('the output of containers is not kept at the moment', { why });
-    this.#hasTold = true;
+    if (!this.#hasReported) this.#options.log.warn('the output of containers is not kept at the moment', { why });
+    this.#hasReported = true;
     this.#recover(error);
   }
 

@@ -3,7 +3,8 @@
  * program holds is tried again.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** The pause before a port is tried again. */

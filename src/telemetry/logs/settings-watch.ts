@@ -1,7 +1,8 @@
 /** Follows the settings of logs and traces. A mistake is reported once, and the settings before it stay in use. */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { secretNamesIn } from '#src/telemetry/settings-object.ts';
 import type { SettingsAnswer } from '#src/telemetry/settings.ts';
 import type { PartOptions } from '#src/telemetry/telemetry.ts';
@@ -21,7 +22,7 @@ export function watchSettings(options: {
 }): { stop(): void } {
   const { askNode, clock, log, changed } = options;
   let used = '';
-  let told = '';
+  let lastSent = '';
   let secretNames: string[] = [];
   let isStopped = false;
   let isAnswered = false;
@@ -44,7 +45,7 @@ export function watchSettings(options: {
       secretNames = names;
       answer = await ask();
     }
-    told = '';
+    lastSent = '';
     const now = JSON.stringify(answer);
     if (now === used || isStopped) return;
     used = now;
@@ -58,10 +59,10 @@ export function watchSettings(options: {
       const until = used === '' ? '; until it is right, no output is read' : '';
       // Without a leader nobody answers, which is no mistake in the settings, and has ever other words.
       const what = isAnswered ? why : 'no answer';
-      if (what === told) log.debug('the settings of logs are asked for again', { why });
+      if (what === lastSent) log.debug('the settings of logs are asked for again', { why });
       else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });
       else log.info('the settings of logs cannot be read yet', { why });
-      told = what;
+      lastSent = what;
     },
     log,
     problem: {

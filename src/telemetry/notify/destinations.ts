@@ -153,7 +153,7 @@ function pagerDutyOf(
   const filled = Object.fromEntries(
     Object.entries({ source: 'Kontiki', severity: 'error', ...payload }).map(([name, text]) => [name, texts(text)]),
   );
-  const told = {
+  const allDetails = {
     firing: '{{ template "details" .Alerts.Firing }}',
     resolved: '{{ template "details" .Alerts.Resolved }}',
     ...details,
@@ -164,7 +164,7 @@ function pagerDutyOf(
     payload: {
       ...filled,
       summary: texts(description ?? '{{ template "title" . }}').slice(0, 1024),
-      custom_details: Object.fromEntries(Object.entries(told).map(([name, text]) => [name, texts(text)])),
+      custom_details: Object.fromEntries(Object.entries(allDetails).map(([name, text]) => [name, texts(text)])),
     },
   };
 }

@@ -7,7 +7,10 @@ import type { Message } from './forms.ts';
 export const REPEAT_MS = 4 * 3_600_000;
 
 /** The alerts of which one receiver was told last, by the key of the alert. */
-export type TellTale = Map<string, { activeAtMs: number; toldMs: number; /** Its end was told, too. */ isOver?: true }>;
+export type NotificationLog = Map<
+  string,
+  { activeAtMs: number; reportedMs: number; /** Its end was told, too. */ isOver?: true }
+>;
 
 export const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
   Object.entries(match ?? {}).every(([name, value]) => labels[name] === value);
@@ -15,34 +18,35 @@ export const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
 /** Makes the next message; undefined when there is no news. `told` is not changed, since only a message that has arrived counts. */
 export function messageFor(
   alerts: readonly Alert[],
-  told: TellTale,
+  notified: NotificationLog,
   nowMs: number,
   repeatMs = REPEAT_MS,
 ): Message | undefined {
   const firing = alerts.filter(({ state }) => state === 'firing');
-  const resolved = alerts.filter((alert) => alert.state === 'resolved' && isTold(alert, told));
+  const resolved = alerts.filter((alert) => alert.state === 'resolved' && isReported(alert, notified));
   const isNews = firing.some((alert) => {
-    const last = told.get(alertKey(alert.labels));
-    return !isTold(alert, told) || last?.activeAtMs !== alert.activeAtMs || nowMs - last.toldMs >= repeatMs;
+    const last = notified.get(alertKey(alert.labels));
+    return !isReported(alert, notified) || last?.activeAtMs !== alert.activeAtMs || nowMs - last.reportedMs >= repeatMs;
   });
   return isNews || resolved.length > 0 ? { firing, resolved } : undefined;
 }
 
-function isTold({ labels }: Alert, told: TellTale): boolean {
-  const last = told.get(alertKey(labels));
+function isReported({ labels }: Alert, notified: NotificationLog): boolean {
+  const last = notified.get(alertKey(labels));
   return last !== undefined && last.isOver !== true;
 }
 
-export function noteTold(told: TellTale, { firing, resolved }: Message, nowMs: number): void {
+export function recordNotified(notified: NotificationLog, { firing, resolved }: Message, nowMs: number): void {
   for (const { labels, activeAtMs } of resolved)
-    told.set(alertKey(labels), { activeAtMs, toldMs: nowMs, isOver: true });
-  for (const { labels, activeAtMs } of firing) told.set(alertKey(labels), { activeAtMs, toldMs: nowMs });
+    notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs, isOver: true });
+  for (const { labels, activeAtMs } of firing) notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });
 }
 
 /** Notes the alerts of which the evaluator before this one has told the receiver. */
-export function noteEarlier(told: TellTale, alerts: readonly Alert[], nowMs: number): void {
+export function noteEarlier(notified: NotificationLog, alerts: readonly Alert[], nowMs: number): void {
   const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
-  for (const [key, { isOver }] of told) if (isOver === true && !present.has(key)) told.delete(key);
+  for (const [key, { isOver }] of notified) if (isOver === true && !present.has(key)) notified.delete(key);
   for (const { labels, activeAtMs, wasFiring } of alerts)
-    if (wasFiring === true && !told.has(alertKey(labels))) told.set(alertKey(labels), { activeAtMs, toldMs: nowMs });
+    if (wasFiring === true && !notified.has(alertKey(labels)))
+      notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });
 }

@@ -3,7 +3,8 @@
  * Read next: forms.ts (what).
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log, Timer } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
@@ -17,7 +18,7 @@ import {
 } from '#src/telemetry/settings-object.ts';
 import type { Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
-import { isFor, messageFor, noteEarlier, noteTold, type TellTale } from './due.ts';
+import { isFor, messageFor, noteEarlier, recordNotified, type NotificationLog } from './due.ts';
 import { mailOf, managerAlert, type Message, webhookBody } from './forms.ts';
 import { post } from './post.ts';
 
@@ -53,7 +54,7 @@ export type SendMail = (receiver: Mail, message: { subject: string; text: string
 
 interface Post {
   receiver: Receiver;
-  told: TellTale;
+  notified: NotificationLog;
   timer: Timer | undefined;
   /** While a message is on its way, no other is begun. */
   isSending: boolean;
@@ -76,13 +77,13 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
 
   async function send(post: Post): Promise<void> {
     post.timer = undefined;
-    const { receiver, told } = post;
-    const message = messageFor(ownOf(post), told, clock.wallMs());
+    const { receiver, notified } = post;
+    const message = messageFor(ownOf(post), notified, clock.wallMs());
     if (message === undefined) return;
     post.isSending = true;
     try {
       await deliver(receiver, message);
-      noteTold(told, message, clock.wallMs());
+      recordNotified(notified, message, clock.wallMs());
       const { firing, resolved } = message;
       Object.assign(post, {
         ...{ retryMs: RETRY_MS, isFailing: false, sent: post.sent + firing.length + resolved.length },
@@ -119,7 +120,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
   }
 
   /** Tells an Alertmanager all alerts, at once when there is news, and again each minute: it decides by itself what is new. */
-  async function tellManager(post: Post, receiver: Alertmanager): Promise<void> {
+  async function notifyAlertmanager(post: Post, receiver: Alertmanager): Promise<void> {
     post.timer?.cancel();
     post.timer = undefined;
     const nowMs = clock.wallMs();
@@ -128,7 +129,8 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     const news = JSON.stringify(own.map(({ labels, state, activeAtMs }) => [labels, state, activeAtMs]));
     const again = (waitMs: number): void => {
       post.timer?.cancel();
-      if (posts.get(keyOf(receiver)) === post) post.timer = clock.after(waitMs, () => void tellManager(post, receiver));
+      if (posts.get(keyOf(receiver)) === post)
+        post.timer = clock.after(waitMs, () => void notifyAlertmanager(post, receiver));
     };
     const waitMs = post.sentMs + resendMs - nowMs;
     if (waitMs > 0 && news === post.news) {
@@ -161,7 +163,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       const next = new Map<string, Post>();
       for (const receiver of receivers) {
         const fresh: Post = {
-          ...{ receiver, told: new Map(), timer: undefined, isSending: false, retryMs: RETRY_MS, sentMs: 0 },
+          ...{ receiver, notified: new Map(), timer: undefined, isSending: false, retryMs: RETRY_MS, sentMs: 0 },
           ...{ news: '', sent: 0, isFailing: false },
         };
         next.set(keyOf(receiver), posts.get(keyOf(receiver)) ?? fresh);
@@ -172,20 +174,20 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     look(now) {
       alerts = now;
       for (const post of posts.values()) {
-        const { receiver, told } = post;
-        if ('alertmanager' in receiver) void tellManager(post, receiver);
+        const { receiver, notified } = post;
+        if ('alertmanager' in receiver) void notifyAlertmanager(post, receiver);
         else {
           const own = ownOf(post);
-          noteEarlier(told, own, clock.wallMs());
-          if (!post.isSending && messageFor(own, told, clock.wallMs()) !== undefined)
+          noteEarlier(notified, own, clock.wallMs());
+          if (!post.isSending && messageFor(own, notified, clock.wallMs()) !== undefined)
             post.timer ??= clock.after(GATHER_MS, () => void send(post));
         }
       }
     },
     states: () =>
       [...posts.values()].map((post) => {
-        const { receiver, told, sent, isFailing } = post;
-        const { firing = [], resolved = [] } = messageFor(ownOf(post), told, clock.wallMs()) ?? {};
+        const { receiver, notified, sent, isFailing } = post;
+        const { firing = [], resolved = [] } = messageFor(ownOf(post), notified, clock.wallMs()) ?? {};
         const waiting =
           'alertmanager' in receiver ? (isFailing ? ownOf(post).length : 0) : firing.length + resolved.length;
         const url = 'mail' in receiver ? receiver.server : nameOf(receiver);

@@ -2,13 +2,14 @@
  * Tells the receivers of AlertmanagerConfigs. The alerts of a route are told in groups, each with its own memory of what its receivers know.
  * Read next: routing.ts (who), notify.ts (when), destinations.ts (how).
  */
-import type { Clock, Timer, Log } from '#src/base/ports/clock.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import type { Deliver, Destination } from './destinations.ts';
-import { messageFor, noteEarlier, noteTold, type TellTale } from './due.ts';
+import { messageFor, noteEarlier, recordNotified, type NotificationLog } from './due.ts';
 import { groupLabels, type Route, routesOf, type Routing, withoutInhibited } from './routing.ts';
 import { isWithin } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -48,7 +49,7 @@ interface Group {
   to: Destination;
   key: string;
   alerts: readonly Alert[];
-  told: TellTale;
+  notified: NotificationLog;
   timer: Timer | undefined;
   isSending: boolean;
   retryMs: number;
@@ -102,10 +103,14 @@ export function createRouter(options: {
   }
 
   function consider(group: Group): void {
-    const { alerts, told, route, sentMs } = group;
+    const { alerts, notified, route, sentMs } = group;
     const nowMs = clock.wallMs();
-    noteEarlier(told, alerts, nowMs);
-    if (group.isSending || group.timer !== undefined || messageFor(alerts, told, nowMs, route.repeatMs) === undefined)
+    noteEarlier(notified, alerts, nowMs);
+    if (
+      group.isSending ||
+      group.timer !== undefined ||
+      messageFor(alerts, notified, nowMs, route.repeatMs) === undefined
+    )
       return;
     const waitMs = sentMs === undefined ? route.groupWaitMs : Math.max(0, sentMs + route.groupIntervalMs - nowMs);
     group.timer = clock.after(waitMs, () => void send(group));
@@ -118,9 +123,9 @@ export function createRouter(options: {
 
   async function send(group: Group): Promise<void> {
     group.timer = undefined;
-    const { alerts, told, route, routing, to, labels } = group;
+    const { alerts, notified, route, routing, to, labels } = group;
     const nowMs = clock.wallMs();
-    const message = messageFor(alerts, told, nowMs, route.repeatMs);
+    const message = messageFor(alerts, notified, nowMs, route.repeatMs);
     // What is not told now is news later.
     if (message === undefined || isMuted(group, nowMs)) return;
     const shown = to.sendResolved ? message : { ...message, resolved: [] };
@@ -131,7 +136,7 @@ export function createRouter(options: {
           ...{ ...about, message: shown, receiver: route.receiver, groupLabels: labels },
           groupKey: hash(JSON.stringify([routing.name, route.matchers, alertKey(labels)])),
         });
-      noteTold(told, message, clock.wallMs());
+      recordNotified(notified, message, clock.wallMs());
       Object.assign(group, { retryMs: RETRY_MS, sentMs: clock.wallMs(), isFailing: false });
       const name = nameOf(group);
       log.problems.ended(NOT_DELIVERED, name);
@@ -167,7 +172,7 @@ export function createRouter(options: {
           const fresh = {
             key,
             routing,
-            told: new Map(),
+            notified: new Map(),
             timer: undefined,
             isSending: false,
             retryMs: RETRY_MS,
@@ -181,7 +186,7 @@ export function createRouter(options: {
         if (next.has(key)) continue;
         // Its alerts may be inhibited for a while: what was told is remembered until they are gone.
         group.alerts = [];
-        const isLeft = alerts.some(({ labels }) => group.told.has(alertKey(labels)));
+        const isLeft = alerts.some(({ labels }) => group.notified.has(alertKey(labels)));
         if (isLeft && routings.some(({ name }) => name === group.routing.name)) next.set(key, group);
         else group.timer?.cancel();
       }
@@ -192,8 +197,8 @@ export function createRouter(options: {
       const named = Map.groupBy(groups.values(), nameOf);
       for (const name of sent.keys()) if (!named.has(name)) sent.delete(name);
       return Array.from(named, ([receiver, own]) => {
-        const waiting = own.reduce((sum, { alerts, told, route }) => {
-          const { firing = [], resolved = [] } = messageFor(alerts, told, clock.wallMs(), route.repeatMs) ?? {};
+        const waiting = own.reduce((sum, { alerts, notified, route }) => {
+          const { firing = [], resolved = [] } = messageFor(alerts, notified, clock.wallMs(), route.repeatMs) ?? {};
           return sum + firing.length + resolved.length;
         }, 0);
         const isFailing = waiting > 0 && own.some((one) => one.isFailing);

@@ -90,7 +90,7 @@ export function recordsOfJson(text: string): LogRecord[] {
 /** The names of the severities, each for four numbers from 1 on. */
 const SEVERITIES = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL'];
 
-function made(told: {
+function made(fields: {
   service: string;
   timeNanos: bigint;
   severityNumber: number;
@@ -101,9 +101,9 @@ function made(told: {
   spanId: string;
   eventName: string;
 }): LogRecord {
-  const { service, severityNumber, severityText, body, attributes, traceId, spanId, eventName } = told;
+  const { service, severityNumber, severityText, body, attributes, traceId, spanId, eventName } = fields;
   return {
-    ...{ service, body, atUs: microsOf(told.timeNanos), isError: severityNumber >= ERROR },
+    ...{ service, body, atUs: microsOf(fields.timeNanos), isError: severityNumber >= ERROR },
     severity: severityText || (SEVERITIES[Math.ceil(severityNumber / 4) - 1] ?? ''),
     attributes: {
       ...(eventName !== '' && { event_name: eventName }),

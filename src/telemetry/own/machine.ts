@@ -6,7 +6,7 @@ import type { Labels } from '../series/series.ts';
 
 /** The contents of files by their path; files that this kernel lacks are missing. */
 export type Texts = Readonly<Record<string, string | undefined>>;
-export type Tell = (name: string, labels: Labels, value: number | undefined) => void;
+export type EmitSample = (name: string, labels: Labels, value: number | undefined) => void;
 
 export interface Space {
   device: string;
@@ -39,35 +39,35 @@ const rows = (text = ''): string[][] =>
     .split('\n')
     .map((line) => line.trim().split(/\s+/));
 
-export function tellMachine(texts: Texts, tell: Tell): void {
-  tellStat(texts['/proc/stat'], tell);
+export function emitMachine(texts: Texts, emit: EmitSample): void {
+  emitStat(texts['/proc/stat'], emit);
   const [[one, five, fifteen] = []] = rows(texts['/proc/loadavg']);
   for (const [name, value] of Object.entries({ load1: one, load5: five, load15: fifteen }))
-    tell(`node_${name}`, {}, numberOf(value));
+    emit(`node_${name}`, {}, numberOf(value));
   for (const [name = '', value, unit] of rows(texts['/proc/meminfo'])) {
     const plain = name.replace(/:$/, '').replaceAll(/[()]/g, '_').replace(/_$/, '');
     if (plain !== '')
-      tell(
+      emit(
         `node_memory_${plain}${unit === 'kB' ? '_bytes' : ''}`,
         {},
         times(numberOf(value), unit === 'kB' ? 1024 : 1),
       );
   }
-  tellDisks(texts['/proc/diskstats'], tell);
-  tellNetwork(texts['/proc/net/dev'], tell);
+  emitDisks(texts['/proc/diskstats'], emit);
+  emitNetwork(texts['/proc/net/dev'], emit);
   for (const [name = '', value] of rows(texts['/proc/vmstat']))
-    if (VMSTAT.test(name)) tell(`node_vmstat_${name}`, {}, numberOf(value));
-  for (const path of ['/proc/net/netstat', '/proc/net/snmp']) tellProtocols(texts[path], tell);
+    if (VMSTAT.test(name)) emit(`node_vmstat_${name}`, {}, numberOf(value));
+  for (const path of ['/proc/net/netstat', '/proc/net/snmp']) emitProtocols(texts[path], emit);
   const [[used, , most] = []] = rows(texts['/proc/sys/fs/file-nr']);
-  tell('node_filefd_allocated', {}, numberOf(used));
-  tell('node_filefd_maximum', {}, numberOf(most));
-  tell('node_nf_conntrack_entries', {}, numberOf(texts['/proc/sys/net/netfilter/nf_conntrack_count']));
-  tell('node_nf_conntrack_entries_limit', {}, numberOf(texts['/proc/sys/net/netfilter/nf_conntrack_max']));
-  tellPressure(texts, tell);
-  tellArrays(texts['/proc/mdstat'], tell);
+  emit('node_filefd_allocated', {}, numberOf(used));
+  emit('node_filefd_maximum', {}, numberOf(most));
+  emit('node_nf_conntrack_entries', {}, numberOf(texts['/proc/sys/net/netfilter/nf_conntrack_count']));
+  emit('node_nf_conntrack_entries_limit', {}, numberOf(texts['/proc/sys/net/netfilter/nf_conntrack_max']));
+  emitPressure(texts, emit);
+  emitArrays(texts['/proc/mdstat'], emit);
 }
 
-function tellStat(text: string | undefined, tell: Tell): void {
+function emitStat(text: string | undefined, emit: EmitSample): void {
   const plain: Record<string, string> = {
     btime: 'node_boot_time_seconds',
     ctxt: 'node_context_switches_total',
@@ -80,13 +80,13 @@ function tellStat(text: string | undefined, tell: Tell): void {
     const cpu = /^cpu(\d+)$/.exec(name)?.[1];
     if (cpu !== undefined)
       for (const [i, mode] of CPU_MODES.entries())
-        tell('node_cpu_seconds_total', { cpu, mode }, times(numberOf(values[i]), 1 / TICKS));
+        emit('node_cpu_seconds_total', { cpu, mode }, times(numberOf(values[i]), 1 / TICKS));
     const known = plain[name];
-    if (known !== undefined) tell(known, {}, numberOf(values[0]));
+    if (known !== undefined) emit(known, {}, numberOf(values[0]));
   }
 }
 
-function tellDisks(text: string | undefined, tell: Tell): void {
+function emitDisks(text: string | undefined, emit: EmitSample): void {
   for (const [, , device = '', ...values] of rows(text)) {
     if (device === '' || IGNORED_DISK.test(device)) continue;
     const at = (i: number, factor = 1): number | undefined => times(numberOf(values[i]), factor);
@@ -103,11 +103,11 @@ function tellDisks(text: string | undefined, tell: Tell): void {
       io_time_seconds_total: at(9, 1 / 1000),
       io_time_weighted_seconds_total: at(10, 1 / 1000),
     };
-    for (const [name, value] of Object.entries(all)) tell(`node_disk_${name}`, { device }, value);
+    for (const [name, value] of Object.entries(all)) emit(`node_disk_${name}`, { device }, value);
   }
 }
 
-function tellNetwork(text: string | undefined, tell: Tell): void {
+function emitNetwork(text: string | undefined, emit: EmitSample): void {
   const fields = ['bytes', 'packets', 'errs', 'drop', 'fifo', 'frame', 'compressed', 'multicast'];
   const sent = ['bytes', 'packets', 'errs', 'drop', 'fifo', 'colls', 'carrier', 'compressed'];
   for (const line of (text ?? '').split('\n')) {
@@ -116,14 +116,14 @@ function tellNetwork(text: string | undefined, tell: Tell): void {
     if (device === undefined || OF_POD.test(device)) continue;
     const values = rest.trim().split(/\s+/);
     for (const [i, field] of fields.entries())
-      tell(`node_network_receive_${field}_total`, { device }, numberOf(values[i]));
+      emit(`node_network_receive_${field}_total`, { device }, numberOf(values[i]));
     for (const [i, field] of sent.entries())
-      tell(`node_network_transmit_${field}_total`, { device }, numberOf(values[fields.length + i]));
+      emit(`node_network_transmit_${field}_total`, { device }, numberOf(values[fields.length + i]));
   }
 }
 
 /** Adds the counters of protocols. The text has two lines for each protocol: names, then values. */
-function tellProtocols(text: string | undefined, tell: Tell): void {
+function emitProtocols(text: string | undefined, emit: EmitSample): void {
   const lines = rows(text);
   for (let at = 0; at + 1 < lines.length; at += 2) {
     const [names = [], values = []] = [lines[at], lines[at + 1]];
@@ -131,40 +131,40 @@ function tellProtocols(text: string | undefined, tell: Tell): void {
     if (!COUNTED.test(protocol)) continue;
     for (const [i, field] of names.entries())
       if (i > 0 && COUNTERS.test(`${protocol}_${field}`))
-        tell(`node_netstat_${protocol}_${field}`, {}, numberOf(values[i]));
+        emit(`node_netstat_${protocol}_${field}`, {}, numberOf(values[i]));
   }
 }
 
-function tellPressure(texts: Texts, tell: Tell): void {
+function emitPressure(texts: Texts, emit: EmitSample): void {
   for (const what of ['cpu', 'io', 'memory'])
     for (const [kind = '', ...values] of rows(texts[`/proc/pressure/${what}`])) {
       const micros = values.find((value) => value.startsWith('total='))?.slice('total='.length);
       const seconds = times(numberOf(micros), 1 / 1_000_000);
-      if (kind === 'some') tell(`node_pressure_${what}_waiting_seconds_total`, {}, seconds);
-      if (kind === 'full' && what !== 'cpu') tell(`node_pressure_${what}_stalled_seconds_total`, {}, seconds);
+      if (kind === 'some') emit(`node_pressure_${what}_waiting_seconds_total`, {}, seconds);
+      if (kind === 'full' && what !== 'cpu') emit(`node_pressure_${what}_stalled_seconds_total`, {}, seconds);
     }
 }
 
 /** Adds the disk arrays: `md0 : active raid1 sdb1[1] sda1[0](F)`, then `… blocks [2/1] [_U]`. */
-function tellArrays(text: string | undefined, tell: Tell): void {
+function emitArrays(text: string | undefined, emit: EmitSample): void {
   const found = (text ?? '').matchAll(/^(md\S+) : (.*)\n.*?(?:\[(\d+)\/(\d+)\])?(?: \[[U_]+\])?$/gm);
   for (const [, device = '', members = '', required, active] of found) {
-    tell('node_md_disks_required', { device }, numberOf(required));
-    tell('node_md_disks', { device, state: 'active' }, numberOf(active));
-    tell('node_md_disks', { device, state: 'failed' }, members.match(/\(F\)/g)?.length ?? 0);
-    tell('node_md_disks', { device, state: 'spare' }, members.match(/\(S\)/g)?.length ?? 0);
+    emit('node_md_disks_required', { device }, numberOf(required));
+    emit('node_md_disks', { device, state: 'active' }, numberOf(active));
+    emit('node_md_disks', { device, state: 'failed' }, members.match(/\(F\)/g)?.length ?? 0);
+    emit('node_md_disks', { device, state: 'spare' }, members.match(/\(S\)/g)?.length ?? 0);
   }
 }
 
-export function tellSpaces(spaces: readonly Space[], tell: Tell): void {
+export function emitSpaces(spaces: readonly Space[], emit: EmitSample): void {
   for (const { device, mountpoint, fstype, isReadOnly, ...space } of spaces) {
     const labels = { device, mountpoint, fstype };
-    tell('node_filesystem_size_bytes', labels, space.bytes);
-    tell('node_filesystem_free_bytes', labels, space.freeBytes);
-    tell('node_filesystem_avail_bytes', labels, space.availableBytes);
-    tell('node_filesystem_files', labels, space.inodes);
-    tell('node_filesystem_files_free', labels, space.inodesFree);
-    tell('node_filesystem_readonly', labels, isReadOnly ? 1 : 0);
+    emit('node_filesystem_size_bytes', labels, space.bytes);
+    emit('node_filesystem_free_bytes', labels, space.freeBytes);
+    emit('node_filesystem_avail_bytes', labels, space.availableBytes);
+    emit('node_filesystem_files', labels, space.inodes);
+    emit('node_filesystem_files_free', labels, space.inodesFree);
+    emit('node_filesystem_readonly', labels, isReadOnly ? 1 : 0);
   }
 }
 

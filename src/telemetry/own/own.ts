@@ -6,17 +6,18 @@
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Figures } from '#src/base/metrics.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { ToldFigures } from '#src/kubelet/figures.ts';
-import { tellCadvisor } from '#src/kubelet/stats/text.ts';
+import type { ReportedFigures } from '#src/kubelet/figures.ts';
+import { emitCadvisor } from '#src/kubelet/stats/text.ts';
 import { labelsOf, type Metadata, readPage, withNumbers } from '../scrape/exposition.ts';
 import { PageSeries } from '../scrape/page-series.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
 import type { Labels, Sample, SeriesStore } from '../series/series.ts';
 import { aboutMachine } from './about-machine.ts';
 import { readLinks, readMachine, readSpaces, unameLabels } from './machine-files.ts';
-import { tellMachine, tellSpaces } from './machine.ts';
+import { emitMachine, emitSpaces } from './machine.ts';
 import { SeriesSet } from './series-set.ts';
 
 const NO_FIGURES: ExpiringProblemKind = {
@@ -39,7 +40,7 @@ export interface KnownFigures {
 export interface NodeFigures {
   /** The figures of the API server, the scheduler, the controllers, and all other parts. */
   node: Figures;
-  kubelet: ToldFigures;
+  kubelet: ReportedFigures;
   /** Pages of metrics as text, by job. */
   pages: Record<string, string>;
   /** Absent: the node is a server, with all jobs. */
@@ -89,23 +90,23 @@ export function collectOwn(options: {
     const atMs = clock.wallMs();
     const beganMs = clock.monotonicMs();
     const [texts, spaces, links] = [readMachine(), readSpaces(), readLinks()];
-    const tell = machine.add.bind(machine);
-    tellMachine(texts, tell);
-    tellSpaces(spaces, tell);
-    for (const [device, isUp] of Object.entries(links)) tell('node_network_up', { device }, isUp ? 1 : 0);
-    tell('node_uname_info', unameLabels(), 1);
-    tell('node_exporter_build_info', { version: options.version }, 1);
-    tell('node_time_seconds', {}, atMs / 1000);
-    tell('up', {}, 1);
+    const emit = machine.add.bind(machine);
+    emitMachine(texts, emit);
+    emitSpaces(spaces, emit);
+    for (const [device, isUp] of Object.entries(links)) emit('node_network_up', { device }, isUp ? 1 : 0);
+    emit('node_uname_info', unameLabels(), 1);
+    emit('node_exporter_build_info', { version: options.version }, 1);
+    emit('node_time_seconds', {}, atMs / 1000);
+    emit('up', {}, 1);
     // Rules find the node of these series by its exporter's Pod, which does not exist here.
-    tell('node_namespace_pod:kube_pod_info:', { node: nodeName }, 1);
+    emit('node_namespace_pod:kube_pod_info:', { node: nodeName }, 1);
     store.append(atMs, machine.take());
     try {
       const known = { node: series?.node.places ?? 0, kubelet: series?.kubeletPlaces ?? { own: 0, probes: 0 } };
-      const told = (await options.ask(known, { timeoutMs: ANSWER_MS_MAX })) as NodeFigures;
-      series ??= new OwnSeries(nodeName, told, options.metadata);
-      series.explain(told);
-      store.append(atMs, series.take(told, (clock.monotonicMs() - beganMs) / 1000));
+      const figures = (await options.ask(known, { timeoutMs: ANSWER_MS_MAX })) as NodeFigures;
+      series ??= new OwnSeries(nodeName, figures, options.metadata);
+      series.explain(figures);
+      store.append(atMs, series.take(figures, (clock.monotonicMs() - beganMs) / 1000));
       state.error = '';
     } catch (error) {
       state.error = messageOf(error);
@@ -137,10 +138,10 @@ export const machineLabels = (nodeName: string): Labels => ({
   ...{ pod: `kontiki-${nodeName}`, container: 'node-exporter' },
 });
 
-type TellMetadata = (name: string, change: Partial<Metadata>) => void;
+type SetMetadata = (name: string, change: Partial<Metadata>) => void;
 
 class OwnSeries {
-  readonly #metadata: TellMetadata;
+  readonly #metadata: SetMetadata;
   readonly node: Placed;
   readonly #kubelet: Placed;
   readonly #probes: Placed;
@@ -154,7 +155,7 @@ class OwnSeries {
   /** The jobs that this node has. */
   readonly #reported: readonly string[];
 
-  constructor(nodeName: string, { role, hostIp, apiAddress }: NodeFigures, metadata: TellMetadata) {
+  constructor(nodeName: string, { role, hostIp, apiAddress }: NodeFigures, metadata: SetMetadata) {
     this.#metadata = metadata;
     const kubelet = (path: string): Labels => ({
       ...{ job: 'kubelet', metrics_path: path, node: nodeName, instance: `${hostIp}:10250` },
@@ -198,7 +199,7 @@ class OwnSeries {
       if (sample) samples.push(sample);
     }
     samples.push(...this.#present.gone());
-    tellCadvisor(kubelet.node, {
+    emitCadvisor(kubelet.node, {
       add: ([name, type, help], labels, value) => {
         if (LEFT_OUT.test(name)) return;
         this.#containers.add(name, labels, value);

@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { ClusterView } from '#src/telemetry/cluster/watch.ts';
 import { durationText } from '#src/telemetry/durations.ts';
 import type { LogFigures } from '#src/telemetry/logs/logs.ts';
-import { type ReceiverState, tellSending } from '#src/telemetry/receiver-state.ts';
+import { type ReceiverState, emitReceiverStates } from '#src/telemetry/receiver-state.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import { answersToOthers } from '../api/answers.ts';
 import type { TargetMetadata } from '../api/cluster-views.ts';
@@ -89,17 +89,17 @@ export function startCollecting(
   const own = collectOwn({
     ...{ nodeName, clock, log, metadata: explain, store: { append }, version: options.version },
     after(atMs) {
-      void tellReceivers(atMs);
+      void sampleReceivers(atMs);
       after?.(atMs);
     },
     ask: (known, how) => askNode('figures', known, how),
   });
   const { container: _container, ...place } = machineLabels(nodeName);
   const figures = new SeriesSet({ ...place, job: 'kontiki' }, (name) => explain(name, aboutMachine(name)));
-  async function tellReceivers(atMs: number): Promise<void> {
+  async function sampleReceivers(atMs: number): Promise<void> {
     // The part for logs may not be open.
     const logs = (await options.askPart('logs.figures', null).catch(() => undefined)) as LogFigures | undefined;
-    tellSending([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
+    emitReceiverStates([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
     for (const { run, count } of logs?.gaps ?? []) {
       const { namespace, pod, container } = run;
       figures.add('kontiki_log_gaps_total', { namespace, pod, container }, count);

@@ -7,7 +7,7 @@ import { messageOf } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
 import type { ClusterView, Problems } from '#src/telemetry/cluster/watch.ts';
-import { everywhere } from '../api/everywhere.ts';
+import { everywhere } from '../api/all-nodes-source.ts';
 import { packJson } from '../api/pack.ts';
 import { createApi, type ApiQuestion } from '../api/prometheus.ts';
 import { KubeState, type ObjectChange } from '../kube-state/kube-state.ts';

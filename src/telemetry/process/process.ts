@@ -8,10 +8,11 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import { logOf } from '#src/base/log.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { createProblemSender } from '#src/base/problem-relay.ts';
-import { answerOf, createDialogue, type Handler } from '#src/telemetry/dialogue.ts';
+import { answerOf, createDialogue, type Handler } from '#src/telemetry/rpc-channel.ts';
 import type { FromTelemetry, ToTelemetry } from '#src/telemetry/messages.ts';
 import type { Answers, Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import type { PARTS } from './parts.ts';
@@ -39,19 +40,19 @@ export function createTelemetryProcess(options: {
   clock: Clock;
   /** The folder of this process. */
   directory: string;
-  tell: (message: FromTelemetry) => void;
+  send: (message: FromTelemetry) => void;
   ended: () => void;
   /** Without them, those for the role of the node. */
   parts?: typeof PARTS;
 }): TelemetryProcess {
-  const { clock, directory, tell, ended } = options;
+  const { clock, directory, send, ended } = options;
   const open: Part[] = [];
   const questions: Record<string, Handler> = { 'self-test': () => testWrite(directory) };
   /** Resolves when the parts are open; questions that come before wait for it. */
   const opened = Promise.withResolvers<void>();
-  const log = logTo(tell);
+  const log = logTo(send);
   let isOver = false;
-  const dialogue = createDialogue({ clock, send: tell, questions: () => questions });
+  const dialogue = createDialogue({ clock, send, questions: () => questions });
 
   async function begin({ role, nodeName, version, settings }: Extract<ToTelemetry, { type: 'begin' }>): Promise<void> {
     const common: Omit<PartOptions, 'directory' | 'log'> = {
@@ -143,13 +144,13 @@ async function partsFor(role: 'agent' | undefined): Promise<typeof PARTS> {
 }
 
 /** Creates a log whose lines go to the node's log. */
-function logTo(tell: (message: FromTelemetry) => void): Log {
-  const problems = createProblemSender(tell);
+function logTo(send: (message: FromTelemetry) => void): Log {
+  const problems = createProblemSender(send);
   const prefixed = (prefix: string): Log =>
     logOf({
       problems,
       write: (level, message, fields) =>
-        tell({ type: 'log', level, message: `${prefix}${message}`, ...(fields && { fields }) }),
+        send({ type: 'log', level, message: `${prefix}${message}`, ...(fields && { fields }) }),
       scope: (name) => prefixed(`${name}: `),
     });
   return prefixed('');

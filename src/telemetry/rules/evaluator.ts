@@ -6,7 +6,7 @@
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Everywhere, RoundSource } from '../api/everywhere.ts';
+import type { Everywhere, RoundSource } from '../api/all-nodes-source.ts';
 import type { GroupView } from '../api/views.ts';
 import { evaluate, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
 import { type Labels, type Sample, type SeriesStore, type Source, STALE } from '../series/series.ts';

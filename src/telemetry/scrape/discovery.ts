@@ -5,7 +5,8 @@
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ClusterNames } from './cluster-names.ts';
 import type { PageFetcher } from './fetch-page.ts';
 import { NotScraped, type ScrapeJob, targetMaker } from './job.ts';

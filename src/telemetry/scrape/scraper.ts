@@ -133,8 +133,8 @@ class Followed {
     const seconds = (clock.monotonicMs() - beganMs) / 1000;
     Object.assign(state, { health: error === '' ? 'up' : 'down', lastError: error });
     Object.assign(state, { lastScrapeMs: atMs, lastDurationSeconds: seconds });
-    const told = [error === '' ? 1 : 0, seconds, this.#series.scraped, this.#series.kept];
-    for (const [i, report] of this.#reports.entries()) report.value = told[i] ?? 0;
+    const values = [error === '' ? 1 : 0, seconds, this.#series.scraped, this.#series.kept];
+    for (const [i, report] of this.#reports.entries()) report.value = values[i] ?? 0;
     store.append(atMs, [...samples, ...this.#reports]);
   }
 

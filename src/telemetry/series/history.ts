@@ -1,9 +1,9 @@
 /**
  * The samples on disk and how they get there: the journal, the closing of windows, and the handling of a full disk or a damaged file.
- * Read next: upkeep.ts (thinning and deletion).
+ * Read next: retention.ts (thinning and deletion).
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import type { BlockReader } from './block-reader.ts';
 import { encodeBlock, type Part, type Places, readBlock } from './block.ts';
@@ -11,10 +11,10 @@ import { DamagedBlock } from './bytes.ts';
 import type { Catalog, KnownSeries } from './catalog.ts';
 import { Database, failureOf, freeMb, putAside } from './database.ts';
 import { replay, unwritten } from './journal.ts';
-import type { LateSamples } from './late.ts';
+import type { LateSamples } from './late-samples.ts';
 import { Scrape } from './open-samples.ts';
 import { SENT_AHEAD_MS_MAX } from './series.ts';
-import { Upkeep, type UpkeepLimits } from './upkeep.ts';
+import { Upkeep, type UpkeepLimits } from './retention.ts';
 import { indexAfter, SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
 
 const NOT_WRITTEN: ProblemKind = {

@@ -5,17 +5,17 @@
  *
  * A crash loses what came after the last entry of the journal. A file that is damaged is put aside, and a new one begun. While the
  * disk has no room, the store answers and keeps the newest samples in memory.
- * Read next: open-samples.ts, block.ts, database.ts, upkeep.ts.
+ * Read next: open-samples.ts, block.ts, database.ts, retention.ts.
  */
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { Catalog, type KnownSeries } from './catalog.ts';
 import { History } from './history.ts';
-import { LateSamples } from './late.ts';
+import { LateSamples } from './late-samples.ts';
 import { Scrape } from './open-samples.ts';
 import { selectSeries } from './select.ts';
 import type { Edges, Labels, Matcher, Refused, Sample, Selection, SeriesStore, StoreStats } from './series.ts';
-import { inTurns } from './turns.ts';
+import { inTurns } from './time-slices.ts';
 
 const REPORT_MS = 10_000;
 const TOO_MANY_SERIES: ExpiringProblemKind = {

@@ -5,7 +5,7 @@
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { isCarrier, type VolumeRecord } from '#src/volumes/record.ts';
+import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /** A permission is asked for again after this time. Until the cluster says no, it holds: Pods go on without a leader. */
@@ -56,7 +56,8 @@ export class AgentAccess {
     if (waiting !== undefined) {
       // The newest ones are those of the newest link.
       if (waiting.push(message) > MESSAGES_MAX) waiting.shift()!.refuse();
-    } else if ((record !== undefined && isCarrier(record, node)) || this.#isAllowed(node, id, agent)) message.deliver();
+    } else if ((record !== undefined && hostsVolume(record, node)) || this.#isAllowed(node, id, agent))
+      message.deliver();
     else if (agent.waiting.size >= VOLUMES_MAX) message.refuse();
     else {
       agent.waiting.set(id, [message]);
@@ -89,7 +90,7 @@ export class AgentAccess {
         this.#problems.failed('agents', key, `the cluster does not say whether this is allowed: ${messageOf(error)}`),
       );
       const record = this.#recordOf(id);
-      isAllowed = record !== undefined && isCarrier(record, node) ? true : (answer ?? undefined);
+      isAllowed = record !== undefined && hostsVolume(record, node) ? true : (answer ?? undefined);
       if (isAllowed !== undefined || this.#clock.monotonicMs() >= untilMs) break;
     }
     this.#problems.ended('agents', key);

@@ -3,9 +3,9 @@
  * a new volume, which the process writes for that time. Questions come from the node, and from the processes of other nodes.
  */
 import type { Piece } from '#src/base/ports/volume-process.ts';
-import { ask, type Answerer } from '#src/drivers/pieces.ts';
+import { ask, type Answerer } from '#src/drivers/volume-content-stream.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { cloneName, isCarrier, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
+import { cloneName, hostsVolume, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SnapshotAbout } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
@@ -54,7 +54,7 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): A
 async function refuseAgent(process: VolumesProcess, agent: string, asked: ContentQuestion): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;
-  if (isRead && isCarrier(await process.newest(reading.volume), agent)) return;
+  if (isRead && hostsVolume(await process.newest(reading.volume), agent)) return;
   const from = (making ?? reading)?.volume;
   const source = from === undefined || into === undefined ? undefined : (await process.newest(into)).source;
   if (from === undefined || source?.volume !== from || !(await process.agentsMay('sources')))
@@ -125,7 +125,7 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
     await served.flush();
     const at = new Date().toISOString();
     const about: SnapshotAbout = { name, revision: record.revision ?? 0 };
-    const { nodes, mark } = await served.cut(Buffer.from(JSON.stringify(about)));
+    const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
     const made: VolumeSnapshot = { id: name, at, bytes: record.bytes, nodes, mark };
     await process.change(id, (now) => ({ ...now, snapshots: [...others(now), made] }));
@@ -139,18 +139,19 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
 async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.newest(volume);
-  const [cut, older] = [findIn(record, name), since === undefined ? undefined : findIn(record, since)];
-  if (cut?.nodes === undefined) throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
-  if (since !== undefined && (older?.mark === undefined || older.mark > cut.mark!))
+  const [wanted, older] = [findIn(record, name), since === undefined ? undefined : findIn(record, since)];
+  if (wanted?.nodes === undefined)
+    throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
+  if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${since} that is older than ${name}`, 'never');
-  if (cut.nodes.length === 0) throw lostSnapshot(volume, name);
-  const cuts = (await process.copyOf(volume))?.cuts;
-  if (cuts?.has(name) === true) {
-    yield* cuts.read(name, older && { name: older.id, mark: older.mark! });
+  if (wanted.nodes.length === 0) throw lostSnapshot(volume, name);
+  const files = (await process.copyOf(volume))?.snapshots;
+  if (files?.has(name) === true) {
+    yield* files.read(name, older && { name: older.id, mark: older.mark! });
     return {};
   }
   const failures: string[] = [];
-  for (const node of cut.nodes.filter((one) => one !== process.node)) {
+  for (const node of wanted.nodes.filter((one) => one !== process.node)) {
     let hasBegun = false;
     try {
       for await (const piece of passOn(process, node, asked)) {
@@ -164,7 +165,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
       failures.push(`${node}: ${messageOf(error)}`);
     }
   }
-  const why = failures.join('; ') || `the copy on ${cut.nodes.join(' and ')} has lost it`;
+  const why = failures.join('; ') || `the copy on ${wanted.nodes.join(' and ')} has lost it`;
   throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
 }
 

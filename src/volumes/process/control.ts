@@ -78,7 +78,7 @@ export class Control {
     this.#server = server;
   }
 
-  tell(
+  sendToNode(
     message:
       | { port: number; pid: number; program: string }
       | { state: Record<string, VolumeState> }

@@ -23,7 +23,7 @@ export interface LinkEvents {
   /** From a copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
-  /** Another process asks for work with the content of volumes (src/drivers/pieces.ts). `agent`: its node, if that is one. */
+  /** Another process asks for work with the content of volumes (src/drivers/volume-content-stream.ts). `agent`: its node, if that is one. */
   contentAsked(agent: string | undefined, socket: TLSSocket): void;
   /** The link that was opened to this node. */
   lost(node: string): void;
@@ -31,7 +31,7 @@ export interface LinkEvents {
   left(node: string): void;
   /** About the files of a shared volume: for its home here, or from its home there. */
   asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void, isAgent: boolean): void;
-  told(node: string, volume: string, data: Buffer): void;
+  filesAnswered(node: string, volume: string, data: Buffer): void;
   log(message: string): void;
 }
 
@@ -177,7 +177,7 @@ export class Links {
       return;
     }
     if (socket.alpnProtocol !== MESSAGES) {
-      this.#tellOther(from);
+      this.#notifyOther(from);
       socket.destroy();
       return;
     }
@@ -208,10 +208,10 @@ export class Links {
   #read(socket: TLSSocket, node: string, take: (frame: Buffer) => void): void {
     socket.setNoDelay(true);
     socket.setTimeout(SILENT_MS, () => socket.destroy());
-    const cut = createCutter(take);
+    const split = createFrameSplitter(take);
     socket.on('data', (chunk: Buffer) => {
       try {
-        cut(chunk);
+        split(chunk);
       } catch (error) {
         this.#events.log(`the link with ${node} ends: ${messageOf(error)}`);
         socket.destroy();
@@ -219,7 +219,7 @@ export class Links {
     });
   }
 
-  #tellOther(node: string): void {
+  #notifyOther(node: string): void {
     if (this.#others.has(node)) return;
     this.#others.add(node);
     this.#events.log(`${node} runs another release: copies there wait until both nodes have the same`);
@@ -244,7 +244,7 @@ export class Links {
     socket.on('secureConnect', () => {
       clearTimeout(late);
       if (socket.alpnProtocol !== MESSAGES) {
-        this.#tellOther(node);
+        this.#notifyOther(node);
         socket.destroy();
         return;
       }
@@ -262,7 +262,7 @@ export class Links {
     });
     this.#read(socket, node, (frame) => {
       const { volume, message } = decodeFromCopy(frame);
-      if (isFiles(message)) this.#events.told(node, volume, message.data);
+      if (isFiles(message)) this.#events.filesAnswered(node, volume, message.data);
       else this.#events.answered(node, volume, message);
     });
   }
@@ -421,7 +421,7 @@ const decodeFromCopy = (frame: Buffer): { volume: string; message: FromCopy } =>
   decode(FROM_COPY, frame) as { volume: string; message: FromCopy };
 
 /** Snapshots a stream of bytes into frames, without their length. Faults: VOLUME_FRAME. */
-function createCutter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
+function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
   let chunks: Buffer[] = [];
   let have = 0;
   let wanted = 4;

@@ -20,7 +20,7 @@ const CHECK_EVERY = 64;
 
 export class LocalCopy {
   readonly files: CopyFiles<CopyHead>;
-  readonly cuts: SnapshotFiles;
+  readonly snapshots: SnapshotFiles;
   readonly #copy: Copy;
   /** The newest way to each writer. */
   readonly #ways = new Map<string, Answer>();
@@ -33,11 +33,11 @@ export class LocalCopy {
 
   private constructor(
     files: CopyFiles<CopyHead>,
-    { sums, cuts }: { sums: BlockSums; cuts: SnapshotFiles },
+    { sums, snapshots }: { sums: BlockSums; snapshots: SnapshotFiles },
     bytes: number,
   ) {
     this.files = files;
-    this.cuts = cuts;
+    this.snapshots = snapshots;
     this.#sums = sums;
     const { stored } = files;
     this.#copy = new Copy({
@@ -53,8 +53,8 @@ export class LocalCopy {
     const sums = await BlockSums.open(folder);
     const regions = Math.ceil(bytes / REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
-    const cuts = await SnapshotFiles.open({ files, isRight, regions, log });
-    return new LocalCopy(files, { sums, cuts }, bytes);
+    const snapshots = await SnapshotFiles.open({ files, isRight, regions, log });
+    return new LocalCopy(files, { sums, snapshots }, bytes);
   }
 
   get head(): CopyHead {
@@ -70,14 +70,14 @@ export class LocalCopy {
   async grow(bytes: number): Promise<void> {
     const regions = Math.ceil(bytes / REGION_BYTES);
     this.#copy.grow(regions);
-    this.cuts.grow(regions);
+    this.snapshots.grow(regions);
     await this.files.grow(bytes);
   }
 
   /** Ends when the disk has done what it was asked for. */
   async close(): Promise<void> {
     if (this.#working > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
-    await this.cuts.close();
+    await this.snapshots.close();
     await this.files.close();
     await this.#sums.close();
   }
@@ -140,9 +140,9 @@ export class LocalCopy {
         else if (one.type === 'sync') this.files.sync(finished);
         else {
           this.files.prepare(one.fresh);
-          this.cuts.before(one, (data) =>
+          this.snapshots.before(one, (data) =>
             this.files.note(one.head, one.marks, (result) => {
-              if (result.error === undefined) this.cuts.noted(one.marks);
+              if (result.error === undefined) this.snapshots.noted(one.marks);
               finished(data === undefined ? result : { ...result, data });
             }),
           );

@@ -204,7 +204,7 @@ export class OwnCopies {
       held.label = label;
     }
     if (!isGone) await held.copy.grow(bytes);
-    held.copy.cuts.learn(record);
+    held.copy.snapshots.learn(record);
     held.epoch = lineage?.epoch;
     const now = this.#on.recordOf(id) ?? record;
     if (this.open.has(id) || now.lineage?.epoch !== held.epoch || this.#isUncompared(now, held)) return;
@@ -284,7 +284,7 @@ export class OwnCopies {
     const { bytes, isGone } = await copy.files.measure();
     return factsFrom(
       label,
-      isGone ? { head: undefined, bytes, cuts: [] } : { head: copy.head, bytes, cuts: copy.cuts.names },
+      isGone ? { head: undefined, bytes, cuts: [] } : { head: copy.head, bytes, cuts: copy.snapshots.names },
     );
   }
 
@@ -308,7 +308,7 @@ export class OwnCopies {
     }
     const { usedBytes: used } = await held.copy.files.measure();
     // A snapshot may be removed meanwhile.
-    const cuts = await held.copy.cuts.usedBytes().catch(() => ({}));
+    const cuts = await held.copy.snapshots.usedBytes().catch(() => ({}));
     return { ...compared, used, copy: await this.#factsOf(held), ...(Object.keys(cuts).length > 0 && { cuts }) };
   }
 

@@ -1,7 +1,7 @@
 /**
  * The process that carries the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
  * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written here), own-copies.ts (the
- * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), succession.ts (upgrades).
+ * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), handover.ts (upgrades).
  * Imports: std, the protocol in ../replication, the schema of CSI. A program of its own: sockets, files and mounts are its work.
  *
  * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees),
@@ -11,7 +11,7 @@ import { chmod, mkdir, rm, statfs } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import { answer as answerPieces, type Answerer } from '#src/drivers/pieces.ts';
+import { answer as answerPieces, type Answerer } from '#src/drivers/volume-content-stream.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { shortPath } from '#src/drivers/plugins/socket-path.ts';
@@ -30,7 +30,7 @@ import { OwnCopies } from './own-copies.ts';
 import { SnapshotRepair } from './snapshot-repair.ts';
 import type { ServedVolume } from './served-volume.ts';
 import { Shares } from '#src/volumes/shared/shares.ts';
-import { handOver, type Inherited } from './succession.ts';
+import { handOver, type Inherited } from './handover.ts';
 import { CLOSE_MS, SERVE_MS, Writers } from './writers.ts';
 
 const STATE_MS = 100;
@@ -144,7 +144,7 @@ export class VolumesProcess {
     });
     this.#snapshotRepair = new SnapshotRepair({
       records: this.#records,
-      snapshotsOf: (id) => this.#copies.open.get(id)?.cuts,
+      snapshotsOf: (id) => this.#copies.open.get(id)?.snapshots,
       read: (read) => answerFor(undefined)({ read }, (async function* () {})()),
       problems: this.#problems,
       changed: () => this.#reportState(BUSY_STATE_MS),
@@ -180,7 +180,7 @@ export class VolumesProcess {
         if (isAgent) agents.take(from, id, { deliver, refuse: () => undefined });
         else deliver();
       },
-      told: (node, id, data) => this.#shares.answered(node, id, data),
+      filesAnswered: (node, id, data) => this.#shares.answered(node, id, data),
       log,
     });
     this.#writers = new Writers(this.#folder, {
@@ -357,7 +357,7 @@ export class VolumesProcess {
   /** Also in the log of the node. */
   #warn(log: string): void {
     this.#log(log);
-    this.#control.tell({ log });
+    this.#control.sendToNode({ log });
   }
 
   async unstage(id: string, path: string): Promise<void> {
@@ -441,7 +441,7 @@ export class VolumesProcess {
     if (ping === true) {
       // The threads that read and write the copies may hang while this one still runs.
       await statfs(this.#folder);
-      this.#control.tell({ problems: this.#problems.report });
+      this.#control.sendToNode({ problems: this.#problems.report });
     }
     if (succeed !== undefined) await this.#succeed(succeed.program);
     // A volume may have come since the node decided that.
@@ -452,7 +452,7 @@ export class VolumesProcess {
     if (hello !== undefined) {
       this.#node = hello.node;
       await (this.#csi ??= this.#serveCsi());
-      this.#control.tell({
+      this.#control.sendToNode({
         port: await this.#links.listen(hello.tls, hello.listen),
         pid: process.pid,
         program: this.#program,
@@ -508,7 +508,7 @@ export class VolumesProcess {
           const text = JSON.stringify(state);
           if (text === this.#reported || !this.#control.isConnected) return;
           this.#reported = text;
-          this.#control.tell({ state });
+          this.#control.sendToNode({ state });
           // A copy may be closed meanwhile; nobody who writes should lose this process for that.
         },
         (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
@@ -523,7 +523,7 @@ export class VolumesProcess {
       state[id] = { ...state[id], missing: volume.missing, state: volume.state };
     for (const [id, received] of this.#snapshotRepair.receivedMiB)
       if (state[id] !== undefined) state[id] = { ...state[id], receivedMiB: Math.ceil(received) };
-    // Others would take its place (../records/keeper.ts).
+    // Others would take its place (../records/controller.ts).
     for (const id of this.#shares.renewed) state[id] = { ...state[id], state: 'greeting' };
     return state;
   }

@@ -35,7 +35,7 @@ export class ServedVolume {
   #isPumping = false;
   #isPaused = false;
   #isLettingGo = false;
-  #toldEnd = false;
+  #isEndReported = false;
   #hasFailed = false;
   /** Requests of this process itself have odd numbers, those of the kernel even ones. */
   readonly #own = new Map<number, { resolve: (answer: Answer) => void; reject: (error: Error) => void }>();
@@ -131,8 +131,8 @@ export class ServedVolume {
   }
 
   /** Returns which copies keep the snapshot. */
-  async cut(about: Uint8Array): Promise<SnapshotAnswer> {
-    return (await this.#ask((request) => this.#writer.cut(request, about, performance.now()))).cut!;
+  async snapshot(about: Uint8Array): Promise<SnapshotAnswer> {
+    return (await this.#ask((request) => this.#writer.snapshot(request, about, performance.now()))).snapshot!;
   }
 
   async #ask(begin: (request: number) => void): Promise<Answer> {
@@ -193,8 +193,8 @@ export class ServedVolume {
       if (isFull) this.file.pause();
       else this.file.resume();
     }
-    if (!this.hasEnded || this.#toldEnd) return;
-    this.#toldEnd = true;
+    if (!this.hasEnded || this.#isEndReported) return;
+    this.#isEndReported = true;
     this.#options.ended(this.state);
   }
 

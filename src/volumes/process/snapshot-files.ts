@@ -70,18 +70,18 @@ export class SnapshotFiles {
   static async open(options: SnapshotFilesOptions & { regions: number }): Promise<SnapshotFiles> {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
-    const cuts: StoredSnapshot[] = [];
+    const stored: StoredSnapshot[] = [];
     for (const name of await namesIn(folder)) {
       // A snapshot has only what was overwritten since. Beside new files of the copy it would give their content for its own.
-      const cut = files.stored === undefined ? undefined : await openSnapshot(join(folder, name));
-      if (cut !== undefined) cuts.push(cut);
+      const snapshot = files.stored === undefined ? undefined : await openSnapshot(join(folder, name));
+      if (snapshot !== undefined) stored.push(snapshot);
       // It was being made, or removed.
       else await deleteFolder(join(folder, name), 'head');
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
     const received = await ReceivedSnapshots.open(files.folder, options.log);
-    const opened = new SnapshotFiles(folder, new SnapshotChain(marks, cuts), { ...options, received });
+    const opened = new SnapshotFiles(folder, new SnapshotChain(marks, stored), { ...options, received });
     opened.#removeDropped();
     return opened;
   }
@@ -89,8 +89,8 @@ export class SnapshotFiles {
   // ── writes ──────────────────────────────────────────────────────────────────────────────────
 
   /** Before marks are noted: makes a new snapshot, and keeps the old content of regions that are about to change. `then` gets data if the snapshot is made. */
-  before(note: { marks: Marks; cut?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
-    if (note.cut === undefined && this.#chain.toKeep(note.marks).length === 0) {
+  before(note: { marks: Marks; snapshot?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
+    if (note.snapshot === undefined && this.#chain.toKeep(note.marks).length === 0) {
       then();
       return;
     }
@@ -105,11 +105,11 @@ export class SnapshotFiles {
     this.#chain.grow(regions);
   }
 
-  async #prepare({ marks, cut }: { marks: Marks; cut?: NewSnapshot }): Promise<Uint8Array | undefined> {
+  async #prepare({ marks, snapshot }: { marks: Marks; snapshot?: NewSnapshot }): Promise<Uint8Array | undefined> {
     let isMade = false;
-    if (cut !== undefined)
+    if (snapshot !== undefined)
       try {
-        await this.#make(cut);
+        await this.#make(snapshot);
         isMade = true;
       } catch (error) {
         this.#log(`no snapshot is made in ${this.#folder}: ${messageOf(error)}`);
@@ -127,11 +127,11 @@ export class SnapshotFiles {
       await newest.data.datasync().catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
       for (const [region, error] of failures) await this.#lose(region, messageOf(error));
     }
-    return isMade && cut !== undefined ? cut.about : undefined;
+    return isMade && snapshot !== undefined ? snapshot.about : undefined;
   }
 
   async #make({ mark, about }: NewSnapshot): Promise<void> {
-    if (this.#chain.all.some((cut) => cut.mark === mark)) return;
+    if (this.#chain.all.some((snapshot) => snapshot.mark === mark)) return;
     const { name, revision } = JSON.parse(Buffer.from(about).toString()) as SnapshotAbout;
     const folder = join(this.#folder, String(mark));
     await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -149,14 +149,14 @@ export class SnapshotFiles {
     this.#removeDropped();
   }
 
-  async #keep(region: number, cut: StoredSnapshot): Promise<void> {
-    await writeParts(cut.data, differences(await this.#now(region), undefined, region * REGION_BYTES));
+  async #keep(region: number, snapshot: StoredSnapshot): Promise<void> {
+    await writeParts(snapshot.data, differences(await this.#now(region), undefined, region * REGION_BYTES));
   }
 
   async #lose(region: number, why: string): Promise<void> {
-    for (const cut of this.#chain.lose(region)) {
-      this.#log(`the snapshot ${cut.name} is given up on this node: ${why}`);
-      await markDropped(cut).catch((error: unknown) => this.#log(`${cut.folder}: ${messageOf(error)}`));
+    for (const snapshot of this.#chain.lose(region)) {
+      this.#log(`the snapshot ${snapshot.name} is given up on this node: ${why}`);
+      await markDropped(snapshot).catch((error: unknown) => this.#log(`${snapshot.folder}: ${messageOf(error)}`));
     }
     this.#removeDropped();
   }
@@ -187,12 +187,12 @@ export class SnapshotFiles {
    * still here, and its mark. Faults: VOLUME_CUT when it is not here, or is dropped meanwhile.
    */
   async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<Piece, void, void> {
-    const cut = this.#chain.find(name);
-    if (cut === undefined) return yield* this.received.read(name, since?.name);
+    const snapshot = this.#chain.find(name);
+    if (snapshot === undefined) return yield* this.received.read(name, since?.name);
     const older = since && this.#chain.find(since.name);
-    for (let region = 0; region < cut.marks.length; region += 1) {
-      if (!(cut.marks[region]! > 0) || (since !== undefined && cut.marks[region]! < since.mark)) continue;
-      const content = await this.#content(cut, region);
+    for (let region = 0; region < snapshot.marks.length; region += 1) {
+      if (!(snapshot.marks[region]! > 0) || (since !== undefined && snapshot.marks[region]! < since.mark)) continue;
+      const content = await this.#content(snapshot, region);
       const at = region * REGION_BYTES;
       if (since === undefined) yield* differences(content, undefined, at);
       else if (older === undefined) yield { offset: at, bytes: content };
@@ -200,14 +200,14 @@ export class SnapshotFiles {
     }
   }
 
-  async #content(cut: StoredSnapshot, region: number): Promise<Buffer> {
+  async #content(snapshot: StoredSnapshot, region: number): Promise<Buffer> {
     for (;;) {
-      if (cut.isDropped) throw gone(cut.name);
-      const place = this.#chain.placeOf(cut, region);
+      if (snapshot.isDropped) throw gone(snapshot.name);
+      const place = this.#chain.placeOf(snapshot, region);
       if (place === undefined) return Buffer.alloc(REGION_BYTES);
       const content = place === 'volume' ? await this.#now(region) : await readRegion(place.data, region);
       // It may have been overwritten, or moved to another snapshot, while it was read.
-      if (this.#chain.placeOf(cut, region) === place) return content;
+      if (this.#chain.placeOf(snapshot, region) === place) return content;
     }
   }
 
@@ -226,12 +226,13 @@ export class SnapshotFiles {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
     const gone = this.#chain.all.filter(
-      (cut) => !cut.isDropped && revision >= cut.revision && !snapshots.some(({ id }) => id === cut.name),
+      (snapshot) =>
+        !snapshot.isDropped && revision >= snapshot.revision && !snapshots.some(({ id }) => id === snapshot.name),
     );
     if (gone.length === 0) return;
-    for (const cut of gone) cut.isDropped = true;
+    for (const snapshot of gone) snapshot.isDropped = true;
     this.#removeDropped(async () => {
-      for (const cut of gone) await markDropped(cut);
+      for (const snapshot of gone) await markDropped(snapshot);
     });
   }
 
@@ -240,18 +241,18 @@ export class SnapshotFiles {
       .then(first)
       .then(async () => {
         for (let next = this.#chain.nextToGo(); next !== undefined; next = this.#chain.nextToGo()) {
-          const { cut, into, regions } = next;
+          const { snapshot, into, regions } = next;
           for (const region of regions)
             await writeParts(
               into!.data,
-              differences(await readRegion(cut.data, region), undefined, region * REGION_BYTES),
+              differences(await readRegion(snapshot.data, region), undefined, region * REGION_BYTES),
             );
           await into?.data.datasync();
-          this.#chain.delete(cut);
-          await rm(join(cut.folder, 'dropped'), { force: true });
-          await syncFolder(cut.folder);
-          await rm(cut.folder, { recursive: true, force: true });
-          await cut.data.close();
+          this.#chain.delete(snapshot);
+          await rm(join(snapshot.folder, 'dropped'), { force: true });
+          await syncFolder(snapshot.folder);
+          await rm(snapshot.folder, { recursive: true, force: true });
+          await snapshot.data.close();
         }
       })
       .catch((error: unknown) => this.#log(`a snapshot is not removed from ${this.#folder}: ${messageOf(error)}`));
@@ -270,9 +271,9 @@ const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snaps
 export async function snapshotNamesIn(copy: string): Promise<string[]> {
   const names = await ReceivedSnapshots.namesIn(copy);
   for (const mark of await namesIn(join(copy, 'cuts'))) {
-    const cut = await openSnapshot(join(copy, 'cuts', mark));
-    await cut?.data.close();
-    if (cut?.isDropped === false) names.push(cut.name);
+    const snapshot = await openSnapshot(join(copy, 'cuts', mark));
+    await snapshot?.data.close();
+    if (snapshot?.isDropped === false) names.push(snapshot.name);
   }
   return names;
 }

@@ -19,7 +19,7 @@ import type { OwnCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
 import { TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { Shares } from '#src/volumes/shared/shares.ts';
-import type { Inherited } from './succession.ts';
+import type { Inherited } from './handover.ts';
 
 /** How many generations one call tries, until the copies know none that is newer. The kubelet calls again. */
 const GENERATIONS_MAX = 50;

@@ -4,7 +4,7 @@
  * Read next: lineage.ts (the rules), reports.ts (what the nodes have said).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 import {

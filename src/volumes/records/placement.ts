@@ -41,7 +41,7 @@ export function choosePlaces(
  * The copies of a volume after a look at its nodes; undefined: they stay. `awayMs`: 0 for a node that is there, Infinity for one that has
  * left the cluster. A copy that may come back stays until there is another in its place.
  */
-export function mendedCopies(
+export function repairedCopies(
   record: VolumeRecord,
   { awayMs, places }: { awayMs: (node: string) => number; places: readonly Place[] },
 ): VolumeCopy[] | undefined {

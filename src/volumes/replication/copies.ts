@@ -120,9 +120,9 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
   }
   // The last whole copy cannot be left out: whoever asked is told. Others may have the write now, so they get the region from this one.
   operation.waiting &= ~peer.bit;
-  const isTold = !operation.isAnswered;
-  if (isTold) answer(core, operation, error);
-  if (operation.type === 'write' && !core.safe.mustEnd(!isTold)) {
+  const isReported = !operation.isAnswered;
+  if (isReported) answer(core, operation, error);
+  if (operation.type === 'write' && !core.safe.mustEnd(!isReported)) {
     for (const other of core.peers.values()) if (other !== peer) missed(other, operation);
     settle(core, operation, nowMs);
   }
@@ -175,14 +175,14 @@ export function mayLackAll(core: Core, { welcome }: Peer): boolean {
 }
 
 /** The copies as the record should have them: without those that are gone, and with those that are whole again. Undefined: as it is. */
-export function wishedCopies(core: Core): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
+export function desiredCopies(core: Core): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
   const peers = [...core.peers.values()];
   // The last whole copy is never taken out.
   const isSafe = peers.some(
     (peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer) && !mayLackAll(core, peer),
   );
   const even = Math.max(...peers.map(({ isWhole, link, welcome }) => (isWhole && link === 'here' ? welcome!.even : 0)));
-  const since = core.state === 'greeting' ? even : core.even;
+  const since = core.state === 'greeting' ? even : core.syncedMark;
   const joined: Peer[] = [];
   let isOther = false;
   const copies = core.record.copies.map((copy): WriterRecord['copies'][number] => {

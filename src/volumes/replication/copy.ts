@@ -27,7 +27,7 @@ const SMALL_BYTES = 64 * 1024;
  * the copy keeps it. `sync`: all writes that have finished are on the disk.
  */
 export type DiskWork = { id: number } & (
-  | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; cut?: NewSnapshot }
+  | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; snapshot?: NewSnapshot }
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
   | { type: 'read'; at: number; length: number }
@@ -45,7 +45,7 @@ export interface CopyOutput {
   work: DiskWork[];
 }
 
-type Told = Exclude<ToCopy, { type: 'hello' | 'beat' }>;
+type SessionMessage = Exclude<ToCopy, { type: 'hello' | 'beat' }>;
 type Noted = Extract<ToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
 
 export class Copy {
@@ -65,7 +65,7 @@ export class Copy {
   #writing = 0;
   /** What waits for a note, and for a sync. Both run one at a time, for all that wait. */
   #unnoted: Noted[] = [];
-  #unsynced: { message: Told; after: number }[] = [];
+  #unsynced: { message: SessionMessage; after: number }[] = [];
   /** Writes that are not on the disk's way yet, or on it, with their numbers in the order in which they came. */
   readonly #unwritten = new Map<ToCopy, number>();
   #lastWrite = 0;
@@ -110,7 +110,7 @@ export class Copy {
     if (!this.#isCurrent(message)) return;
     if (message.type === 'beat') {
       this.#leases.set(from, nowMs + LEASE_MS);
-      this.#tell({ type: 'beat', session: message.session, sentMs: message.sentMs });
+      this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
     } else if (message.type === 'read') {
       this.#start({ id: this.#nextId++, type: 'read', at: message.at, length: message.length }, [message]);
     } else if (message.type === 'flush') {
@@ -154,7 +154,7 @@ export class Copy {
         if (error === undefined) this.#welcome(nowMs);
       } else if (message.type === 'write' && work.type === 'note' && error === undefined) this.#write(message);
       else if (message.type !== 'beat')
-        this.#tell({
+        this.#reply({
           type: 'done',
           session: message.session,
           id: message.id,
@@ -189,7 +189,7 @@ export class Copy {
 
   /** A check has found that the region is damaged. Without a writer the next check finds it again. */
   damaged(region: number): void {
-    if (this.#session > 0) this.#tell({ type: 'damaged', session: this.#session, region });
+    if (this.#session > 0) this.#reply({ type: 'damaged', session: this.#session, region });
   }
 
   take(): CopyOutput {
@@ -202,7 +202,7 @@ export class Copy {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
   }
 
-  #tell(message: FromCopy): void {
+  #reply(message: FromCopy): void {
     this.#out.messages.push({ to: this.#writer, message });
   }
 
@@ -233,7 +233,7 @@ export class Copy {
 
   #welcome(nowMs: number): void {
     const others = [...this.#leases].filter(([node]) => node !== this.#writer).map(([, untilMs]) => untilMs - nowMs);
-    this.#tell({
+    this.#reply({
       type: 'welcome',
       session: this.#session,
       even: this.#head.even,
@@ -256,11 +256,11 @@ export class Copy {
     const messages = this.#unnoted;
     this.#unnoted = [];
     const marks = new Map<number, number>();
-    let cut: NewSnapshot | undefined;
+    let snapshot: NewSnapshot | undefined;
     const fresh = new Set<number>();
     for (const message of messages) {
       if (message.type === 'even') {
-        if (message.data !== undefined) cut = { mark: message.even + 1, about: message.data };
+        if (message.data !== undefined) snapshot = { mark: message.even + 1, about: message.data };
         this.#keepHot(message, marks);
         this.#head = { ...this.#head, even: message.even, life: this.#life };
         this.#lost = false;
@@ -288,7 +288,7 @@ export class Copy {
       head: this.#head,
       marks: changed,
       fresh: [...fresh],
-      ...(cut && { cut }),
+      ...(snapshot && { snapshot }),
     };
     this.#start(work, messages, changed);
   }
@@ -308,7 +308,7 @@ export class Copy {
     if (ready.length === 0) return;
     const messages = ready.map(({ message }) => message);
     if (!this.#safe.mustSync()) {
-      for (const { session, id } of messages) this.#tell({ type: 'done', session, id });
+      for (const { session, id } of messages) this.#reply({ type: 'done', session, id });
       return;
     }
     this.#isSyncing = true;

@@ -20,7 +20,7 @@ export interface Answer {
   request: number;
   data?: Uint8Array;
   error?: DiskError | 'ended';
-  cut?: SnapshotAnswer;
+  snapshot?: SnapshotAnswer;
 }
 
 /** The copies that keep a snapshot, and its mark. */
@@ -122,10 +122,10 @@ export class Core {
 
   /** The mark of new writes, and the one below which all regions are equal and durable on all whole copies. */
   mark: number;
-  even = 0;
+  syncedMark = 0;
   /** The `even` that all counting copies have on their disks, and the least with which a flush may be answered. */
-  evened = 0;
-  evenNeeded = 0;
+  durableMark = 0;
+  durableMarkNeeded = 0;
   /** For each region the mark of its last write. */
   marks: Float64Array;
   markedMs: number;
@@ -134,7 +134,7 @@ export class Core {
   /** What the beginning of a new mark waits for: older writes, then the disks, then that the copies know of it. */
   markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
   /** Being made. It has all writes with a mark below the next one that begins, and others wait until the copies know of it. */
-  cut: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
+  pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
   /** Regions that are copied to those that lack them. */
   readonly filling = new Set<number>();
 
@@ -166,6 +166,6 @@ export class Core {
     for (const { bit, isWhole, joining } of this.peers.values())
       if (isWhole || (joining !== undefined && this.safe.countsWhileJoining())) this.counting |= bit;
     // The copy that has left may have the present one.
-    if ((before & ~this.counting) !== 0) this.evenNeeded = this.even + 1;
+    if ((before & ~this.counting) !== 0) this.durableMarkNeeded = this.syncedMark + 1;
   }
 }

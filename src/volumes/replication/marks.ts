@@ -15,7 +15,7 @@ export function beginMark(core: Core, nowMs: number): void {
   core.mark += 1;
   core.markedMs = nowMs;
   core.isDirty = false;
-  if (core.cut !== undefined) core.cut.hasBegun = true;
+  if (core.pendingSnapshot !== undefined) core.pendingSnapshot.hasBegun = true;
   for (const peer of core.peers.values()) if (mayJoin(peer)) peer.joining = 'marking';
   core.count();
   core.markPhase = 'writes';
@@ -39,39 +39,43 @@ export function stepMark(core: Core, nowMs: number): void {
     core.markPhase = 'flush';
     begin(core, { type: 'flush', at: 0, length: 0 }, nowMs);
   } else if (core.markPhase === 'flushed') {
-    core.even = core.mark;
+    core.syncedMark = core.mark;
     core.markPhase = 'even';
-    const cut = core.cut?.hasBegun === true ? core.cut : undefined;
-    begin(core, { type: 'even', at: 0, length: 0, data: cut?.about }, nowMs);
+    const snapshot = core.pendingSnapshot?.hasBegun === true ? core.pendingSnapshot : undefined;
+    begin(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
   } else if (core.markPhase === 'evened') {
     core.markPhase = undefined;
-    core.evened = core.even;
+    core.durableMark = core.syncedMark;
     settleFlushes(core, nowMs);
     for (const peer of core.peers.values()) if (peer.joining === 'marking') peer.joining = 'ready';
-    if (core.cut?.hasBegun === true) endSnapshot(core, core.cut, nowMs);
+    if (core.pendingSnapshot?.hasBegun === true) endSnapshot(core, core.pendingSnapshot, nowMs);
     core.isDue = true;
   } else if (core.markPhase === undefined && core.state === 'serving' && isMarkAwaited(core)) beginMark(core, nowMs);
 }
 
-const isMarkAwaited = ({ cut, behindWrites, evened, evenNeeded }: Core): boolean =>
-  cut?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
+const isMarkAwaited = ({
+  pendingSnapshot: snapshot,
+  behindWrites,
+  durableMark: evened,
+  durableMarkNeeded: evenNeeded,
+}: Core): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
 /** The content of the volume at one moment is kept: copies tell old and new writes apart by their marks (snapshot-chain.ts). */
 export function askSnapshot(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
-  else if (core.cut !== undefined) core.out.answers.push({ request, error: 'failed' });
+  else if (core.pendingSnapshot !== undefined) core.out.answers.push({ request, error: 'failed' });
   else {
     core.requests += 1;
-    core.cut = { request, about, nodes: [], hasBegun: false };
+    core.pendingSnapshot = { request, about, nodes: [], hasBegun: false };
   }
 }
 
-function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['cut']>, nowMs: number): void {
-  core.cut = undefined;
+function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['pendingSnapshot']>, nowMs: number): void {
+  core.pendingSnapshot = undefined;
   core.requests -= 1;
   // Regions that were repaired meanwhile have the last mark already. New writes get one of their own, so that copies tell them apart.
   core.mark += 1;
-  core.out.answers.push({ request, cut: { nodes, mark: core.mark } });
+  core.out.answers.push({ request, snapshot: { nodes, mark: core.mark } });
   release(core, nowMs);
 }
 

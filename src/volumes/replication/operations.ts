@@ -47,7 +47,7 @@ function hold(core: Core, operation: Operation, nowMs: number): void {
 
 function mayStart(core: Core, operation: Operation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
-  if (operation.type === 'write' && core.cut !== undefined && core.safe.mustWaitForCut()) return false;
+  if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
   if (operation.length === 0) return true;
   for (const other of core.operations.values()) if (mustFollow(core, operation, other)) return false;
   return !core.held.some((other) => mustFollow(core, operation, other));
@@ -143,7 +143,7 @@ export function done(
   nowMs: number,
 ): void {
   operation.waiting &= ~peer.bit;
-  if (operation.type === 'even' && data !== undefined) core.cut?.nodes.push(peer.node);
+  if (operation.type === 'even' && data !== undefined) core.pendingSnapshot?.nodes.push(peer.node);
   if (operation.type === 'read') operation.data = data;
   else if (operation.type === 'fill') {
     const region = operation.at / REGION_BYTES;
@@ -207,7 +207,7 @@ export function settleFlushes(core: Core, nowMs: number): void {
 
 /** A copy has left, and the others do not have a newer mark than it yet. marks.ts begins one. */
 function lacksMark(core: Core, { request }: Operation): boolean {
-  if (request === undefined || core.safe.mustBeEvened(core.evened >= core.evenNeeded)) return false;
+  if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;
   return true;
 }
@@ -287,8 +287,9 @@ export function end(core: Core, reason: EndReason): void {
   core.endReason = reason;
   for (const operation of [...core.operations.values(), ...core.held, ...core.unleased])
     if (!operation.isAnswered) answer(core, operation, 'ended');
-  if (core.cut !== undefined) core.out.answers.push({ request: core.cut.request, error: 'ended' });
-  core.cut = undefined;
+  if (core.pendingSnapshot !== undefined)
+    core.out.answers.push({ request: core.pendingSnapshot.request, error: 'ended' });
+  core.pendingSnapshot = undefined;
   core.operations.clear();
   core.behindWrites = [];
   core.bytes = 0;

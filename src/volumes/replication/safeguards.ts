@@ -36,7 +36,7 @@ export const SAFEGUARDS = {
   /** The promises that others still rely on. */
   waitMs: (busyMs: number): number => busyMs,
   /** Writes that were under way when the last writer ended may be on some copies only. */
-  toEven: (regions: number[]): number[] => regions,
+  toResync: (regions: number[]): number[] => regions,
   /** Overlapping writes must end in the same order everywhere, and a region that is copied must not change. */
   mustFollow: (): boolean => true,
   /** A copy that comes back may have writes that nobody else has. */
@@ -46,7 +46,7 @@ export const SAFEGUARDS = {
   /** Between the heartbeat of a copy and its return to the record, all writes must wait for it. */
   countsWhileJoining: (): boolean => true,
   /** A flush without a copy that has left is answered under a new mark: otherwise nothing on the disks says which copy has it. */
-  mustBeEvened: (isEvened: boolean): boolean => isEvened,
+  mustHaveDurableMark: (hasDurableMark: boolean): boolean => hasDurableMark,
 
   // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
 
@@ -62,7 +62,7 @@ export const SAFEGUARDS = {
   // ── snapshots ────────────────────────────────────────────────────────────────────────────────────
 
   /** While the copies begin a snapshot, new writes wait: they would be in it on some copies only. */
-  mustWaitForCut: (): boolean => true,
+  mustWaitForSnapshot: (): boolean => true,
   /** What a snapshot needs is kept before it is overwritten. */
   toKeep: (regions: number[]): number[] => regions,
 };
@@ -87,13 +87,13 @@ const MISTAKES = {
   'refused-write-not-told': { mustEnd: () => false },
   'read-without-promise': { mustBeLeased: () => false },
   'takeover-without-waiting': { waitMs: () => 0 },
-  'takeover-without-evening-out': { toEven: () => [] },
+  'takeover-without-evening-out': { toResync: () => [] },
   'overlapping-at-once': { mustFollow: () => false },
   'own-writes-of-returned-copy-kept': { marksOfReturned: (marks) => new Float64Array(marks.length) },
   /** A copy whose files are gone is taken as it was before. */
   'empty-copy-trusted': { isEmpty: () => false },
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
-  'cut-amid-writes': { mustWaitForCut: () => false },
+  'cut-amid-writes': { mustWaitForSnapshot: () => false },
   'cut-overwritten': { toKeep: () => [] },
 } satisfies Record<string, Partial<Safeguards>>;
 
@@ -102,7 +102,7 @@ export const VOLUME_MUTATIONS = Object.keys(MISTAKES) as readonly VolumeMutation
 
 /** Mistakes that only the actions of an operator show. */
 const RECORD_MISTAKES = {
-  'flush-under-the-old-mark': { mustBeEvened: () => true },
+  'flush-under-the-old-mark': { mustHaveDurableMark: () => true },
   'unknown-writes-overwritten': { isKnown: () => true },
   'recorded-size-believed': { sizeOf: (recorded) => recorded },
   'idle-empty-copy-stays-whole': { isFoundEmpty: () => false },

@@ -29,35 +29,35 @@ export function grown(marks: Float64Array, regions: number): Float64Array {
 
 export class SnapshotChain<C extends Snapshot = Snapshot> {
   /** The oldest first. */
-  #cuts: C[] = [];
+  #snapshots: C[] = [];
   /** The marks that regions have now. */
   #marks: Float64Array;
   readonly #safe: Safeguards;
 
-  constructor(marks: Float64Array, cuts: readonly C[] = [], safeguards = SAFEGUARDS) {
+  constructor(marks: Float64Array, snapshots: readonly C[] = [], safeguards = SAFEGUARDS) {
     this.#marks = marks;
-    this.#cuts = cuts.toSorted((a, b) => a.mark - b.mark);
+    this.#snapshots = snapshots.toSorted((a, b) => a.mark - b.mark);
     this.#safe = safeguards;
   }
 
   get all(): readonly C[] {
-    return this.#cuts;
+    return this.#snapshots;
   }
   get marks(): Float64Array {
     return this.#marks;
   }
 
   find(name: string): C | undefined {
-    return this.#cuts.find((cut) => cut.name === name && !cut.isDropped);
+    return this.#snapshots.find((snapshot) => snapshot.name === name && !snapshot.isDropped);
   }
 
-  add(cut: C): void {
-    this.#cuts.push(cut);
+  add(snapshot: C): void {
+    this.#snapshots.push(snapshot);
   }
 
   /** Of the regions that get these marks, those whose content must be kept beside the newest snapshot first. */
   toKeep(marks: readonly (readonly [region: number, mark: number])[]): number[] {
-    const newest = this.#cuts.at(-1);
+    const newest = this.#snapshots.at(-1);
     if (newest === undefined) return [];
     const isOld = (region: number): boolean => {
       const mark = this.#marks[region] ?? 0;
@@ -79,20 +79,22 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
   }
 
   /** Where a region of a snapshot lies: beside this or a newer snapshot, or still in the volume itself. Undefined: it is all zeros. */
-  placeOf(cut: C, region: number): C | 'volume' | undefined {
-    if (!((cut.marks[region] ?? 0) > 0)) return undefined;
-    for (let at = this.#cuts.indexOf(cut); at < this.#cuts.length; at += 1) {
-      const { mark } = this.#cuts[at]!;
-      const later = this.#cuts[at + 1]?.marks ?? this.#marks;
-      if (later[region]! >= mark) return this.#cuts[at]!;
+  placeOf(snapshot: C, region: number): C | 'volume' | undefined {
+    if (!((snapshot.marks[region] ?? 0) > 0)) return undefined;
+    for (let at = this.#snapshots.indexOf(snapshot); at < this.#snapshots.length; at += 1) {
+      const { mark } = this.#snapshots[at]!;
+      const later = this.#snapshots[at + 1]?.marks ?? this.#marks;
+      if (later[region]! >= mark) return this.#snapshots[at]!;
     }
     return 'volume';
   }
 
   /** The content of a region could not be kept: the snapshots that need it are lost. Returns them. */
   lose(region: number): C[] {
-    const lost = this.#cuts.filter((cut) => !cut.isDropped && this.placeOf(cut, region) === 'volume');
-    for (const cut of lost) cut.isDropped = true;
+    const lost = this.#snapshots.filter(
+      (snapshot) => !snapshot.isDropped && this.placeOf(snapshot, region) === 'volume',
+    );
+    for (const snapshot of lost) snapshot.isDropped = true;
     return lost;
   }
 
@@ -100,22 +102,22 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
    * A dropped snapshot that can go, and the older one that first has to get the regions which only the dropped one keeps. The newest snapshot stays
    * while there are older ones, since it still gets more.
    */
-  nextToGo(): { cut: C; into?: C; regions: number[] } | undefined {
-    for (const [at, cut] of this.#cuts.entries()) {
-      if (!cut.isDropped) continue;
-      const [into, later] = [this.#cuts[at - 1], this.#cuts[at + 1]];
-      if (into === undefined) return { cut, regions: [] };
+  nextToGo(): { snapshot: C; into?: C; regions: number[] } | undefined {
+    for (const [at, snapshot] of this.#snapshots.entries()) {
+      if (!snapshot.isDropped) continue;
+      const [into, later] = [this.#snapshots[at - 1], this.#snapshots[at + 1]];
+      if (into === undefined) return { snapshot, regions: [] };
       if (later === undefined) continue;
       const regions: number[] = [];
-      cut.marks.forEach((mark, region) => {
-        if (mark > 0 && mark < into.mark && later.marks[region]! >= cut.mark) regions.push(region);
+      snapshot.marks.forEach((mark, region) => {
+        if (mark > 0 && mark < into.mark && later.marks[region]! >= snapshot.mark) regions.push(region);
       });
-      return { cut, into, regions };
+      return { snapshot, into, regions };
     }
     return undefined;
   }
 
-  delete(cut: C): void {
-    this.#cuts = this.#cuts.filter((other) => other !== cut);
+  delete(snapshot: C): void {
+    this.#snapshots = this.#snapshots.filter((other) => other !== snapshot);
   }
 }

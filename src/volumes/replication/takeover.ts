@@ -40,18 +40,19 @@ export class Takeover {
     core.held = core.held.filter(({ type }) => type !== 'fill');
     core.filling.clear();
     core.markPhase = undefined;
-    if (core.cut !== undefined) core.cut = { ...core.cut, nodes: [], hasBegun: false };
+    if (core.pendingSnapshot !== undefined)
+      core.pendingSnapshot = { ...core.pendingSnapshot, nodes: [], hasBegun: false };
     for (const peer of core.peers.values()) if (peer.isWhole) greet(core, peer, nowMs);
   }
 
   /** The next step, if nothing holds it up. */
   step(nowMs: number): void {
-    if (this.#core.state === 'greeting') this.#evenOut();
+    if (this.#core.state === 'greeting') this.#resync();
     if (this.#core.state === 'evening') this.#serve(nowMs);
   }
 
   /** When all whole copies have answered. */
-  #evenOut(): void {
+  #resync(): void {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
     if (whole.length === 0 || whole.some(({ link }) => link !== 'here')) return;
@@ -73,11 +74,11 @@ export class Takeover {
     core.state = 'evening';
     core.isDue = true;
     // A record from an older backup may also call a copy whole that has missed writes since: they are newer than what it knows to be even.
-    core.even = Math.min(...whole.map(({ welcome }) => welcome!.even));
+    core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
     const regions: number[] = [];
     for (let region = 0; region < core.marks.length; region += 1) {
       for (const { welcome } of whole) core.marks[region] = Math.max(core.marks[region]!, welcome!.marks[region] ?? 0);
-      if (core.marks[region]! >= core.even && core.marks[region]! > 0) regions.push(region);
+      if (core.marks[region]! >= core.syncedMark && core.marks[region]! > 0) regions.push(region);
     }
     // Writes that were acknowledged without a flush survive if one copy has not lost power.
     const rank = ({ node, welcome }: Peer): number => (welcome!.lost ? 0 : 2) + (node === core.node ? 1 : 0);
@@ -85,7 +86,7 @@ export class Takeover {
       const ahead = peer.welcome!.even - best.welcome!.even;
       return ahead > 0 || (ahead === 0 && rank(peer) > rank(best)) ? peer : best;
     });
-    for (const peer of whole) peer.todo = new Set(peer === source ? [] : core.safe.toEven(regions));
+    for (const peer of whole) peer.todo = new Set(peer === source ? [] : core.safe.toResync(regions));
   }
 
   #serve(nowMs: number): void {
@@ -93,7 +94,7 @@ export class Takeover {
     if (core.markPhase !== undefined) return;
     const peers = [...core.peers.values()];
     if (peers.some(({ isWhole, todo }) => isWhole && todo!.size > 0)) return;
-    if (core.even < firstMark(core.record.generation)) beginMark(core, nowMs);
+    if (core.syncedMark < firstMark(core.record.generation)) beginMark(core, nowMs);
     else if (nowMs >= this.#serveMs) {
       core.state = 'serving';
       for (const peer of peers) if (!peer.isWhole) greet(core, peer, nowMs);

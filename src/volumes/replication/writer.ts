@@ -6,7 +6,7 @@
  * Read next: core.ts (what it knows, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
-import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, wishedCopies } from './copies.ts';
+import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, desiredCopies } from './copies.ts';
 import { type FromCopy, LEASE_MARGIN_MS, LEASE_MS, REGION_BYTES, regionsOf, SILENT_MS, TICK_MS } from './messages.ts';
 import { Takeover } from './takeover.ts';
 import {
@@ -100,7 +100,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   }
 
   /** Answered when the copies have a snapshot with all writes that were asked for before, and none that came later. One is made at a time. */
-  cut(request: number, about: Uint8Array, nowMs: number): void {
+  snapshot(request: number, about: Uint8Array, nowMs: number): void {
     askSnapshot(this.#core, { request, about });
     this.#advance(nowMs, true);
   }
@@ -239,7 +239,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** Asks for a record that says which copies are whole. */
   #wish(nowMs: number): void {
     const core = this.#core;
-    const wished = core.state === 'ended' ? undefined : wishedCopies(core);
+    const wished = core.state === 'ended' ? undefined : desiredCopies(core);
     if (wished === undefined) return;
     const { revision, ...record } = core.record;
     const text = JSON.stringify(wished.copies);

@@ -212,10 +212,10 @@ export class Home {
     if (remembers) this.#leases.begin(client, nowMs);
     const welcome: Welcome = { mounted: this.#options.mounted, lost: [...lost] };
     this.#send(client, frame(FRAME.WELCOME, welcome));
-    if (isNew) this.#tellOthers();
+    if (isNew) this.#notifyOthers();
   }
 
-  #tellOthers(): void {
+  #notifyOthers(): void {
     const names = [...this.#sessions.keys()].filter((name) => name !== this.#options.node);
     for (const client of this.#sessions.keys())
       this.#send(
@@ -263,7 +263,7 @@ export class Home {
     this.#locks.forget(client);
     this.#leases.forget(client);
     for (const [node, count] of session.open) this.#options.files.release(node, count);
-    this.#tellOthers();
+    this.#notifyOthers();
   }
 
   /** `isKnown`: it stays true until it is recalled. */
@@ -364,12 +364,12 @@ export class Home {
         if (this.#waits(client, session, request, [], others)) return;
       if (operation === OP.OPEN) keepOpen(session, node);
       if (operation === OP.CREATE) keepOpen(session, answer.readBigUInt64LE(0));
-      if (session.remembers) this.#tell(client, request, answer, changed);
+      if (session.remembers) this.#answerAndLease(client, request, answer, changed);
       else this.#answer(client, request, 0, answer);
     } catch (error) {
       const errno = errnoOf(error);
       const isNoName = session.remembers && operation === OP.LOOKUP && errno === ERRNO.ENOENT;
-      if (isNoName) this.#answer(client, request, errno, undefined, this.#leases.tell(client, [node]));
+      if (isNoName) this.#answer(client, request, errno, undefined, this.#leases.grant(client, [node]));
       else this.#refuse(client, session, request, errno);
     }
   }
@@ -387,44 +387,50 @@ export class Home {
   }
 
   /** Answers a machine that remembers what it hears. Its kernel asks for the attributes of a folder after each change there: they come along. */
-  #tell(client: string, request: Request, answer: Buffer, changed: readonly bigint[]): void {
+  #answerAndLease(client: string, request: Request, answer: Buffer, changed: readonly bigint[]): void {
     const { operation, node, body } = request;
-    const told = this.#leases;
+    const leases = this.#leases;
     const folder = CHANGES_NAMES.has(operation) ? this.#options.files.attributes(node) : EMPTY;
     switch (operation) {
       case OP.GETATTR:
       case OP.SETATTR:
-        this.#answer(client, request, 0, answer, told.tell(client, [node]));
+        this.#answer(client, request, 0, answer, leases.grant(client, [node]));
         return;
       case OP.WRITE: {
         const attributes = this.#options.files.attributes(node);
-        this.#answer(client, request, 0, Buffer.concat([answer, attributes]), told.tell(client, [node]));
+        this.#answer(client, request, 0, Buffer.concat([answer, attributes]), leases.grant(client, [node]));
         return;
       }
       case OP.OPEN:
       case OP.CREATE: {
         const file = operation === OP.OPEN ? node : answer.readBigUInt64LE(0);
-        const knowsFile = told.tell(client, [file]);
-        const isKnown = knowsFile && (operation === OP.OPEN || told.tell(client, [node]));
+        const knowsFile = leases.grant(client, [file]);
+        const isKnown = knowsFile && (operation === OP.OPEN || leases.grant(client, [node]));
         const isWritten = (body.readUInt32LE(0) & O.ACCMODE) !== 0;
-        if (knowsFile && isWritten && told.leaveAlone(client, file))
+        if (knowsFile && isWritten && leases.leaveAlone(client, file))
           answer.writeUInt32LE(1, (operation === OP.OPEN ? 0 : ENTRY) + ALONE_AT);
         this.#answer(client, request, 0, Buffer.concat([answer, folder]), isKnown);
         return;
       }
       case OP.BRING:
-        this.#answer(client, request, 0, answer, told.tell(client, nodesIn(body)));
+        this.#answer(client, request, 0, answer, leases.grant(client, nodesIn(body)));
         return;
       case OP.UNLINK:
       case OP.RMDIR:
       case OP.RENAME:
       case OP.RENAME2:
         // It may not know which files had these names.
-        this.#answer(client, request, 0, Buffer.concat([folder, bytesOf(changed.slice(1))]), told.tell(client, [node]));
+        this.#answer(
+          client,
+          request,
+          0,
+          Buffer.concat([folder, bytesOf(changed.slice(1))]),
+          leases.grant(client, [node]),
+        );
         return;
       default: {
         const found = foundIn(operation, answer);
-        const isKnown = found.length > 0 && told.tell(client, [node, ...found]);
+        const isKnown = found.length > 0 && leases.grant(client, [node, ...found]);
         this.#answer(client, request, 0, Buffer.concat([answer, folder]), isKnown);
       }
     }

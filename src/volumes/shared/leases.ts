@@ -59,7 +59,7 @@ export class Leases {
   }
 
   /** False: what it hears of these files may be old as soon as it is there. */
-  tell(client: string, nodes: readonly bigint[]): boolean {
+  grant(client: string, nodes: readonly bigint[]): boolean {
     const single = this.#single.get(client);
     if (single === undefined || nodes.some((node) => this.#wanted.has(node))) return false;
     if (this.#restless.size > 0 && nodes.some((node) => (this.#restless.get(node) ?? client) !== client)) return false;

@@ -255,7 +255,7 @@ export class SharedMount {
     this.#unsynced.nowMs = nowMs;
     if (!this.#isTrusting) this.#distrust();
     // Nobody has told the home of these while it was trusted.
-    if (!this.#isTrusting && this.#isWelcome) this.#tellOpen();
+    if (!this.#isTrusting && this.#isWelcome) this.#announceOpen();
     if (this.#isWelcome) this.#askTrust();
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
     const isLate =
@@ -283,7 +283,7 @@ export class SharedMount {
     this.#alone.clear();
   }
 
-  #tellOpen(nodes?: readonly bigint[]): void {
+  #announceOpen(nodes?: readonly bigint[]): void {
     const open = this.#held.takeQuiet(nodes);
     if (open.length > 0) this.#say(frame(FRAME.OPENED, open));
   }
@@ -291,7 +291,7 @@ export class SharedMount {
   /** Somebody else wants to change these files. What was written here is on its way before the answer. */
   #recalled(nodes: readonly bigint[]): void {
     const { memory } = this.#known;
-    this.#tellOpen(nodes);
+    this.#announceOpen(nodes);
     if (nodes.some((node) => !memory.isFile(node))) this.#kernel.forgetNames();
     for (const node of nodes) {
       memory.forget(node);

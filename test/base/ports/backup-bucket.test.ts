@@ -9,7 +9,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { backupChunks } from '#src/backups/backup.ts';
-import { keepBackup } from '#src/backups/keep.ts';
+import { keepBackup } from '#src/backups/write-and-prune.ts';
 import { encoded, signed } from '#src/backups/s3-signature.ts';
 import { s3Target } from '#src/backups/s3-target.ts';
 import type { BackupTarget } from '#src/backups/target.ts';

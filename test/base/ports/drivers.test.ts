@@ -90,7 +90,7 @@ needs('root and namespaces', canMakeNetns())('a node starts again and again on a
   const program = `
     import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
     import { createDisk } from '#src/drivers/disk/disk.ts';
-    import { growRoom, makeSpaceToStart } from '#src/drivers/disk/start-room.ts';
+    import { growRoom, makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
     const root = process.env.ROOT;
     const fill = () => {
       for (let size = 2 ** 20; size >= 4096; size /= 2)

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
 import { createImages } from '#src/drivers/docker/images.ts';
-import { onceOnEngine } from '#src/drivers/docker/once.ts';
+import { onceOnEngine } from '#src/drivers/docker/engine-lock.ts';
 import { createRootHelper } from '#src/drivers/docker/root-helper.ts';
 import { isOfContainer, killOfContainer } from '#src/drivers/engines/container-processes.ts';
 import { startExec } from '#src/drivers/docker/sessions.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
 import { createImages } from '#src/drivers/docker/images.ts';
-import { commandOf } from '#src/drivers/docker/lone-specs.ts';
+import { commandOf } from '#src/drivers/docker/single-container-specs.ts';
 import { passGate, placeGate } from '#src/drivers/docker/start-gate.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';

@@ -32,9 +32,9 @@ test('a removal that is not committed takes nobody out of reach: another leader 
   const after = nextConfiguration(before, { type: 'remove', id: 'n4' });
   const log = new RaftLog(undefined, [entry(1, before), entry(2, after)]);
   const { told, addresses } = recorded();
-  addresses.tell(log, 1);
+  addresses.announce(log, 1);
   t.deepEqual([...told.keys()], ['n2', 'n3', 'n4']);
-  addresses.tell(log, 2);
+  addresses.announce(log, 2);
   t.deepEqual([...told.keys()], ['n2', 'n3']);
 });
 
@@ -42,9 +42,9 @@ test('a voter that leaves is in reach until the end of its removal is committed'
   const joint = nextConfiguration(before, { type: 'remove', id: 'n3' });
   const log = new RaftLog(undefined, [entry(1, before), entry(2, joint), entry(3, leaveJoint(joint))]);
   const { told, addresses } = recorded();
-  addresses.tell(log, 2);
+  addresses.announce(log, 2);
   t.deepEqual([...told.keys()], ['n2', 'n3', 'n4']);
-  addresses.tell(log, 3);
+  addresses.announce(log, 3);
   t.deepEqual([...told.keys()], ['n2', 'n4']);
 });
 

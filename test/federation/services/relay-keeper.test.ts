@@ -1,6 +1,6 @@
 /** The relay of a node is made known to other clusters, also when the cluster has no leader at first. */
 import test from 'ava';
-import { RelayKeeper } from '#src/federation/services/relay-keeper.ts';
+import { RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 
@@ -8,7 +8,7 @@ test('a relay that could not be announced is announced later, and not after its 
   const { clock, log, world } = objectsFixture();
   const tries: number[] = [];
   let tell: (message: unknown) => void = () => undefined;
-  const keeper = new RelayKeeper({
+  const keeper = new RelaySupervisor({
     ...{ clock, log, host: '127.0.0.1', port: 8443, podSide: '127.0.0.1', datagramSide: '127.0.0.1' },
     companions: {
       logFile: (name) => name,

@@ -16,7 +16,7 @@ import { stamped } from '#src/federation/workloads/edit-log.ts';
 import { editStatement, recordStatement } from '#src/federation/workloads/envelope.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { Signatures } from '#src/federation/workloads/signatures.ts';
-import { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
+import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -50,7 +50,7 @@ export interface Cluster extends ControlPlane {
   /** None of its nodes leads the cluster. */
   stop(): void;
   /** Another of its nodes leads the cluster from now on. `spread`: the program of another release. */
-  leadAnew(spread?: typeof spreadWorkloads): void;
+  leadAnew(spread?: typeof propagateWorkloads): void;
 }
 
 export interface Clusters {
@@ -112,7 +112,7 @@ function frozen(replica: MemoryReplica): StoreView {
 export async function clusters(
   t: ExecutionContext,
   names: string[],
-  programs: Record<string, typeof spreadWorkloads> = {},
+  programs: Record<string, typeof propagateWorkloads> = {},
 ): Promise<Clusters> {
   const shared = memoryReplica();
   const silentSince = new Map<string, number>();
@@ -196,7 +196,7 @@ export async function clusters(
     const keepTable = async (table: RelayTable | undefined): Promise<void> =>
       void (await Promise.resolve(tables.push(table)));
     const kinds = async (): Promise<KubeObject[]> => await Promise.resolve(definitions());
-    const works = (spread = spreadWorkloads): FederationWork[] => [
+    const works = (spread = propagateWorkloads): FederationWork[] => [
       shareServices({ ...services, keepTable }),
       spread({
         ...{

@@ -6,7 +6,7 @@ import { DEPLOYMENTS, SECRETS } from '#src/api/resources.ts';
 import { CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
 import { KEYS_SECRET } from '#src/federation/workloads/secret-keys.ts';
-import type { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
+import type { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, storedRecord, type Cluster } from './clusters.ts';
 
 const namespace = NAMESPACE;
@@ -18,7 +18,7 @@ const { records, keys } = JSON.parse(
 const PASSWORD = { data: { password: btoa('first-password') } };
 
 /** Answers as that release does, and leaves the writing to the test. */
-const earlier: typeof spreadWorkloads = () => (federation) => {
+const earlier: typeof propagateWorkloads = () => (federation) => {
   federation.onAsk(CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
   federation.onAsk(
     KEY_PATH,

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import type { Leftover } from '#src/node/leftover.ts';
+import type { Leftover } from '#src/node/stopped-node-data.ts';
 import { beginAnew, type Held, look, mostComplete } from '#src/node/recover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import { apiPort } from '#src/lab/sim/node.ts';

@@ -109,11 +109,11 @@ for (const [title, ingress] of CASES)
         endpoints: [{ addresses: [HOST], conditions: { ready: true } }],
       },
     ];
-    const { table, told } = tableOf({
+    const { table, reports } = tableOf({
       ...{ ingresses: [shop, ingress], classes: [], service, slices },
       secret: () => undefined,
     });
-    t.deepEqual(told.find((one) => one.ingress === ingress)?.problems, []);
+    t.deepEqual(reports.find((one) => one.ingress === ingress)?.problems, []);
     const proxy = createIngressProxy(
       () => undefined,
       () => undefined,

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Table } from '#src/network/ingress/route.ts';
-import { field } from '#src/network/ingress/process/asker.ts';
+import { field } from '#src/network/ingress/process/downstream.ts';
 import { createLogins } from '#src/network/ingress/process/logins.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
 import { echo, get, HOST, pod, proxyLab, say, seen, signed } from '#test/support/ingress-proxy.ts';
@@ -16,7 +16,7 @@ const NGINX = 'nginx.ingress.kubernetes.io/';
 /** An Ingress for all hosts and paths, and its Service with one Pod. */
 function tabled(port: number, annotations: Record<string, string>, secret?: Secret): Table {
   const backend = { service: { name: 'web', port: { number: 80 } } };
-  const { table, told } = tableOf({
+  const { table, reports } = tableOf({
     classes: [],
     ingresses: [
       {
@@ -33,7 +33,7 @@ function tabled(port: number, annotations: Record<string, string>, secret?: Secr
     ],
     secret: () => secret,
   });
-  if (told.some(({ problems }) => problems.length > 0)) throw new Error(JSON.stringify(told));
+  if (reports.some(({ problems }) => problems.length > 0)) throw new Error(JSON.stringify(reports));
   return table;
 }
 

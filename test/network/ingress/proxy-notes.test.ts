@@ -1,9 +1,9 @@
 /** What is kept of each request: a line that tools read, and counters. */
 import test from 'ava';
 import { lineOf, passedLineOf } from '#src/network/ingress/process/access-log.ts';
-import { field } from '#src/network/ingress/process/asker.ts';
+import { field } from '#src/network/ingress/process/downstream.ts';
 import type { Note } from '#src/network/ingress/process/handler.ts';
-import { createTallies } from '#src/network/ingress/process/tallies.ts';
+import { createTallies } from '#src/network/ingress/process/request-metrics.ts';
 import { routeOf } from '#test/support/ingress-proxy.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';

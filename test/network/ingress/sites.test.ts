@@ -4,9 +4,9 @@ import fc from '#test/support/fast-check.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { gatewayTableOf } from '#src/network/ingress/gateway/table.ts';
-import { Ledger } from '#src/network/ingress/ledger.ts';
+import { Ledger } from '#src/network/ingress/pending-changes.ts';
 import { exchange, type Held, KINDS, nothingHeld, tableIn } from '#src/network/ingress/parts.ts';
-import { keyOf, Sites, type Told } from '#src/network/ingress/sites.ts';
+import { keyOf, Sites, type IngressReport } from '#src/network/ingress/sites.ts';
 import { tableOf } from '#src/network/ingress/table.ts';
 import { equal } from '#test/support/equal.ts';
 import { factsOf, gateway, httpRoute, service } from '#test/support/gateways.ts';
@@ -64,7 +64,7 @@ test('Ingresses that come, change and go one by one make the same table, and are
       const ledger = new Ledger();
       const referred = { service: services, slices, secret };
       const sites = new Sites(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
-      const [held, now, told] = [nothingHeld(), new Map<string, Ingress>(), new Map<string, Told>()];
+      const [held, now, told] = [nothingHeld(), new Map<string, Ingress>(), new Map<string, IngressReport>()];
       for (const step of steps) {
         const one = ingressOf(step);
         if (step.isGone) now.delete(keyOf(one));
@@ -78,11 +78,11 @@ test('Ingresses that come, change and go one by one make the same table, and are
         const whole = tableOf({ ...referred, ingresses: [...now.values()], classes: [] });
         const { listeners: _none, ...table } = tableIn(held);
         equal(t, table, whole.table);
-        const sayings = (all: Iterable<Told>): string[] =>
+        const sayings = (all: Iterable<IngressReport>): string[] =>
           [...all]
             .map(({ ingress, problems }) => `${keyOf(ingress)} ${problems.map((p) => p.message).join()}`)
             .toSorted();
-        equal(t, sayings(told.values()), sayings(whole.told));
+        equal(t, sayings(told.values()), sayings(whole.reports));
       }
     }),
   );

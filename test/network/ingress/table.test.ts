@@ -162,7 +162,7 @@ test('of two Ingresses for one path the older one counts, and the other is told'
   const tabled = made([young, old]);
   t.is(ask(tabled, 'x.example/'), 'b');
   t.deepEqual(
-    tabled.told.map(({ ingress: one, problems }) => [one.metadata.name, problems.map(({ reason }) => reason)]),
+    tabled.reports.map(({ ingress: one, problems }) => [one.metadata.name, problems.map(({ reason }) => reason)]),
     [
       ['old', []],
       ['young', ['Overlap']],
@@ -230,8 +230,8 @@ const WRONG: [given: Given, message: RegExp][] = [
 ];
 for (const [given, message] of WRONG)
   test(`an Event says ${message.source}`, (t) => {
-    const [told] = made([ingress(given)]).told;
-    t.regex(told?.problems[0]?.message ?? '', message);
+    const [reports] = made([ingress(given)]).reports;
+    t.regex(reports?.problems[0]?.message ?? '', message);
   });
 
 test('a path whose protection cannot be had is closed', (t) => {
@@ -306,8 +306,11 @@ test('a snippet that closes single locations closes these, and leaves the others
     location = /metrics { allow 10.0.0.0/8; deny all; }
     location ^~ /admin { auth_basic "Admins"; }
     location /old { return 301 /new; } # deny all;`;
-  const [told] = made([ingress({ annotations: { 'server-snippet': snippet } })]).told;
-  t.regex(told?.problems[0]?.message ?? '', /server-snippet is not supported: the paths that it protects answer 503/);
+  const [reports] = made([ingress({ annotations: { 'server-snippet': snippet } })]).reports;
+  t.regex(
+    reports?.problems[0]?.message ?? '',
+    /server-snippet is not supported: the paths that it protects answer 503/,
+  );
   const { closed, closedPaths } = closedBy('server-snippet', snippet);
   t.is(closed, undefined);
   const isClosed = (path: string) => closedPaths?.some((one) => compileRegexp(`(?i)${one}`).groups(path) !== undefined);
@@ -316,7 +319,7 @@ test('a snippet that closes single locations closes these, and leaves the others
 });
 
 test('a server-snippet that closes paths held for the whole host: other Ingresses of its namespace are closed, too', (t) => {
-  const { table, told } = made([
+  const { table, reports } = made([
     ingress({ annotations: { 'server-snippet': 'deny all;' }, rules: ['x.example /a Prefix a'] }),
     ingress({ name: 'same', rules: ['x.example /b Prefix b', 'y.example / Prefix b'] }),
     ingress({ name: 'foreign', namespace: 'other', rules: ['x.example /c Prefix c'] }),
@@ -325,7 +328,7 @@ test('a server-snippet that closes paths held for the whole host: other Ingresse
     table.routes.filter(({ handling }) => handling.closed !== undefined).map(({ path }) => path.value),
     ['/b', '/a'],
   );
-  const problems = told.find(({ ingress: one }) => one.metadata.name === 'same')?.problems;
+  const problems = reports.find(({ ingress: one }) => one.metadata.name === 'same')?.problems;
   t.regex(
     problems?.[0]?.message ?? '',
     /^x\.example answers 503: annotation .*server-snippet of Ingress default\/web protects/,
@@ -353,9 +356,9 @@ test('an empty list of addresses does not take the place of one under the other 
 
 test('a login is decided by the Service that auth-url names, or by whom the DNS of the node finds', (t) => {
   const poolFor = (url: string) => {
-    const { table, told } = made([ingress({ annotations: { 'auth-url': url }, rules: ['x.example / Prefix b'] })]);
+    const { table, reports } = made([ingress({ annotations: { 'auth-url': url }, rules: ['x.example / Prefix b'] })]);
     const pool = table.pools[table.routes[0]?.handling.external?.pool ?? ''];
-    return told[0]?.problems[0]?.message ?? pool?.endpoints[0]?.host;
+    return reports[0]?.problems[0]?.message ?? pool?.endpoints[0]?.host;
   };
   t.is(poolFor('http://a.login.svc.cluster.local/oauth2/auth'), '10.0.0.1');
   t.is(poolFor('http://a.login.svc:80/oauth2/auth'), '10.0.0.1');
@@ -392,7 +395,7 @@ test('default-backend answers where no Pod is ready, and for the errors that cus
   t.deepEqual(pages?.statuses, [404, 503]);
   t.is(pods(true).table.pools[pages?.pool ?? '']?.endpoints[0]?.host, '10.0.0.2');
   t.regex(
-    made([ingress({ annotations: { 'custom-http-errors': '404' } })]).told[0]?.problems[0]?.message ?? '',
+    made([ingress({ annotations: { 'custom-http-errors': '404' } })]).reports[0]?.problems[0]?.message ?? '',
     /custom-http-errors has no effect without default-backend$/,
   );
 });
@@ -400,12 +403,12 @@ test('default-backend answers where no Pod is ready, and for the errors that cus
 test('a Service of type ExternalName leads out of the cluster, or to a Service of another namespace', (t) => {
   const poolFor = (externalName: string, backend = 'away:8080') => {
     const away = { metadata: {}, spec: { type: 'ExternalName', externalName } } as Service;
-    const { table, told } = tableOf({
+    const { table, reports } = tableOf({
       ...{ ingresses: [ingress({ rules: [`x.example / Prefix ${backend}`] })], classes: [], slices },
       ...{ service: (space, name) => (name === 'away' ? away : service(space, name)), secret: () => undefined },
     });
     const pool = table.pools[table.routes[0]?.backends[0]?.pool ?? ''];
-    return pool?.external ?? pool?.endpoints[0]?.host ?? told[0]?.problems[0]?.message;
+    return pool?.external ?? pool?.endpoints[0]?.host ?? reports[0]?.problems[0]?.message;
   };
   t.deepEqual(poolFor('away.example'), { host: 'away.example', port: 8080 });
   t.is(poolFor('a.shop.svc.cluster.local', 'away:80'), '10.0.0.1');
@@ -477,10 +480,10 @@ test('backend-protocol GRPC and GRPCS: Pods are asked in HTTP/2, and refusals ar
     ['grpcs', 'h2'],
     ['HTTPS', 'https'],
   ] as const) {
-    const { table, told } = made([ingress({ rules: ['x / Prefix a'], annotations: { 'backend-protocol': asked } })]);
+    const { table, reports } = made([ingress({ rules: ['x / Prefix a'], annotations: { 'backend-protocol': asked } })]);
     const [route] = table.routes;
     t.is(table.pools[route?.backends[0]?.pool ?? '']?.protocol, protocol);
     t.is(route?.handling.isGrpc, protocol === 'https' ? undefined : true);
-    t.deepEqual(told[0]?.problems, []);
+    t.deepEqual(reports[0]?.problems, []);
   }
 });

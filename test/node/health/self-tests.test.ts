@@ -1,7 +1,7 @@
 /** A run of the self-tests on request: it ends with the tests or at its time limit, and leaves no timer. */
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSelfTests } from '#src/node/health/self-tests.ts';
 

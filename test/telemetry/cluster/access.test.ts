@@ -4,7 +4,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Client } from '#src/client/client.ts';
 import { wantedAccess, type AccessFields } from '#src/telemetry/cluster/access-fields.ts';
 import { withAccess } from '#src/telemetry/cluster/access.ts';
-import type { Found } from '#src/telemetry/cluster/found.ts';
+import type { Found } from '#src/telemetry/cluster/found-targets.ts';
 import { objectReader, type ReadObject } from '#src/telemetry/cluster/secret-texts.ts';
 
 const OBJECTS: Record<string, Record<string, string>> = {

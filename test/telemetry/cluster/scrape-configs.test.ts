@@ -1,7 +1,7 @@
 /** The targets of ScrapeConfigs and Probes, written as charts write them. */
 import test from 'ava';
 import { parse } from 'yaml';
-import type { Found } from '#src/telemetry/cluster/found.ts';
+import type { Found } from '#src/telemetry/cluster/found-targets.ts';
 import { readTargetFiles } from '#src/telemetry/cluster/target-files.ts';
 import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
 

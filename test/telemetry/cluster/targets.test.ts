@@ -2,7 +2,7 @@ import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { Monitor, MonitorSpec } from '#src/telemetry/cluster/monitors.ts';
-import type { Found } from '#src/telemetry/cluster/found.ts';
+import type { Found } from '#src/telemetry/cluster/found-targets.ts';
 import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
 
 const namespace = 'shop';

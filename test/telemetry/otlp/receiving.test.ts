@@ -46,7 +46,7 @@ test('log records of OpenTelemetry are found by a search; lines that are left ou
   };
   const process: TelemetryProcess = createTelemetryProcess({
     ...{ clock: hand.clock, directory, parts: { logs: createLogs, traces: createTraces }, ended: ended.resolve },
-    tell(message: FromTelemetry) {
+    send(message: FromTelemetry) {
       if (message.type === 'log' && message.message.endsWith('are received')) listening.resolve();
       else if (message.type === 'ask')
         void process.take({ type: 'answer', id: message.id, answer: known[message.question] ?? null });

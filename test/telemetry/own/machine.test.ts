@@ -1,10 +1,10 @@
 import test from 'ava';
 import { readMachine, readSpaces } from '#src/telemetry/own/machine-files.ts';
-import { tellMachine, tellSpaces, type Texts } from '#src/telemetry/own/machine.ts';
+import { emitMachine, emitSpaces, type Texts } from '#src/telemetry/own/machine.ts';
 
 function told(texts: Texts): Record<string, number> {
   const found: Record<string, number> = {};
-  tellMachine(texts, (name, labels, value) => {
+  emitMachine(texts, (name, labels, value) => {
     if (value !== undefined) found[`${name}{${Object.values(labels).join()}}`] = value;
   });
   return found;
@@ -58,6 +58,6 @@ test('this machine has processors, memory and a file system', async (t) => {
   t.true((found['node_memory_MemTotal_bytes{}'] ?? 0) > 0);
   t.true((found['node_cpu_seconds_total{0,user}'] ?? 0) > 0);
   const names = new Set<string>();
-  tellSpaces(readSpaces(), (name, { mountpoint }) => names.add(`${name} ${mountpoint}`));
+  emitSpaces(readSpaces(), (name, { mountpoint }) => names.add(`${name} ${mountpoint}`));
   t.true(names.has('node_filesystem_avail_bytes /'));
 });

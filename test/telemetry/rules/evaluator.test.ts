@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { answersToOthers } from '#src/telemetry/api/answers.ts';
-import { everywhere } from '#src/telemetry/api/everywhere.ts';
+import { everywhere } from '#src/telemetry/api/all-nodes-source.ts';
 import { readExpression } from '#src/telemetry/promql/promql.ts';
 import { createEvaluator, type Evaluator } from '#src/telemetry/rules/evaluator.ts';
 import { OWN_RULES } from '#src/telemetry/process/metrics.ts';

@@ -63,7 +63,7 @@ export class Consensus {
   #isRoundDue = false;
   #isStopped = false;
   /** When the core was last told the time. */
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
   /** The state that the other parts were last told. */
   #seen = { role: '', term: 0, leader: undefined as NodeId | undefined };
 
@@ -220,7 +220,7 @@ export class Consensus {
 
   #round(): void {
     const { state, writes, reads } = this.#parts;
-    this.#tellTime();
+    this.#advanceTime();
     const { role, currentTerm } = this.#raft;
     // Before the first entry of this leader has left: writes that wait here can go with it.
     if (role === 'leader' && (this.#seen.role !== 'leader' || this.#seen.term !== currentTerm)) writes.elected();
@@ -228,7 +228,7 @@ export class Consensus {
       // The followers write at the same time as this leader: these messages do not wait for its disk.
       this.#outgoing.send(ready.messages);
       this.#logWrites.persist(ready);
-      if (ready.reads.length > 0 && this.#pausedSinceTold()) {
+      if (ready.reads.length > 0 && this.#pausedSinceAdvance()) {
         this.#parts.mark('replica: lease read refused after a pause');
         for (const { id } of ready.reads) this.#readRounds.fail(id, 'this process stood still');
       }
@@ -266,7 +266,7 @@ export class Consensus {
     this.leaderWait.heard(from);
     if (received.type === 'timeoutNow' && members.availability.refusesOffice(from)) return;
     if (this.writesToLog(received) && state.refusesAppends(received.term)) return;
-    this.#tellTime();
+    this.#advanceTime();
     this.ticker.catchUp();
     this.#guard(() => this.#raft.receive(from, received));
     if (received.type === 'heartbeatReply') this.#readRoute.answered(from, received);
@@ -282,7 +282,7 @@ export class Consensus {
 
   #tick(count: number): void {
     if (this.pauseForDisk()) return;
-    this.#tellTime();
+    this.#advanceTime();
     this.#guard(() => this.#raft.tick(count));
   }
 
@@ -299,16 +299,16 @@ export class Consensus {
   }
 
   /** Leases rest on the time. The core is told it right before anything that a lease may vouch for. */
-  #tellTime(): void {
+  #advanceTime(): void {
     if (this.#parts.settings.reads !== 'lease') return;
-    this.#toldMs = this.#parts.clock.monotonicMs();
-    this.#raft.passTime(this.#toldMs);
+    this.#reportedMs = this.#parts.clock.monotonicMs();
+    this.#raft.passTime(this.#reportedMs);
   }
 
   /** Looks at the clock again after a lease was judged: this process may have stood still in between (docs/developers/raft-traps.md A3.6). */
-  #pausedSinceTold(): boolean {
+  #pausedSinceAdvance(): boolean {
     const { settings, clock } = this.#parts;
-    return settings.reads === 'lease' && clock.monotonicMs() - this.#toldMs > LEASE_PAUSE_MS_MAX;
+    return settings.reads === 'lease' && clock.monotonicMs() - this.#reportedMs > LEASE_PAUSE_MS_MAX;
   }
 
   get #diskHangs(): boolean {

@@ -157,9 +157,9 @@ export class Members implements Membership {
   // ── what the other parts tell ───────────────────────────────────────────────────────────────
 
   /** Tell the wire where the members are. */
-  tellAddresses(): void {
+  announceAddresses(): void {
     const { raft } = this.#parts;
-    this.#addresses.tell(raft.log, raft.commitIndex);
+    this.#addresses.announce(raft.log, raft.commitIndex);
   }
 
   /** Entries were applied here, up to `appliedIndex`. */
@@ -173,7 +173,7 @@ export class Members implements Membership {
     }
     this.#awaited = this.#awaited.filter(({ index }) => index > appliedIndex);
     this.leadership.changed();
-    if (entries.some(({ type }) => type === 'configuration')) this.tellAddresses();
+    if (entries.some(({ type }) => type === 'configuration')) this.announceAddresses();
   }
 
   /** Returns true if the entry at the place of a change is that change: another leader may have put another one there. */
@@ -239,22 +239,23 @@ function lost(): Fault {
 export class Addresses {
   readonly #peers: Pick<Peers, 'self' | 'setAddress'>;
   /** The addresses that the wire was told last. */
-  #told: Record<NodeId, string> = {};
+  #announced: Record<NodeId, string> = {};
 
   constructor(peers: Pick<Peers, 'self' | 'setAddress'>) {
     this.#peers = peers;
   }
 
   /** To be called after a start, and whenever a configuration was applied or came with a snapshot. */
-  tell(log: Pick<RaftLog, 'configurationsSince'>, commitIndex: number): void {
+  announce(log: Pick<RaftLog, 'configurationsSince'>, commitIndex: number): void {
     const inForce = log.configurationsSince(commitIndex).map((configuration) => configuration.addresses);
     const addresses: Record<NodeId, string> = Object.assign({}, ...inForce);
     for (const [id, address] of Object.entries(addresses)) {
-      if (id !== this.#peers.self && this.#told[id] !== address) this.#peers.setAddress(id, address);
+      if (id !== this.#peers.self && this.#announced[id] !== address) this.#peers.setAddress(id, address);
     }
     // Without an address the wire refuses a member that was removed, and tells it why.
-    for (const id of Object.keys(this.#told)) if (addresses[id] === undefined) this.#peers.setAddress(id, undefined);
-    this.#told = addresses;
+    for (const id of Object.keys(this.#announced))
+      if (addresses[id] === undefined) this.#peers.setAddress(id, undefined);
+    this.#announced = addresses;
   }
 }
 
@@ -336,7 +337,7 @@ class Availability {
   announceStop(): void {
     if (this.#isStopAnnounced) return;
     this.#isStopAnnounced = true;
-    for (const id of membersOf(this.#parts.raft.configuration)) if (id !== this.#parts.self) this.#tell(id);
+    for (const id of membersOf(this.#parts.raft.configuration)) if (id !== this.#parts.self) this.#notify(id);
   }
 
   /**
@@ -344,7 +345,7 @@ class Availability {
    * told again.
    */
   refusesOffice(from: NodeId): boolean {
-    if (this.#isStopAnnounced) this.#tell(from);
+    if (this.#isStopAnnounced) this.#notify(from);
     return this.#isStopAnnounced;
   }
 
@@ -363,7 +364,7 @@ class Availability {
     return !raft.configuration.voters.some((id) => id !== self && this.stays(id));
   }
 
-  #tell(id: NodeId): void {
+  #notify(id: NodeId): void {
     this.#parts.peers.send(id, STOPPING_CHANNEL, null);
   }
 

@@ -33,7 +33,7 @@ export class Versions {
   #seen: number;
   #pollAt = 0;
   #polling = false;
-  #told = '';
+  #reported = '';
   /** Set while a lower version is in this leader's log and not applied: nothing above it may follow. */
   #lowering: { to: number; index: number } | undefined;
 
@@ -62,7 +62,7 @@ export class Versions {
     this.#term = term;
     this.#lowering = undefined;
     this.#pollAt = 0;
-    this.#told = '';
+    this.#reported = '';
   }
 
   applied(): void {
@@ -112,7 +112,7 @@ export class Versions {
       );
     }
     const unable = (await this.#releases()).filter(({ commands }) => to < commands.min || to > commands.max);
-    if (unable.length > 0) throw refused(`${unable.map(tell).join(', ')}; start other programs there first`);
+    if (unable.length > 0) throw refused(`${unable.map(describe).join(', ')}; start other programs there first`);
     if (this.#term !== term) throw this.#parts.consensus.notLeader();
     const place = this.#propose(to);
     if (place === undefined) throw this.#parts.consensus.notLeader();
@@ -135,7 +135,7 @@ export class Versions {
     try {
       const releases = await this.#releases();
       const unable = releases.filter(({ commands, hold }) => Math.min(commands.max, hold ?? Infinity) < to);
-      if (unable.length > 0) this.#tellUnable(to, unable);
+      if (unable.length > 0) this.#reportUnable(to, unable);
       else if (this.#term === term && this.#parts.store.commandVersion === to - 1 && this.#hold === undefined)
         this.#propose(to);
     } finally {
@@ -169,15 +169,15 @@ export class Versions {
     return checkedRelease(await peers.request(id, RELEASE_METHOD, null, { timeoutMs: RELEASE_ASK_TIMEOUT_MS }));
   }
 
-  #tellUnable(to: number, unable: (Release & { id: NodeId })[]): void {
+  #reportUnable(to: number, unable: (Release & { id: NodeId })[]): void {
     this.#parts.mark('replica: node kept the cluster at an older command version');
-    const who = unable.map(tell).join(', ');
-    if (who !== this.#told) this.#parts.log.info('the command version is not raised yet', { to, because: who });
-    this.#told = who;
+    const who = unable.map(describe).join(', ');
+    if (who !== this.#reported) this.#parts.log.info('the command version is not raised yet', { to, because: who });
+    this.#reported = who;
   }
 }
 
-function tell({ id, commands, hold }: Release & { id: NodeId }): string {
+function describe({ id, commands, hold }: Release & { id: NodeId }): string {
   const held = hold === undefined ? '' : `, held at ${hold}`;
   return `${id} knows ${commands.min} to ${commands.max}${held}`;
 }

@@ -19,7 +19,7 @@ import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX } from '../setti
 export const CHECK_CHANNEL = 'replica.check';
 
 /** The reports about one checkpoint; `told`: the difference was logged. */
-type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; told: boolean };
+type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; isReported: boolean };
 
 /** The state that is compared and applied to. */
 export interface Parts extends Shared {
@@ -149,7 +149,7 @@ export class Checks {
     if (this.#term === undefined || !membersOf(this.#parts.raft.configuration).includes(from)) return;
     let round = this.#rounds.get(index);
     if (round === undefined) {
-      round = { term, sinceMs: this.#parts.clock.monotonicMs(), reports: new Map(), told: false };
+      round = { term, sinceMs: this.#parts.clock.monotonicMs(), reports: new Map(), isReported: false };
       this.#rounds.set(index, round);
       for (const old of this.#rounds.keys()) if (this.#rounds.size > CHECK_ROUNDS_MAX) this.#rounds.delete(old);
     }
@@ -179,8 +179,9 @@ export class Checks {
     this.#parts.mark('replica: states differ');
     const who = odd.map(([id]) => id).join(', ');
     const message = `STATE_DIVERGED: the state of ${who} at index ${index} is not what a majority has (${expected})`;
-    if (!round.told) this.#parts.log.error(message, { odd: odd.map((one) => one.join(' ')).join(', '), expected });
-    round.told = true;
+    if (!round.isReported)
+      this.#parts.log.error(message, { odd: odd.map((one) => one.join(' ')).join(', '), expected });
+    round.isReported = true;
     this.alarm = message;
     for (const [id, hash] of odd) {
       if (id === this.#parts.self)

@@ -1,6 +1,6 @@
 /** Copies the log and the snapshot of a diverged replica, for whoever looks for the cause. */
 import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { isOfLog } from '../../wal/names.ts';
 

@@ -32,7 +32,7 @@ interface Parts extends Shared {
   readonly members: {
     readonly versions: { installed(): void };
     applied(entries: readonly Entry[], index: number): void;
-    tellAddresses(): void;
+    announceAddresses(): void;
     transferLeadership(): Promise<NodeId>;
   };
 }
@@ -246,7 +246,7 @@ export class State {
   /** The core knows the new state, too. Changes of members may be among the entries that it covers. */
   #installed(): void {
     const { members, writes, reads } = this.#parts;
-    members.tellAddresses();
+    members.announceAddresses();
     writes.installed();
     reads.applied();
   }

@@ -161,8 +161,8 @@ export class Writes implements Proposer {
     for (const call of this.#waiting) this.#calls.fail(call, fault);
     this.#waiting = [];
     for (const item of this.#items.all()) {
-      const told = item.uncertainAttempts > 0 ? unknownOutcome('this replica stopped') : fault;
-      for (const call of item.calls) if (!call.settled) this.#calls.fail(call, told);
+      const error = item.uncertainAttempts > 0 ? unknownOutcome('this replica stopped') : fault;
+      for (const call of item.calls) if (!call.settled) this.#calls.fail(call, error);
       this.#items.remove(item);
     }
   }

@@ -45,7 +45,7 @@ export class GroupChecks {
   readonly #promised = new Map<NodeId, Promised[]>();
   /** The vote of a node in a term, and the newest term it has told anyone. */
   readonly #votes = new Map<NodeId, { term: number; candidate: NodeId }>();
-  readonly #told = new Map<NodeId, number>();
+  readonly #reported = new Map<NodeId, number>();
   readonly #lostWrites = new Set<NodeId>();
   readonly #voteRules: VoteRules;
   /** Members of any committed configuration. */
@@ -146,9 +146,9 @@ export class GroupChecks {
     this.done += 1;
     const { log } = raft;
     const { id } = node;
-    const told = this.#told.get(id) ?? 0;
-    if (raft.currentTerm < told)
-      this.#report(`${id} told others of term ${told} and came back in term ${raft.currentTerm}`);
+    const reportedIndex = this.#reported.get(id) ?? 0;
+    if (raft.currentTerm < reportedIndex)
+      this.#report(`${id} told others of term ${reportedIndex} and came back in term ${raft.currentTerm}`);
     const vote = this.#votes.get(id);
     if (
       vote !== undefined &&
@@ -185,7 +185,7 @@ export class GroupChecks {
   forgive(id: NodeId): void {
     this.#promised.delete(id);
     this.#votes.delete(id);
-    this.#told.delete(id);
+    this.#reported.delete(id);
   }
 
   /** Returns true if the node has voted in this term or a later one, and so cannot vote again in this one. */
@@ -272,18 +272,19 @@ export class GroupChecks {
   /** Notes votes and acknowledgements as they leave a node, because others rely on them from then on. */
   #observe({ from, to, channel, message }: Delivery): void {
     if (channel !== 'raft' || this.#group.isForeign) return;
-    const told = message as Message;
+    const raftMessage = message as Message;
     const wrong = this.#voteRules.leaving({ from, to, channel, message });
     if (wrong !== undefined) this.#report(wrong);
-    if (told.type === 'appendReply' && !told.rejected) {
+    if (raftMessage.type === 'appendReply' && !raftMessage.rejected) {
       this.done += 1;
-      this.#promise(from, told.index);
+      this.#promise(from, raftMessage.index);
     }
-    const grants = told.type === 'voteReply' && told.granted;
-    if (grants && !told.preVote) this.#vote(from, told.term, to);
-    if ((grants || told.type === 'vote') && !told.preVote) this.#group.suspect(from);
+    const grants = raftMessage.type === 'voteReply' && raftMessage.granted;
+    if (grants && !raftMessage.preVote) this.#vote(from, raftMessage.term, to);
+    if ((grants || raftMessage.type === 'vote') && !raftMessage.preVote) this.#group.suspect(from);
     // Answers to heartbeats promise nothing for the future, so they need not wait for the disk.
-    if (told.type === 'appendReply' && told.term > (this.#told.get(from) ?? 0)) this.#told.set(from, told.term);
+    if (raftMessage.type === 'appendReply' && raftMessage.term > (this.#reported.get(from) ?? 0))
+      this.#reported.set(from, raftMessage.term);
   }
 
   #promise(id: NodeId, index: number): void {

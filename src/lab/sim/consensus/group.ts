@@ -33,7 +33,7 @@ import { PlainNetwork } from './network.ts';
 
 /** A process that ended by itself is started again after this, as a supervisor does. */
 const restartMs = 300;
-const linesTold = 12;
+const linesShown = 12;
 /** The number of events between two tests of a power cut. */
 const stepsToCut = 2048;
 const suspectsMax = 3;
@@ -373,7 +373,7 @@ function describeNode({ id, process, raft, retired, fatals }: GroupNode): string
     : 'never ran';
   const state = process ? (process.replica ? 'running' : 'starting') : retired ? 'retired' : 'down';
   const lines = (process?.log.lines ?? [])
-    .slice(-linesTold)
+    .slice(-linesShown)
     .map((line) => `      ${line.atMs.toFixed(1)} ${line.subsystem} ${line.message} ${JSON.stringify(line.fields)}`);
   return [`    ${id} ${state}: ${where}`, ...fatals.slice(-3).map((why) => `      ended: ${why}`), ...lines].join('\n');
 }

@@ -30,7 +30,7 @@ export class Lies {
     if (process === undefined || lying.has(victim)) return () => undefined;
     lying.add(victim);
     process.disk.faults.lies = true;
-    return () => this.#tell(victim);
+    return () => this.#lie(victim);
   }
 
   /** Ends the fault without loss of data. */
@@ -45,7 +45,7 @@ export class Lies {
   }
 
   /** Cuts the power, and with it the disk's own memory is lost. */
-  #tell(victim: NodeId): void {
+  #lie(victim: NodeId): void {
     const group = this.#group;
     const node = group.nodes.get(victim);
     if (!group.lying.has(victim) || node === undefined) return;

@@ -127,7 +127,7 @@ export class PlainNetwork {
     const peers = new PlainPeers(this, place, clock);
     place.peers = peers;
     // The restarted machine does not know the old links.
-    for (const other of this.#places.values()) if (other !== place) this.#tell(other, id, 'the connection broke');
+    for (const other of this.#places.values()) if (other !== place) this.#notify(other, id, 'the connection broke');
     return peers;
   }
 
@@ -139,7 +139,7 @@ export class PlainNetwork {
     if (peers) peers.alive = false;
     peers?.breakStreams();
     if (kind === 'power') return;
-    for (const other of this.#places.values()) if (other !== place) this.#tell(other, id, 'the connection was reset');
+    for (const other of this.#places.values()) if (other !== place) this.#notify(other, id, 'the connection was reset');
   }
 
   /** Cuts one direction. Cuts are counted, and each `heal` removes one. */
@@ -167,8 +167,8 @@ export class PlainNetwork {
 
   /** Breaks the link between two nodes, and both notice. Messages under way still arrive. */
   breakLink(a: NodeId, b: NodeId): void {
-    this.#tell(this.place(a), b, 'the connection broke');
-    this.#tell(this.place(b), a, 'the connection broke');
+    this.#notify(this.place(a), b, 'the connection broke');
+    this.#notify(this.place(b), a, 'the connection broke');
   }
 
   /** Refuses streams to this node, and breaks off present ones. */
@@ -296,7 +296,7 @@ export class PlainNetwork {
     this.#carry(old.from, old.to, old.delivery, prng.below(replayAfterMs));
   }
 
-  #tell(place: Place, about: NodeId, reason: string): void {
+  #notify(place: Place, about: NodeId, reason: string): void {
     const { peers } = place;
     if (peers === undefined) return;
     this.world.after(this.quality.minMs, () => {

@@ -98,23 +98,26 @@ export class VoteRules {
 
   /** Called when a message reaches a node. */
   arriving({ from, to, channel, message }: Delivery): void {
-    const told = message as Message;
+    const raftMessage = message as Message;
     if (channel !== 'raft') return;
-    if (!('preVote' in told && told.preVote)) this.#toldTerms.set(to, Math.max(this.toldTerm(to), told.term));
+    if (!('preVote' in raftMessage && raftMessage.preVote))
+      this.#toldTerms.set(to, Math.max(this.toldTerm(to), raftMessage.term));
     const clock = this.#clockOf(to);
     const raft = this.#raftOf(to);
-    const isOfLeader = (told.type === 'append' || told.type === 'heartbeat') && told.term >= (raft?.currentTerm ?? 0);
+    const isOfLeader =
+      (raftMessage.type === 'append' || raftMessage.type === 'heartbeat') &&
+      raftMessage.term >= (raft?.currentTerm ?? 0);
     if (isOfLeader && clock !== undefined) this.#ledMs.set(to, clock.monotonicMs());
-    if (told.type !== 'vote') return;
-    const key = keyOf(to, from, told);
+    if (raftMessage.type !== 'vote') return;
+    const key = keyOf(to, from, raftMessage);
     if (this.#heard.size > heardMax) this.#heard.clear();
     if (this.#lacked.size > heardMax) this.#lacked.clear();
     if (raft === undefined) return;
     const { index, term } = raft.lostTo;
-    const { lastLogTerm, lastLogIndex } = told;
+    const { lastLogTerm, lastLogIndex } = raftMessage;
     const lacks = lastLogTerm < term || (lastLogTerm === term && lastLogIndex < index);
     this.#lacked.set(key, raft.impaired && lacks);
-    if (told.transfer) return;
+    if (raftMessage.transfer) return;
     // After a pause or under load the message may be handled before the timer that counts the elapsed time.
     const stoodStill = clock === undefined || clock.loaded || clock.resumedMs === clock.monotonicMs();
     this.#heard.set(key, !stoodStill && this.#surelyHears(raft, clock.monotonicMs()) && this.#heard.get(key) !== false);
@@ -136,29 +139,34 @@ export class VoteRules {
 
   /** Called when a message leaves a node. Returns the broken rule. */
   leaving({ from, to, message }: Delivery): string | undefined {
-    const told = message as Message;
+    const raftMessage = message as Message;
     // A paused process counts the elapsed time when the message comes, and may then find that it hears no leader. After a
     // pre-vote its state still shows that; after a vote it no longer does.
-    const stillHears = !(told.type === 'voteReply' && told.preVote) || this.#raftOf(from)?.hearsLeader === true;
+    const stillHears =
+      !(raftMessage.type === 'voteReply' && raftMessage.preVote) || this.#raftOf(from)?.hearsLeader === true;
     if (
       this.#heedsLeaders &&
-      told.type === 'voteReply' &&
-      told.granted &&
+      raftMessage.type === 'voteReply' &&
+      raftMessage.granted &&
       stillHears &&
-      this.#heard.get(keyOf(from, to, told)) === true
+      this.#heard.get(keyOf(from, to, raftMessage)) === true
     )
-      return `${from} gave ${to} its ${told.preVote ? 'pre-' : ''}vote for term ${told.term} while it heard a leader`;
-    if (told.type === 'vote' && told.inquiry === undefined && this.#raftOf(from)?.impaired === true)
-      return `${from} has lost a part of its log and asks for votes in term ${told.term}`;
-    const candidate = told.type === 'vote' && !told.preVote ? this.#raftOf(from) : undefined;
-    if (told.type === 'vote' && candidate?.role === 'candidate' && candidate.currentTerm === told.term) {
+      return `${from} gave ${to} its ${raftMessage.preVote ? 'pre-' : ''}vote for term ${raftMessage.term} while it heard a leader`;
+    if (raftMessage.type === 'vote' && raftMessage.inquiry === undefined && this.#raftOf(from)?.impaired === true)
+      return `${from} has lost a part of its log and asks for votes in term ${raftMessage.term}`;
+    const candidate = raftMessage.type === 'vote' && !raftMessage.preVote ? this.#raftOf(from) : undefined;
+    if (raftMessage.type === 'vote' && candidate?.role === 'candidate' && candidate.currentTerm === raftMessage.term) {
       const { persistedIndex } = candidate.log;
-      if (persistedIndex < told.lastLogIndex)
-        return `${from} asks for votes in term ${told.term} with entries up to ${told.lastLogIndex}, and its disk has ${persistedIndex}`;
+      if (persistedIndex < raftMessage.lastLogIndex)
+        return `${from} asks for votes in term ${raftMessage.term} with entries up to ${raftMessage.lastLogIndex}, and its disk has ${persistedIndex}`;
     }
-    if (told.type === 'voteReply' && told.granted && this.#lacked.get(keyOf(from, to, told)) === true)
-      return `${from} has lost a part of its log, and votes in term ${told.term} for ${to}, which may lack it, too`;
-    if (told.type !== 'timeoutNow') return undefined;
+    if (
+      raftMessage.type === 'voteReply' &&
+      raftMessage.granted &&
+      this.#lacked.get(keyOf(from, to, raftMessage)) === true
+    )
+      return `${from} has lost a part of its log, and votes in term ${raftMessage.term} for ${to}, which may lack it, too`;
+    if (raftMessage.type !== 'timeoutNow') return undefined;
     const nowMs = this.#clockOf(from)?.monotonicMs();
     if (nowMs !== undefined && this.#raftOf(from)?.mayReadUnderLease(nowMs) === true)
       return `${from} hands leadership to ${to} while it holds a lease`;
@@ -166,9 +174,12 @@ export class VoteRules {
     if (leader === undefined || heir === undefined || leader.currentTerm < heir.currentTerm) return undefined;
     if (to === this.#liar) return undefined;
     // On a slow network the sender may be in a newer term by now, with another log than at the transfer.
-    if (leader.currentTerm !== told.term) return undefined;
+    if (leader.currentTerm !== raftMessage.term) return undefined;
     const { lastIndex } = leader.log;
-    if (heir.log.lastIndex < lastIndex || (heir.log.termAt(lastIndex) ?? told.term) !== leader.log.termAt(lastIndex))
+    if (
+      heir.log.lastIndex < lastIndex ||
+      (heir.log.termAt(lastIndex) ?? raftMessage.term) !== leader.log.termAt(lastIndex)
+    )
       return `${from} handed leadership to ${to}, which has entries up to ${heir.log.lastIndex} of ${lastIndex}`;
     return undefined;
   }

@@ -136,7 +136,7 @@ export async function runConsensus(
   group.afterEvent = watch?.(group);
   const faults = new GroupFaults(group, played.faults);
   const workload = createGroupWorkload(group);
-  await group.play(() => tell(group, faults, workload));
+  await group.play(() => describeRun(group, faults, workload));
   return {
     seed,
     virtualMs: Math.round(group.world.nowMs()),
@@ -166,7 +166,7 @@ export function groupOf(
   return group;
 }
 
-async function tell(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
+async function describeRun(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   await form(group, faults, workload);
   await group.pass(group.knobs.safetyMs, () => group.steps > stepsMax);
   await recover(group, faults, workload);

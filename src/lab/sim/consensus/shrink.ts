@@ -10,7 +10,7 @@ export interface ShrinkOptions {
   failed: ConsensusResult;
   run: (played: ConsensusCase) => Promise<ConsensusResult>;
   runsMax: number;
-  note?: (told: { runs: number; faults: number; clients: number; voters: number }) => void;
+  note?: (progress: { runs: number; faults: number; clients: number; voters: number }) => void;
 }
 
 export interface Shrunk {

@@ -24,7 +24,7 @@ export class SiteRules {
   readonly #placements = new Map<string, PlacementRecord>();
   #revision = -1;
   #isFounded = false;
-  #told = '';
+  #reported = '';
   #changed = { text: '', atMs: 0 };
 
   constructor({ sites, shop }: { sites: Sites; shop: Shop }) {
@@ -99,7 +99,7 @@ export class SiteRules {
     this.#checkIdentities();
     this.#checkPlacements();
     if (this.#isFounded) for (const workload of WORKLOADS) this.#checkNumber(workload);
-    this.#tell();
+    this.#report();
   }
 
   #checkIdentities(): void {
@@ -173,12 +173,12 @@ export class SiteRules {
   }
 
   /** The numbers of replicas, when they have settled. */
-  #tell(): void {
+  #report(): void {
     const text = WORKLOADS.map((name) => `${name}: ${tellCounts(this.running.counts(name))}`).join('; ');
     const nowMs = this.#sites.world.nowMs();
     if (text !== this.#changed.text) this.#changed = { text, atMs: nowMs };
-    if (text === this.#told || nowMs < this.#changed.atMs + CALM_MS) return;
-    this.#told = text;
+    if (text === this.#reported || nowMs < this.#changed.atMs + CALM_MS) return;
+    this.#reported = text;
     this.#sites.story.tell(`there run ${text}`);
   }
 }

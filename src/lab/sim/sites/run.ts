@@ -202,7 +202,7 @@ export class SitesRun {
       const isLost = kind !== 'slow-link';
       this.#faults[kind] = (this.#faults[kind] ?? 0) + 1;
       this.#sites.trace.text(`${kind} ${site.name}`);
-      this.#sites.story.tell(`── ${told(kind, site, amount)} ──`);
+      this.#sites.story.tell(`── ${describeFault(kind, site, amount)} ──`);
       if (isLost) this.#rules.disturbed(site);
       if (kind === 'power' || kind === 'kill') this.#down.add(site);
       const end = beginSiteFault(this.#sites, { kind, sites: [site], amount });
@@ -286,7 +286,7 @@ interface LeaderFault {
   lastsMs: number;
 }
 
-function told(kind: (typeof KINDS)[number], { name }: Site, amount: number): string {
+function describeFault(kind: (typeof KINDS)[number], { name }: Site, amount: number): string {
   if (kind === 'isolate') return `${name} is cut off from all others`;
   if (kind === 'slow-link') return `all links of ${name} are slower by ${amount} ms`;
   return kind === 'power' ? `the power of ${name} goes` : `all processes of ${name} end`;

@@ -173,17 +173,17 @@ export class Cuts {
     this.#checker.serves(process.writer!.generation, startMs);
     this.#asked.set(request, { writer: process.writer!, startMs });
     const about = new TextEncoder().encode(String(request));
-    this.#sim.act(node, process, (writer, nowMs) => writer.cut(request, about, nowMs));
+    this.#sim.act(node, process, (writer, nowMs) => writer.snapshot(request, about, nowMs));
   }
 
   answered(answer: Answer): void {
-    const { request, cut } = answer;
+    const { request, snapshot } = answer;
     const asked = this.#asked.get(request);
     this.#asked.delete(request);
-    if (asked === undefined || cut === undefined || cut.nodes.length === 0) return;
+    if (asked === undefined || snapshot === undefined || snapshot.nodes.length === 0) return;
     this.made += 1;
     const name = String(request);
-    const [first, ...others] = cut.nodes.map((node) => this.#sim.nodes.get(node)!.disk.cutOf(name));
+    const [first, ...others] = snapshot.nodes.map((node) => this.#sim.nodes.get(node)!.disk.cutOf(name));
     // The files of the copy are gone since.
     if (first === undefined) return;
     const { startMs, writer } = asked;
@@ -197,7 +197,7 @@ export class Cuts {
             message: `cut ${name}: cell ${cell} is ${first[cell]} on one copy and ${value} on another`,
           });
       });
-    this.#content.set(name, { cells: first, nodes: cut.nodes });
+    this.#content.set(name, { cells: first, nodes: snapshot.nodes });
     if (!this.#prng.chance(DROPPED)) return;
     const known = [...this.#content.keys()];
     const dropped = known[this.#prng.below(known.length)]!;

@@ -102,7 +102,7 @@ export class VolumeDisk {
     if (work.type === 'note') {
       this.#note(work, () => true);
       this.#cuts.noted(work.marks);
-      return work.cut === undefined ? {} : { data: work.cut.about };
+      return work.snapshot === undefined ? {} : { data: work.snapshot.about };
     }
     // A sync vouches for what had finished when it began. Only one runs at a time, so nothing was taken out meanwhile.
     for (const { cell, value } of this.#unsynced.splice(0, finished)) this.#durable[cell] = value;
@@ -119,8 +119,8 @@ export class VolumeDisk {
     });
   }
 
-  #note({ head, marks, cut }: DiskWork & { type: 'note' }, isDone: () => boolean): void {
-    if (!this.#keep(marks, cut, isDone)) return;
+  #note({ head, marks, snapshot }: DiskWork & { type: 'note' }, isDone: () => boolean): void {
+    if (!this.#keep(marks, snapshot, isDone)) return;
     const old = this.stored;
     const stored = { head: isDone() ? head : old?.head, marks: old?.marks ?? new Float64Array(this.cells.length) };
     for (const [region, mark] of marks) if (isDone()) stored.marks[region] = mark;
@@ -129,11 +129,11 @@ export class VolumeDisk {
 
   // ── cuts ────────────────────────────────────────────────────────────────────────────────────
 
-  #keep(marks: [region: number, mark: number][], cut: NewSnapshot | undefined, isDone: () => boolean): boolean {
-    if (cut !== undefined && !this.#cuts.all.some(({ mark }) => mark === cut.mark)) {
+  #keep(marks: [region: number, mark: number][], snapshot: NewSnapshot | undefined, isDone: () => boolean): boolean {
+    if (snapshot !== undefined && !this.#cuts.all.some(({ mark }) => mark === snapshot.mark)) {
       if (!isDone()) return false;
-      const name = new TextDecoder().decode(cut.about);
-      const about = { name, mark: cut.mark, marks: this.#cuts.marks.slice(), isDropped: false };
+      const name = new TextDecoder().decode(snapshot.about);
+      const about = { name, mark: snapshot.mark, marks: this.#cuts.marks.slice(), isDropped: false };
       this.#cuts.add({ ...about, kept: new Map() });
     }
     for (const region of this.#cuts.toKeep(marks)) {
@@ -153,11 +153,11 @@ export class VolumeDisk {
 
   /** Undefined: it is not on this disk. */
   cutOf(name: string): number[] | undefined {
-    const cut = this.#cuts.find(name);
+    const snapshot = this.#cuts.find(name);
     return (
-      cut &&
+      snapshot &&
       Array.from({ length: this.cells.length / CELLS_PER_REGION }, (_, region) => {
-        const place = this.#cuts.placeOf(cut, region);
+        const place = this.#cuts.placeOf(snapshot, region);
         if (place === undefined) return Array.from({ length: CELLS_PER_REGION }, () => 0);
         return place === 'volume' ? this.#region(region) : place.kept.get(region)!;
       }).flat()
@@ -168,8 +168,8 @@ export class VolumeDisk {
     const dropped = this.#cuts.find(name);
     if (dropped !== undefined) dropped.isDropped = true;
     for (let next = this.#cuts.nextToGo(); next !== undefined; next = this.#cuts.nextToGo()) {
-      for (const region of next.regions) next.into!.kept.set(region, next.cut.kept.get(region)!);
-      this.#cuts.delete(next.cut);
+      for (const region of next.regions) next.into!.kept.set(region, next.snapshot.kept.get(region)!);
+      this.#cuts.delete(next.snapshot);
     }
   }
 }

@@ -7,7 +7,7 @@ import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { corrected } from '#src/volumes/records/audit.ts';
 import { audited, isOfEarlierCluster, isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { Room } from '#src/volumes/records/messages.ts';
-import { mendedCopies, type Place } from '#src/volumes/records/placement.ts';
+import { repairedCopies, type Place } from '#src/volumes/records/placement.ts';
 import { factsOf, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
@@ -185,7 +185,7 @@ export class OperatedVolume extends SimVolume {
     if (this.isAbandoned(this.record)) return;
     const record = audited(this.record, factsOf(this.record, rooms), this.#safe);
     const awayMs = (node: string): number => (this.gone.has(node) ? Infinity : rooms.has(node) ? 0 : 1);
-    const copies = mendedCopies(record, { awayMs, places: this.places });
+    const copies = repairedCopies(record, { awayMs, places: this.places });
     if (copies !== undefined) this.put({ ...record, copies });
   }
 

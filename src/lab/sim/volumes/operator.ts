@@ -5,7 +5,7 @@
  */
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { ordered } from '#src/volumes/records/keeper.ts';
+import { ordered } from '#src/volumes/records/controller.ts';
 import { withSetAside } from '#src/volumes/records/lineage.ts';
 import type { CopiesOrder } from '#src/volumes/records/placement.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';

@@ -141,11 +141,11 @@ export class Workload {
     const sim = this.#sim;
     const [id, { generation }, { cluster }] = [`snapshot-${this.#next}`, node.process!.writer!, sim];
     this.#isSnapshotWanted = false;
-    const next = ({ cut }: Answer): void => {
+    const next = ({ snapshot }: Answer): void => {
       const { record } = sim;
       if (record.generation !== generation || record.cluster !== cluster || sim.cluster !== cluster) return;
-      sim.put({ ...record, snapshots: [...record.snapshots, { id, at: '', bytes: pod.bytes, ...cut! }] });
+      sim.put({ ...record, snapshots: [...record.snapshots, { id, at: '', bytes: pod.bytes, ...snapshot! }] });
     };
-    this.#ask(node, pod, next, (writer, nowMs) => writer.cut(this.#next++, new TextEncoder().encode(id), nowMs));
+    this.#ask(node, pod, next, (writer, nowMs) => writer.snapshot(this.#next++, new TextEncoder().encode(id), nowMs));
   }
 }

@@ -28,18 +28,18 @@ export interface Ground {
   account: () => Promise<AcmeAccount>;
   /** Returns 0 if an order may be made now, otherwise the time until then. */
   turnMs: () => number;
-  tell: (note: EventNote) => void;
+  recordEvent: (note: EventNote) => void;
 }
 
 /** Returns the time until the next check. */
 export async function advance(one: Wanted, ground: Ground): Promise<number> {
-  const { clock, crypto, vault, settings, tell } = ground;
+  const { clock, crypto, vault, settings, recordEvent } = ground;
   const { namespace, secretName } = one;
   const target = await vault.read(namespace, secretName);
   const need = needOf(target?.metadata, one, settings, clock.wallMs());
   if (target !== undefined && isForeign(target, (pem) => crypto.describeCertificate(pem))) {
     const message = `Secret ${secretName} has a certificate from elsewhere and stays as it is; to have one made, delete it or name another Secret`;
-    tell({ type: 'Warning', reason: 'CertificateKept', message });
+    recordEvent({ type: 'Warning', reason: 'CertificateKept', message });
     return RENEWAL_MS;
   }
   const oldPem = need === 'new' ? undefined : decode(target?.data?.['tls.crt']);
@@ -66,12 +66,12 @@ export async function advance(one: Wanted, ground: Ground): Promise<number> {
     await vault.write(kept, target);
     await vault.drop(orderNameOf(one));
     const message = `Secret ${secretName} has a certificate for ${one.names.join(', ')}, valid until ${formatTime(facts.notAfterMs)}`;
-    tell({ type: 'Normal', reason: 'CertificateIssued', message });
+    recordEvent({ type: 'Normal', reason: 'CertificateIssued', message });
     // The next check asks when the authority wants it to be renewed.
     return Math.min(lastsMs(kept, clock.wallMs()), RENEWAL_MS);
   }
   if (next.order !== held?.order) await vault.write(secretOf(next.order, keyPem), stored);
-  return next.is === 'open' ? next.againMs : tellFailure(one, next, ground);
+  return next.is === 'open' ? next.againMs : reportFailure(one, next, ground);
 }
 
 /** Returns when the authority wants the certificate to be renewed; undefined if it does not say. */
@@ -80,11 +80,11 @@ async function wantedRenewal(
   { account, crypto }: Ground,
 ): Promise<{ atMs: number; againMs: number } | undefined> {
   try {
-    const told = await (await account()).renewal?.(certificatePem);
-    if (told === undefined) return undefined;
+    const window = await (await account()).renewal?.(certificatePem);
+    if (window === undefined) return undefined;
     // A point of the window that differs between certificates, and is the same each time.
     const part = Number.parseInt(crypto.describeCertificate(certificatePem).fingerprint.slice(0, 8), 16) / 2 ** 32;
-    return { atMs: told.fromMs + part * (told.untilMs - told.fromMs), againMs: told.againMs };
+    return { atMs: window.fromMs + part * (window.untilMs - window.fromMs), againMs: window.againMs };
   } catch {
     return undefined; // The usual time holds, and the next check asks again.
   }
@@ -102,10 +102,14 @@ function draftFor(one: Wanted, { directory }: Settings, failures: number): Omit<
   return { target, names: one.names, directory, from: { kind, namespace, name }, failures };
 }
 
-function tellFailure(one: Wanted, { order, why }: Extract<Step, { is: 'failed' }>, { clock, tell }: Ground): number {
+function reportFailure(
+  one: Wanted,
+  { order, why }: Extract<Step, { is: 'failed' }>,
+  { clock, recordEvent }: Ground,
+): number {
   const untilMs = order.state.is === 'waiting' ? order.state.untilMs : clock.wallMs();
   const next = `next try at ${formatTime(untilMs)}, or when Secret ${orderNameOf(one)} in ${ORDERS_NAMESPACE} is deleted`;
   const message = `no certificate for ${one.names.join(', ')}: ${why}; ${REMEDY}; ${next}`;
-  tell({ type: 'Warning', reason: 'CertificateFailed', message });
+  recordEvent({ type: 'Warning', reason: 'CertificateFailed', message });
   return Math.max(untilMs - clock.wallMs(), 0);
 }

@@ -3,7 +3,7 @@
  * controller, only GatewayClasses and Gateways are watched.
  * Owns: when the Gateways' part of the table is made.
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets.
- * Read next: stock.ts (what is watched), table.ts (the pure part), addresses.ts, keeper.ts (status and Services).
+ * Read next: object-cache.ts (what is watched), table.ts (the pure part), addresses.ts, keeper.ts (status and Services).
  */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -13,18 +13,19 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { type Asker, gatewayAsker, routeAsker } from '../acme/requesters.ts';
-import type { Ledger } from '../ledger.ts';
+import type { Ledger } from '../pending-changes.ts';
 import { nothingHeld } from '../parts.ts';
-import { lastGood } from '../stock.ts';
+import { lastGood } from '../object-cache.ts';
 import { GATEWAY_LABEL, OPEN_PORTS_ANNOTATION, proxyPortOf, serviceOf, openPortsOf } from './addresses.ts';
 import type { Place } from './facts.ts';
 import { type AnyRoute, type BackendTlsPolicy, type Gateway, type ListenerSet, nameOf } from './objects.ts';
 import { createGatewayKeeper } from './keeper.ts';
 import { createObjectReader } from './reader.ts';
-import { createStock, ROUTES } from './stock.ts';
+import { createStock, ROUTES } from './object-cache.ts';
 import { gatewayTableOf, type GatewayTable } from './table.ts';
 import { createAnnouncer } from '../announce.ts';
 
@@ -153,17 +154,17 @@ export function createGateways(options: {
 
   /** Takes over changes of routes and Services, which may be many, while the rest stays. */
   function changeTable(made: GatewayTable): void {
-    const told: AnyRoute[] = [];
+    const reported: AnyRoute[] = [];
     for (const { route, isGone } of due.routes.values()) {
       made.change(route, isGone);
-      if (!isGone) told.push(route);
+      if (!isGone) reported.push(route);
     }
-    for (const [service, isOnlyPods] of due.services) told.push(...made.changeService(service, isOnlyPods));
+    for (const [service, isOnlyPods] of due.services) reported.push(...made.changeService(service, isOnlyPods));
     due.routes.clear();
     due.services.clear();
     const news = made.news();
     for (const [kind, key] of news) options.ledger.put('gateways', kind, key, made.held[kind].get(key));
-    if (told.length > 0 || news.length > 0) keeper.keep(made, told);
+    if (reported.length > 0 || news.length > 0) keeper.keep(made, reported);
   }
 
   return {

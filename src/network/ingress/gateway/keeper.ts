@@ -3,11 +3,12 @@
  * of addresses. It writes only what differs.
  */
 import { formatTime } from '#src/api/object.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { createApplier } from '#src/network/applier.ts';
 import { type AnyRoute, type Gateway, nameOf } from './objects.ts';
 import { dropServices, keepService } from './services.ts';
-import { tellClasses, tellObjects } from './status-writes.ts';
+import { writeClassStatuses, writeObjectStatuses } from './status-writes.ts';
 import type { GatewayState, GatewayTable } from './table.ts';
 import type { Ground } from './writes.ts';
 
@@ -58,11 +59,11 @@ export function createGatewayKeeper(
     async apply() {
       if (term === undefined || !isKnown) return;
       const ground: Ground = { ...options, term, now: formatTime(clock.wallMs()) };
-      await tellClasses(made, ground);
+      await writeClassStatuses(made, ground);
       const gateways = (made?.gateways ?? []).map(({ gateway }) => gateway);
       await dropServices(gateways, ground);
       for (const state of pool.length === 0 ? [] : (made?.gateways ?? [])) await keepService(withSets(state), ground);
-      if (made !== undefined) await tellObjects(made, due, ground);
+      if (made !== undefined) await writeObjectStatuses(made, due, ground);
     },
     problem: {
       part: 'gateway-status',

@@ -5,7 +5,7 @@ import { pooledAddressing, serviceOf, sharedAddressing } from './addresses.ts';
 import { featuresOf } from './features.ts';
 import { type AnyRoute, type Gateway, keyOf } from './objects.ts';
 import { type Addressing, classStatus, gatewayStatus, policyStatus, routeStatus, setStatus } from './status.ts';
-import { CLASSES, GATEWAYS, LISTENER_SETS, POLICIES, ROUTES } from './stock.ts';
+import { CLASSES, GATEWAYS, LISTENER_SETS, POLICIES, ROUTES } from './object-cache.ts';
 import type { GatewayTable } from './table.ts';
 import { type Ground, unlessGone, writeStatus } from './writes.ts';
 
@@ -20,7 +20,7 @@ const BUNDLE_ANNOTATION = 'gateway.networking.k8s.io/bundle-version';
 const FINALIZER = 'gateway-exists-finalizer.gateway.networking.k8s.io';
 
 /** Writes the status of GatewayClasses, Gateways, routes and policies. */
-export async function tellClasses(made: GatewayTable | undefined, ground: Ground): Promise<void> {
+export async function writeClassStatuses(made: GatewayTable | undefined, ground: Ground): Promise<void> {
   const { client, stock, pool, now, term } = ground;
   const classes = stock.classes();
   if (classes.length === 0) return;
@@ -38,7 +38,11 @@ export async function tellClasses(made: GatewayTable | undefined, ground: Ground
 }
 
 /** Tells Gateways and policies, and these routes. */
-export async function tellObjects(made: GatewayTable, due: Map<string, AnyRoute>, ground: Ground): Promise<void> {
+export async function writeObjectStatuses(
+  made: GatewayTable,
+  due: Map<string, AnyRoute>,
+  ground: Ground,
+): Promise<void> {
   const { stock, now } = ground;
   // The status may have changed since the table was made, which needs only the rest.
   const newest = new Map(stock.gateways()?.map((gateway) => [keyOf(gateway), gateway]));

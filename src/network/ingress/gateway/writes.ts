@@ -6,7 +6,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { Stock } from './stock.ts';
+import type { Stock } from './object-cache.ts';
 
 export interface Ground {
   client: Client;

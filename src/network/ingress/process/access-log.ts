@@ -5,7 +5,7 @@
  */
 import { closeSync, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { rotateLog } from '#src/drivers/log/rotate.js';
-import { type Memo, type Request, valueOf } from './asker.ts';
+import { type Memo, type Request, valueOf } from './downstream.ts';
 import type { Note } from './handler.ts';
 import type { Passed } from './passthrough.ts';
 

@@ -1,7 +1,7 @@
 /** Answers that the proxy gives itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import { type Field, HeadFields } from '#src/network/ingress/head.ts';
-import { type Asker, field, type Request, valueOf } from './asker.ts';
+import { type Asker, field, type Request, valueOf } from './downstream.ts';
 
 export interface Reply {
   status: number;
@@ -48,13 +48,13 @@ export function answerWith(
   const said = text ?? TEXTS[status] ?? String(status);
   if (status >= 400 && request.isHttp2 === true && (isGrpc || speaksGrpc(request))) {
     const code = GRPC_STATUSES[status] ?? INTERNAL;
-    const told = [
+    const extraHeaders = [
       field('content-type', 'application/grpc'),
       field('grpc-status', String(code)),
       field('grpc-message', encodeURI(said)),
     ];
     // gRPC calls an answer without a body "Trailers-Only".
-    asker.begin({ status: 200, fields: new HeadFields([...told, ...fields]), length: 0 });
+    asker.begin({ status: 200, fields: new HeadFields([...extraHeaders, ...fields]), length: 0 });
     asker.end();
     return;
   }

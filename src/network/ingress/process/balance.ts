@@ -4,7 +4,7 @@ import type { Field } from '#src/network/ingress/head.ts';
 import type { Held } from '#src/network/ingress/parts.ts';
 import { encodedPath } from '#src/network/ingress/path.ts';
 import type { Affinity, Backend, Pool, Route } from '#src/network/ingress/route.ts';
-import { field } from './asker.ts';
+import { field } from './downstream.ts';
 import { pace } from './pod-link.ts';
 
 /** The time for which a Pod is left out after it took no connection. Then one request tries it again. */

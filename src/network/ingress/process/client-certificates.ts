@@ -5,7 +5,7 @@
 import type { TLSSocket } from 'node:tls';
 import type { ClientTrust, Handling } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
-import { field, type KnownClient, type Origin, type Request } from './asker.ts';
+import { field, type KnownClient, type Origin, type Request } from './downstream.ts';
 import { redirectTo } from './redirects.ts';
 
 /** nginx writes the parts of a name in the reverse order (RFC 2253). */
@@ -54,14 +54,17 @@ const OURS = /^ssl-client-(?:verify|subject-dn|issuer-dn|cert)$/;
 
 /** Returns the request without fields that only the proxy may set, and what the Pod is told about the client. */
 export function withClient(request: Request, { clients }: Handling, { client }: Origin) {
-  if (clients === undefined) return { request, told: [] };
-  const told = [
+  if (clients === undefined) return { request, headers: [] };
+  const certificateHeaders = [
     field('ssl-client-verify', client?.verdict ?? 'NONE'),
     field('ssl-client-subject-dn', latin1Of(client?.subject)),
     field('ssl-client-issuer-dn', latin1Of(client?.issuer)),
     ...(clients.isPassedOn === true ? [field('ssl-client-cert', encodeURIComponent(client?.pem ?? ''))] : []),
   ];
-  return { request: { ...request, fields: request.fields.filter(({ key }) => !OURS.test(key)) }, told };
+  return {
+    request: { ...request, fields: request.fields.filter(({ key }) => !OURS.test(key)) },
+    headers: certificateHeaders,
+  };
 }
 
 const latin1Of = (text = ''): string =>

@@ -1,6 +1,6 @@
 /**
  * A client's HTTP/1 connection: it serves one request after the other, and reads each head once.
- * Read next: body.ts (how answers are written), asker.ts.
+ * Read next: body.ts (how answers are written), downstream.ts.
  */
 import type { Socket } from 'node:net';
 import {
@@ -11,7 +11,7 @@ import {
   type RequestHead,
   RequestReader,
 } from '#src/network/ingress/head.ts';
-import { type Answer, type Asker, type Exchange, field, type Handle, type Memo, type Origin } from './asker.ts';
+import { type Answer, type Asker, type Exchange, field, type Handle, type Memo, type Origin } from './downstream.ts';
 import { Body } from './body.ts';
 import type { ReadOrigin } from './forwarded.ts';
 import { Outbox } from './outbox.ts';

@@ -1,7 +1,7 @@
 /** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Handle, Origin } from './asker.ts';
+import type { Handle, Origin } from './downstream.ts';
 import { Client } from './client.ts';
 import type { Forwarders } from './forwarded.ts';
 import type { Http2 } from './http2.ts';

@@ -1,7 +1,7 @@
 /** The CORS headers: they tell browsers which pages of other origins may send requests here. */
 import type { Field } from '#src/network/ingress/head.ts';
 import type { Cors, Route } from '#src/network/ingress/route.ts';
-import { field, type Request, valueOf } from './asker.ts';
+import { field, type Request, valueOf } from './downstream.ts';
 
 /** Whether a request is a CORS preflight. For Ingresses any OPTIONS request counts as one, as in ingress-nginx. */
 export function isPreflight(route: Route, request: Request): boolean {

@@ -4,7 +4,7 @@
  */
 import { HeadFields } from '#src/network/ingress/head.ts';
 import type { ErrorPages, Route } from '#src/network/ingress/route.ts';
-import { field, valueOf, type Answer, type Asker, type Exchange, type Memo, type Origin } from './asker.ts';
+import { field, valueOf, type Answer, type Asker, type Exchange, type Memo, type Origin } from './downstream.ts';
 import { Forward, type Ground, type Order } from './forward.ts';
 
 /** The routes to the other Services, each made once: the balancer remembers routes. */

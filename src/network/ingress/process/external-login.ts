@@ -6,7 +6,7 @@ import { outsideOnly, trustIn } from '#src/drivers/trust.ts';
 import type { Field } from '#src/network/ingress/head.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
-import { type Asker, field, type Request } from './asker.ts';
+import { type Asker, field, type Request } from './downstream.ts';
 import type { Balancer } from './balance.ts';
 import type { Ports } from './listen.ts';
 import { withVariables } from './redirects.ts';

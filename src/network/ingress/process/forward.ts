@@ -7,7 +7,7 @@ import { changedFields } from '#src/network/ingress/header-changes.ts';
 import type { Retry, Route } from '#src/network/ingress/route.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { answerWith } from './answers.ts';
-import type { Answer, Asker, Exchange, Request } from './asker.ts';
+import type { Answer, Asker, Exchange, Request } from './downstream.ts';
 import { cookieOf, type Balancer, type Choice } from './balance.ts';
 import type { Copies, Copy } from './mirrored-requests.ts';
 import { type Caller, type Link, pace, type PodRequest, TICK_MS } from './pod-link.ts';

@@ -4,7 +4,7 @@
  */
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { Field } from '#src/network/ingress/head.ts';
-import type { Origin } from './asker.ts';
+import type { Origin } from './downstream.ts';
 
 /** Reads what the fields of a request say about its client. */
 export type ReadOrigin = (fields: readonly Field[]) => Origin;
@@ -49,7 +49,7 @@ export function createForwarders(): Forwarders {
           ...connection,
           address: clientOf(listOf('x-forwarded-for'), connection.address),
           isSecure,
-          told: {
+          forwarded: {
             connection,
             port: /^\d{1,5}$/.test(port) ? Number(port) : scheme === undefined ? undefined : isSecure ? 443 : 80,
             authority: /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i.test(authority) ? authority : undefined,

@@ -1,14 +1,14 @@
 /**
  * Decides which requests may pass, and answers some without a Pod. The order is that of ingress-nginx: limits count before logins, and
  * a browser's preflight, which carries no login, is answered before the login is checked.
- * Read next: answers.ts, logins.ts, crew.ts.
+ * Read next: answers.ts, logins.ts, workers.ts.
  */
 import { BlockList, isIPv6 } from 'node:net';
 import type { Pattern } from '#src/network/ingress/match.ts';
 import { readPath } from '#src/network/ingress/path.ts';
 import { CHALLENGE_PATH, type Handling, type Limits, type Route } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
-import { type Asker, field, type Request } from './asker.ts';
+import { type Asker, field, type Request } from './downstream.ts';
 import { clientRefusal } from './client-certificates.ts';
 import { corsFields, isPreflight } from './cors.ts';
 import type { AskElsewhere } from './external-login.ts';

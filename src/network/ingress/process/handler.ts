@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { HeadFields, type Field } from '#src/network/ingress/head.ts';
 import type { Asked, Pattern } from '#src/network/ingress/match.ts';
-import { createPlaces, type Place, type Places } from '#src/network/ingress/places.ts';
+import { createPlaces, type Place, type Places } from '#src/network/ingress/port-routing.ts';
 import { nothingHeld, type Held } from '#src/network/ingress/parts.ts';
 import type { Listener, Route } from '#src/network/ingress/route.ts';
 import { answerWith, type Reply } from './answers.ts';
@@ -19,7 +19,7 @@ import {
   type Origin,
   type Request,
   valueOf,
-} from './asker.ts';
+} from './downstream.ts';
 import { createBalancer, type Absences, type Endpoint } from './balance.ts';
 import type { Ready } from './certificates.ts';
 import { withClient } from './client-certificates.ts';
@@ -104,11 +104,11 @@ export function createHandler(options: HandlerOptions): Handler {
     const question = new Question(request);
     const place = places.find(
       question,
-      origin.told?.connection ?? origin,
+      origin.forwarded?.connection ?? origin,
       isForIngresses(origin.door),
       request.isHttp2,
     );
-    if (origin.told === undefined || !origin.isSecure || place.listener === undefined) return place;
+    if (origin.forwarded === undefined || !origin.isSecure || place.listener === undefined) return place;
     const { scheme, host, path } = place.route?.handling.redirectTo ?? {};
     // The client would be sent to the URL that it has asked for, without end.
     const isEndless = scheme === 'https' && host === undefined && path === undefined;
@@ -141,14 +141,14 @@ export function createHandler(options: HandlerOptions): Handler {
     };
     if (route === undefined) return reply(refusalOf(place));
     const { handling } = route;
-    const port = origin.told?.port ?? listener?.publicPort ?? origin.port;
+    const port = origin.forwarded?.port ?? listener?.publicPort ?? origin.port;
 
     const pass = (verdict: Verdict): Exchange => {
       if (isReply(verdict)) return reply(verdict);
       const { affinity } = handling;
       if (request.length !== 0) asker.goOn();
       const known = withClient(request, handling, origin);
-      const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.told], compile };
+      const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.headers], compile };
       const order: Order = {
         ...{ request, asker, route, beganMs },
         sent: podRequestFor(known.request, facts),

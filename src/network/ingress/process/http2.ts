@@ -9,7 +9,7 @@ import {
 import type { Socket } from 'node:net';
 import { isRefusal, parseRequest, HeadFields, type Field } from '#src/network/ingress/head.ts';
 import { answerWith, fieldsOf, headersOf } from './answers.ts';
-import type { Answer, Asker, Exchange, Handle, Memo, Origin } from './asker.ts';
+import type { Answer, Asker, Exchange, Handle, Memo, Origin } from './downstream.ts';
 import type { Forwarders, ReadOrigin } from './forwarded.ts';
 import { pace } from './pod-link.ts';
 

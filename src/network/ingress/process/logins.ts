@@ -1,6 +1,6 @@
 /** Checks names and passwords of clients against those in a Secret. */
 import { createHash } from 'node:crypto';
-import { type Request, valueOf } from './asker.ts';
+import { type Request, valueOf } from './downstream.ts';
 import { isPassword } from './passwords.ts';
 
 /** The most logins that are remembered as valid, so that a page with many pictures does not cost a hash for each. */

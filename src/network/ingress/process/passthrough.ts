@@ -4,9 +4,9 @@
  */
 import { connect, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Places } from '#src/network/ingress/places.ts';
+import type { Places } from '#src/network/ingress/port-routing.ts';
 import type { Route } from '#src/network/ingress/route.ts';
-import type { Origin } from './asker.ts';
+import type { Origin } from './downstream.ts';
 import type { Balancer } from './balance.ts';
 import type { Ready } from './certificates.ts';
 import type { Outcome } from './forward.ts';

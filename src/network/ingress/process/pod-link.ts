@@ -1,6 +1,6 @@
 /** The connection of one request to a Pod, for either protocol. */
 import type { Field, HeadFields } from '#src/network/ingress/head.ts';
-import type { Answer } from './asker.ts';
+import type { Answer } from './downstream.ts';
 
 /** A request in the form in which the Pod gets it. */
 export interface PodRequest {

@@ -4,7 +4,7 @@ import { changedFields } from '#src/network/ingress/header-changes.ts';
 import type { Pattern } from '#src/network/ingress/match.ts';
 import { changedPath, encodedPath, readPath } from '#src/network/ingress/path.ts';
 import { isWholeUrl, type Handling, type HeaderChange } from '#src/network/ingress/route.ts';
-import { field, type Memo, type Origin, type Request } from './asker.ts';
+import { field, type Memo, type Origin, type Request } from './downstream.ts';
 import type { PodRequest } from './pod-link.ts';
 
 /** Only the proxy may set these fields. Some name another path, with which a client could get past the rules. */
@@ -88,7 +88,7 @@ function fieldsFor(request: Request, { origin, port, handling, more }: Facts): H
   fields.push(
     field('X-Real-IP', origin.address),
     field('X-Forwarded-For', origin.address),
-    field('X-Forwarded-Host', origin.told?.authority ?? request.authority),
+    field('X-Forwarded-Host', origin.forwarded?.authority ?? request.authority),
     field('X-Forwarded-Port', String(port)),
     field('X-Forwarded-Proto', scheme),
     field('X-Forwarded-Scheme', scheme),

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { HeadFields, isRefusal, parseResponse, type Refusal } from '#src/network/ingress/head.ts';
 import type { Pool } from '#src/network/ingress/route.ts';
-import type { Answer } from './asker.ts';
+import type { Answer } from './downstream.ts';
 import type { Endpoint } from './balance.ts';
 import { Body, LAST_CHUNK, writeSlice } from './body.ts';
 import { type Caller, type Link, pace, type PodRequest } from './pod-link.ts';

@@ -2,12 +2,12 @@
  * The proxy for traffic from outside. It is a process of its own beside the node, which starts it again if it dies.
  * Owns: its ports, and the further workers that share them. All it knows of the cluster is the table that it was given.
  * Imports: std, Node. Never: the API, the node's ports.
- * Read next: ../announce.ts (what the node tells it), serving.ts (what a worker does), crew.ts (several workers).
+ * Read next: ../announce.ts (what the node tells it), serving.ts (what a worker does), workers.ts (several workers).
  */
 import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';
-import type { Crew } from './crew.ts';
-import { createDoors } from './doors.ts';
+import type { Crew } from './workers.ts';
+import { createDoors } from './listeners.ts';
 import type { Ports } from './listen.ts';
 import { createRates } from './rate-limits.ts';
 import { createServing } from './serving.ts';
@@ -22,16 +22,16 @@ export interface IngressProxy {
   listenOn(ports: Ports, host: string, settings?: ProxySettings & { logFile?: string }): Promise<Ports>;
 }
 
-export function createIngressProxy(tell: (message: FromProxy) => void, ended: () => void): IngressProxy {
+export function createIngressProxy(send: (message: FromProxy) => void, ended: () => void): IngressProxy {
   const rates = createRates(() => performance.now());
   let crew: Crew | undefined;
   let ticks = 0;
   const serving = createServing({
-    ...{ tell, rates, ended },
+    ...{ send, rates, ended },
     doorsWith: (options, clients) =>
       createDoors({
         ...options,
-        onProblems: (problems) => tell({ type: 'listeners', problems }),
+        onProblems: (problems) => send({ type: 'listeners', problems }),
         onOpened: (door) => crew?.open(door),
         onClosed(port) {
           crew?.close(port);
@@ -42,7 +42,7 @@ export function createIngressProxy(tell: (message: FromProxy) => void, ended: ()
       ticks += 1;
       if (ticks % METRICS_EVERY_TICKS !== 0 || !(serving.notes.hasNews() || crew?.hasNews() === true)) return;
       const own = serving.notes.text(serving.clients.size);
-      tell({ type: 'metrics', text: crew?.summedWith(own) ?? own });
+      send({ type: 'metrics', text: crew?.summedWith(own) ?? own });
     },
   });
   const { doors } = serving;
@@ -59,11 +59,11 @@ export function createIngressProxy(tell: (message: FromProxy) => void, ended: ()
     const found = await doors.open(host);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
     if (workers > 1) {
-      const { createCrew } = await import('./crew.ts');
-      crew = createCrew({ count: workers - 1, settings, ports: found, rates, tell, held: serving.held });
+      const { createCrew } = await import('./workers.ts');
+      crew = createCrew({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
       for (const door of doors.all()) crew.open(door);
     }
-    tell({ type: 'listening', ...found });
+    send({ type: 'listening', ...found });
   }
 
   /** Ports are to be opened when the first table is there. */
@@ -88,7 +88,7 @@ export function createIngressProxy(tell: (message: FromProxy) => void, ended: ()
         const first = waiting;
         waiting = undefined;
         if (first !== undefined) await listen(first);
-        if (message.type === 'change') tell({ type: 'used' });
+        if (message.type === 'change') send({ type: 'used' });
       });
       last = done.catch(() => undefined); // The caller gets the error from `done`.
       await done;

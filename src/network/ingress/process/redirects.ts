@@ -3,7 +3,7 @@ import type { Pattern } from '#src/network/ingress/match.ts';
 import { changedPath } from '#src/network/ingress/path.ts';
 import { type Handling, isWholeUrl } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
-import { type Asker, field, type Origin, type Request } from './asker.ts';
+import { type Asker, field, type Origin, type Request } from './downstream.ts';
 import { targetFor } from './pod-request.ts';
 
 const USUAL_PORTS: Readonly<Record<string, number>> = { http: 80, https: 443 };
@@ -15,9 +15,9 @@ export const redirectTo = (location: string, status: number): Reply => ({
 });
 
 /** Redirects to the same URL with TLS. `port` is the proxy's own; clients of a balancer in front use the balancer's. */
-export function toSecure(request: Request, { told }: Origin, port: number): Reply {
-  const at = told !== undefined || port === 443 ? '' : `:${port}`;
-  return redirectTo(`https://${hostOf(request, told)}${at}${request.target}`, 308);
+export function toSecure(request: Request, { forwarded }: Origin, port: number): Reply {
+  const at = forwarded !== undefined || port === 443 ? '' : `:${port}`;
+  return redirectTo(`https://${hostOf(request, forwarded)}${at}${request.target}`, 308);
 }
 
 /** With the annotation `rewrite-target` nginx redirects if the new path is a whole URL. Returns undefined if it is none. */
@@ -36,7 +36,7 @@ export function toRewritten(
 export function toChanged(
   { scheme, host, port, path, status }: NonNullable<Handling['redirectTo']>,
   request: Request,
-  origin: Pick<Origin, 'isSecure' | 'port' | 'told'>,
+  origin: Pick<Origin, 'isSecure' | 'port' | 'forwarded'>,
 ): Reply {
   const used = scheme ?? (origin.isSecure ? 'https' : 'http');
   const usual = USUAL_PORTS[used];
@@ -45,13 +45,13 @@ export function toChanged(
   const [before, query] = mark < 0 ? [request.target, ''] : [request.target.slice(0, mark), request.target.slice(mark)];
   const to = path === undefined ? before : changedPath(before, path);
   return redirectTo(
-    `${used}://${host ?? hostOf(request, origin.told)}${at === undefined || at === usual ? '' : `:${at}`}${to}${query}`,
+    `${used}://${host ?? hostOf(request, origin.forwarded)}${at === undefined || at === usual ? '' : `:${at}`}${to}${query}`,
     status,
   );
 }
 
-const hostOf = ({ authority }: Request, told: Origin['told']): string =>
-  (told?.authority ?? authority).replace(/:\d+$/, '');
+const hostOf = ({ authority }: Request, forwarded: Origin['forwarded']): string =>
+  (forwarded?.authority ?? authority).replace(/:\d+$/, '');
 
 /** Replaces the variables of nginx that people write into URLs. */
 export function withVariables(text: string, request: Request, asker: Asker): string {

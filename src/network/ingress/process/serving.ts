@@ -1,6 +1,6 @@
 /**
  * What every worker of a proxy does: it takes clients at its doors and handles their requests by the newest table.
- * Read next: doors.ts (where clients come in), client.ts, handler.ts, client-certificates.ts.
+ * Read next: listeners.ts (where clients come in), client.ts, handler.ts, client-certificates.ts.
  */
 import { BlockList } from 'node:net';
 import { messageOf } from '#src/base/fault.ts';
@@ -8,12 +8,12 @@ import { END_MS_MAX, type FromProxy, type ProxySettings } from '#src/network/ing
 import { type Change, exchange, type Held, inOrder, nothingHeld } from '#src/network/ingress/parts.ts';
 import { createCertificates } from './certificates.ts';
 import { type Clients, createClients } from './clients.ts';
-import type { DoorOptions } from './door.ts';
-import type { Doors } from './doors.ts';
+import type { DoorOptions } from './listener.ts';
+import type { Doors } from './listeners.ts';
 import { createNames } from './external-names.ts';
 import { addRanges, createForwarders } from './forwarded.ts';
 import { createHandler } from './handler.ts';
-import { createNotes, type Notes } from './notes.ts';
+import { createNotes, type Notes } from './request-records.ts';
 import { createPatterns } from './patterns.ts';
 import { pace, TICK_MS } from './pod-link.ts';
 import { Pods } from './pods.ts';
@@ -36,14 +36,14 @@ export interface Serving<D extends Doors> {
 }
 
 export function createServing<D extends Doors>(options: {
-  tell: (message: FromProxy) => void;
+  send: (message: FromProxy) => void;
   rates: Rates;
   doorsWith: (options: Omit<DoorOptions, 'isSecure'>, clients: Clients) => D;
   /** Called every second. */
   onTick: () => void;
   ended: () => void;
 }): Serving<D> {
-  const { tell, rates } = options;
+  const { send, rates } = options;
   const notes = createNotes();
   const held = nothingHeld();
   const certificates = createCertificates();
@@ -84,7 +84,7 @@ export function createServing<D extends Doors>(options: {
       for (const [id, pool] of held.pools) if (pool.external !== undefined) held.pools.set(id, names.fill(pool));
       handler.use(inOrder(held.listeners), held);
     },
-    warn: (message) => tell({ type: 'log', level: 'warn', message }),
+    warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
   const timer = setInterval(() => {
     // If this process stood still, Pods and clients had no chance to be heard: that time does not count against them.
@@ -96,7 +96,7 @@ export function createServing<D extends Doors>(options: {
     notes.flush();
     ticks += 1;
     // Certificates end while nothing changes.
-    if (ticks % DOUBTS_EVERY_TICKS === 0) tellDoubts();
+    if (ticks % DOUBTS_EVERY_TICKS === 0) reportDoubts();
     options.onTick();
   }, TICK_MS);
 
@@ -117,14 +117,14 @@ export function createServing<D extends Doors>(options: {
     const listeners = inOrder(held.listeners);
     handler.use(listeners, held);
     certificates.serve(listeners);
-    tellDoubts();
+    reportDoubts();
     await doors.follow(listeners);
   }
 
-  function tellDoubts(): void {
+  function reportDoubts(): void {
     const problems = certificates.problems(Date.now());
     const text = JSON.stringify(problems);
-    if (text !== doubts) tell({ type: 'certificates', problems });
+    if (text !== doubts) send({ type: 'certificates', problems });
     doubts = text;
   }
   let last: Promise<void> = Promise.resolve();
@@ -143,7 +143,7 @@ export function createServing<D extends Doors>(options: {
       try {
         if (logFile !== undefined) notes.openLog(logFile, mayMoveLog);
       } catch (error) {
-        tell({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${messageOf(error)}` });
+        send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${messageOf(error)}` });
       }
     },
     end() {

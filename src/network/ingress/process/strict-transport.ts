@@ -1,7 +1,7 @@
 /** Adds `Strict-Transport-Security` to answers (RFC 6797), as ingress-nginx does for hosts with a certificate. */
 import { HeadFields } from '#src/network/ingress/head.ts';
 import type { Handling } from '#src/network/ingress/route.ts';
-import { field, type Origin } from './asker.ts';
+import { field, type Origin } from './downstream.ts';
 
 const NAME = 'strict-transport-security';
 /** Pods repeat most of their heads, whose fields are the same object then. */

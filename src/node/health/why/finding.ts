@@ -2,7 +2,7 @@
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
-import type { Explanation, Look, Named, Placement, Step } from './look.ts';
+import type { Explanation, Look, Named, Placement, Step } from './read-objects.ts';
 
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
 export interface ActorSaid {

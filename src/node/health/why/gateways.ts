@@ -18,7 +18,7 @@ import {
 } from '#src/network/ingress/gateway/objects.ts';
 import type { Explainer, Finding } from './finding.ts';
 import { explainEmpty } from './ingresses.ts';
-import type { Look } from './look.ts';
+import type { Look } from './read-objects.ts';
 
 /** By kind, in the group of Gateway API. */
 export const GATEWAYS: Readonly<Record<string, Explainer>> = {

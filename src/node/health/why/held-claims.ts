@@ -5,7 +5,7 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import type { Finding } from './finding.ts';
-import type { Look } from './look.ts';
+import type { Look } from './read-objects.ts';
 
 /** Undefined: no other Pod holds it up, or the user may not see that. */
 export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {

@@ -9,7 +9,7 @@ import { ACME_ANNOTATION, isAsking } from '#src/network/ingress/acme/wanted.ts';
 import { CLASS_NAME, classNameOf, isOurs } from '#src/network/ingress/classes.ts';
 import { spoiledIn, tableOf } from '#src/network/ingress/table.ts';
 import type { ActorSaid, Finding, Sources } from './finding.ts';
-import type { Look } from './look.ts';
+import type { Look } from './read-objects.ts';
 
 const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 
@@ -29,7 +29,7 @@ export async function explainIngress(
     look.list<Ingress>('ingresses', namespace),
   ]);
   const secrets = await secretsFor(ingress, look);
-  const { table, told } = tableOf({
+  const { table, reports } = tableOf({
     ingresses: all,
     classes,
     service: (_, name) => services.find(({ metadata }) => metadata.name === name),
@@ -37,7 +37,7 @@ export async function explainIngress(
     secret: (_, name) => secrets.get(name),
     spoiled: (_, name) => spoiledIn(secrets.get(name)),
   });
-  const problem = told
+  const problem = reports
     .find((one) => one.ingress.metadata.uid === ingress.metadata.uid)
     ?.problems.find(({ reason }) => reason !== 'UnsupportedAnnotation');
   if (problem !== undefined)

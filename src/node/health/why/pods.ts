@@ -9,7 +9,7 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import { explainHeldClaim } from './held-claims.ts';
 import type { ActorSaid, Finding, Sources } from './finding.ts';
-import type { Look, Placement } from './look.ts';
+import type { Look, Placement } from './read-objects.ts';
 import { readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
 
 /** The remedies by the reason of a container that waits. PLACE: `NAME -n NAMESPACE -c CONTAINER`. */

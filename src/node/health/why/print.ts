@@ -1,6 +1,6 @@
 /** An explanation for people: from the object to the cause, then what helps. */
 import { linkStateText, transitionText } from '#src/base/state-texts.ts';
-import type { Explanation, Link, Placement, Step } from './look.ts';
+import type { Explanation, Link, Placement, Step } from './read-objects.ts';
 import { problemLines } from './node-problems.ts';
 
 const STEPS_SHOWN = 3;

@@ -12,7 +12,7 @@ import {
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { isBound } from '#src/api/volume-binding.ts';
 import type { Explainer, Finding } from './finding.ts';
-import type { Look } from './look.ts';
+import type { Look } from './read-objects.ts';
 
 export const SNAPSHOT_KINDS: Readonly<Record<string, Explainer>> = {
   VolumeSnapshot: explainSnapshot,

@@ -8,9 +8,9 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { tryRegexp } from '#src/base/re2.ts';
 import { type Asked, createMatcher, type Pattern } from '#src/network/ingress/match.ts';
-import { createPlaces, type Place } from '#src/network/ingress/places.ts';
+import { createPlaces, type Place } from '#src/network/ingress/port-routing.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
-import type { Way } from '#src/network/ingress/ways.ts';
+import type { Way } from '#src/network/ingress/entry-points.ts';
 import { type Described, explainCertificate } from './certificates.ts';
 import { explainHandling } from './handling.ts';
 

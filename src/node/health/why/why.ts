@@ -2,7 +2,7 @@
  * `kontiki why`: follows what an object waits for, and what that waits for, to the cause, and suggests a remedy.
  * Owns: the chain. All reads use the rights of the user who asks.
  * Imports: std, api, registry's Client. The facts of controllers, scheduler and kubelets come in through `Sources`.
- * Read next: pods.ts, workloads.ts and others.ts (the reasons of each kind to wait), finding.ts (the text for people).
+ * Read next: pods.ts, workloads.ts and other-kinds.ts (the reasons of each kind to wait), finding.ts (the text for people).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { asHere } from '#src/api/local-share.ts';
@@ -12,16 +12,16 @@ import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
 import { GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
 import { GATEWAYS } from './gateways.ts';
-import { createLook, type Explanation, type Link, type Look, type Named, type Step } from './look.ts';
+import { createLook, type Explanation, type Link, type Look, type Named, type Step } from './read-objects.ts';
 import { isConcerned, type NodeProblem, problemsConcerning } from './node-problems.ts';
-import { explainOther, OTHERS } from './others.ts';
+import { explainOther, OTHERS } from './other-kinds.ts';
 import { explainPod } from './pods.ts';
 import { SNAPSHOT_KINDS } from './snapshots.ts';
-import { explainSpread } from './spread.ts';
+import { explainSpread } from './federated.ts';
 import { WORKLOADS } from './workloads.ts';
 
 export type { ActorSaid, Sources } from './finding.ts';
-export type { Placement } from './look.ts';
+export type { Placement } from './read-objects.ts';
 
 /** Custom resources by group. */
 const CUSTOM: Readonly<Record<string, Readonly<Record<string, Explainer>>>> = {
@@ -99,7 +99,7 @@ async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ lin
     ...(said === undefined || said.state === '' ? {} : { actor: { state: said.state, waitsFor: said.waitsFor } }),
     transitions: await visibleSteps(said?.transitions ?? [], look),
     ...(placement === undefined ? {} : { placement }),
-    ...(warning === undefined || tellsOf(waitsFor, warning) ? {} : { warning }),
+    ...(warning === undefined || mentions(waitsFor, warning) ? {} : { warning }),
   };
   return { link, finding };
 }
@@ -138,6 +138,6 @@ async function visibleSteps(steps: readonly Step[], look: Look): Promise<Step[]>
 }
 
 /** "Error: ImagePullBackOff" is no news beside the same with its reason. */
-function tellsOf(waitsFor: string | undefined, warning: string): boolean {
+function mentions(waitsFor: string | undefined, warning: string): boolean {
   return waitsFor?.includes(warning.replace(/^Error: /, '')) === true;
 }

@@ -9,7 +9,7 @@ import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import type { ActorSaid, Explainer, Finding } from './finding.ts';
-import type { Look, Named } from './look.ts';
+import type { Look, Named } from './read-objects.ts';
 
 /** States in which a controller has nothing left to do. */
 const AT_REST = new Set(['complete', 'settled', 'idle']);

@@ -6,7 +6,8 @@
 import type { ApiError } from '#src/api/api-error.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type Identity, userInfoOf } from '#src/client/client.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';

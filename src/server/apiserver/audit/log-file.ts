@@ -3,7 +3,8 @@
  * is slow or full, lines are dropped and counted, and requests go on.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AuditSink } from './audit.ts';

@@ -5,7 +5,8 @@
 import { findKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';

@@ -6,7 +6,8 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { NODES } from '#src/api/resources.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpServeOptions, HttpServer } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';

@@ -74,7 +74,7 @@ function judgePod(attributes: Attributes, object: NamedObject): void {
     throw forbidden(attributes.kind, attributes.name, `violates ${enforced}`);
   }
   if (old === undefined) requireIsolatingNode(attributes, pod);
-  tell(attributes, policies, pod);
+  warnAndAudit(attributes, policies, pod);
 }
 
 /** Undefined: nothing is enforced for this new Pod. A mirror Pod only shows what its node runs already. */
@@ -106,7 +106,7 @@ const containersOf = ({ spec }: Pod): unknown[] =>
 function judgeTemplate(attributes: Attributes, object: NamedObject): void {
   const template = templateOf(attributes.kind, object);
   if (template?.spec === undefined || isExempt(attributes, template)) return;
-  tell(attributes, policiesOf(labelsOf(attributes), attributes.core.config.podSecurity), template);
+  warnAndAudit(attributes, policiesOf(labelsOf(attributes), attributes.core.config.podSecurity), template);
 }
 
 /** The settings exempt whole namespaces, users and runtime classes. */
@@ -123,7 +123,7 @@ function isExempt({ core, namespace = '', identity, annotations }: Attributes, {
   return reason !== undefined;
 }
 
-function tell(attributes: Attributes, policies: Record<Mode, Policy>, pod: Pod): void {
+function warnAndAudit(attributes: Attributes, policies: Record<Mode, Policy>, pod: Pod): void {
   const warned = violationText(policies.warn, pod);
   if (warned !== undefined) attributes.warnings.push(`would violate ${warned}`);
   const audited = violationText(policies.audit, pod);

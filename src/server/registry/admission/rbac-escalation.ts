@@ -11,7 +11,7 @@ const GROUP = 'rbac.authorization.k8s.io';
 const ROLES = ['roles', 'clusterroles'];
 const BINDINGS = ['rolebindings', 'clusterrolebindings'];
 /** Missing rules that one refusal lists. */
-const TOLD_MAX = 32;
+const SHOWN_MAX = 32;
 
 export const rbacEscalation: AdmissionPlugin = {
   name: 'RBACEscalation',
@@ -71,8 +71,8 @@ function requireHeld(attributes: Attributes, wanted: readonly PolicyRule[]): voi
   const missing = wanted.filter((rule) => !covers(held, rule));
   if (missing.length === 0) return;
   const who = `user ${JSON.stringify(identity.user)} (groups=[${identity.groups.map((one) => JSON.stringify(one)).join(' ')}])`;
-  const told = missing.slice(0, TOLD_MAX).map(textOf).join('\n');
-  throw forbidden(kind, name, `${who} is attempting to grant RBAC permissions not currently held:\n${told}`);
+  const listed = missing.slice(0, SHOWN_MAX).map(textOf).join('\n');
+  throw forbidden(kind, name, `${who} is attempting to grant RBAC permissions not currently held:\n${listed}`);
 }
 
 function textOf({ apiGroups, resources, resourceNames, nonResourceURLs, verbs }: PolicyRule): string {

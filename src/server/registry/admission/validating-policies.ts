@@ -118,7 +118,7 @@ function act(attributes: Attributes, policy: Policy, binding: Binding, failures:
     attributes.warnings.push(...failures.map(({ message }) => `${head}: ${message}`));
   }
   if (actions.includes('Audit')) {
-    const told = failures.map(({ message, index }) => ({
+    const entries = failures.map(({ message, index }) => ({
       message,
       policy: name,
       binding: by,
@@ -126,7 +126,7 @@ function act(attributes: Attributes, policy: Policy, binding: Binding, failures:
       validationActions: actions,
     }));
     const known = JSON.parse(attributes.annotations[FAILURE_ANNOTATION] ?? '[]') as unknown[];
-    attributes.annotations[FAILURE_ANNOTATION] = JSON.stringify([...known, ...told]);
+    attributes.annotations[FAILURE_ANNOTATION] = JSON.stringify([...known, ...entries]);
   }
   if (!actions.includes('Deny')) return;
   const why = `ValidatingAdmissionPolicy '${name}' with binding '${by}' denied request: ${first.message}`;

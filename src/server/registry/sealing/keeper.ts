@@ -7,7 +7,9 @@
  *   clean       the old keys are dropped, and each node removes older logs and snapshots (`cleanIndex`)
  */
 import { createLoop } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import {
   type Condition,

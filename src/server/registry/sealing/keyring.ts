@@ -10,7 +10,7 @@
  * A record of a key is itself encrypted with the cluster's own key, which is in the data directory of each server and not in the store.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { toHex } from '#src/base/sha256.ts';
 import { type Condition, type Key, type Operation, OWN_KEY, type Value } from '#src/base/store/command.ts';

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
 import { type Keyring, prefixesIn } from './keyring.ts';

@@ -187,9 +187,9 @@ async function reportOf(of: KeeperOptions, view: StoreView): Promise<SealingRepo
   const settings = of.keyring.settings(view);
   if (settings === undefined) return { state: 'waiting for upgrade', oldKeys: [], resources: [], unreadable: [] };
   const { resources, unreadable } = await lookAt(of, view);
-  const told = ({ id, record: { madeMs } }: ReturnType<typeof keysIn>[number]) => ({ id, madeMs });
-  const [key] = keysIn(view, SEALING_KEY).map(told);
-  const oldKeys = keysIn(view, OLD_KEYS).map(told);
+  const summaryOf = ({ id, record: { madeMs } }: ReturnType<typeof keysIn>[number]) => ({ id, madeMs });
+  const [key] = keysIn(view, SEALING_KEY).map(summaryOf);
+  const oldKeys = keysIn(view, OLD_KEYS).map(summaryOf);
   const isRewriting = resources.some(({ other }) => other > 0);
   const isWaiting = settings.isStale === true || oldKeys.length > 0;
   return {

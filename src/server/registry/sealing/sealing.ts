@@ -7,7 +7,9 @@
  * leader's work), orders.ts (what an operator can ask for).
  */
 import { pause } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Condition, Key, Operation, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';

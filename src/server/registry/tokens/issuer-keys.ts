@@ -3,7 +3,8 @@
  * not known yet. OpenID Connect Discovery §4, RFC 7517 §5.
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { WebKey } from '#src/base/ports/web-keys.ts';

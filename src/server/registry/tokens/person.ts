@@ -2,7 +2,8 @@
  * Tokens of people who use the dashboard. A page in a browser has no certificate of its own, so a node signs what a certificate
  * said: the name and the groups. A login only opens a session, a session is accepted by the API.
  */
-import type { Clock, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Identity } from '#src/client/client.ts';
 import { decodeJwt, encodeJwt, type Jwt } from './jwt.ts';
 import type { TokenKeys } from './tokens.ts';

@@ -6,7 +6,7 @@
 import { statSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { messageOf } from '#src/base/fault.ts';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
 import type { ContainerRun } from '../line.ts';

@@ -107,12 +107,12 @@ export function createFollower(path: string, known: string | undefined): FileFol
     return 'next';
   }
 
-  const told = (lines: Line[], isGone: boolean, hasMore: boolean): Taken => {
+  const resultOf = (lines: Line[], isGone: boolean, hasMore: boolean): Taken => {
     const at: Position = { inode: file?.inode ?? 0, offset, tail: tail.toString('base64'), parts: joiner.parts };
     // The mark belongs before the next line.
-    const isTold = lines.length > 0 || isGone;
-    const taken = { lines, position: JSON.stringify(at), hasMore, isGone, hasLost: hasLost && isTold };
-    if (isTold) hasLost = false;
+    const isReported = lines.length > 0 || isGone;
+    const taken = { lines, position: JSON.stringify(at), hasMore, isGone, hasLost: hasLost && isReported };
+    if (isReported) hasLost = false;
     return taken;
   };
 
@@ -131,8 +131,8 @@ export function createFollower(path: string, known: string | undefined): FileFol
       const end = buffer.subarray(0, length).lastIndexOf(LINE_FEED) + 1;
       if (end === 0 && length < buffer.length) {
         const then = advance();
-        if (then === 'next') return told([], false, true);
-        return then === 'gone' ? told(joiner.rest(), true, false) : undefined;
+        if (then === 'next') return resultOf([], false, true);
+        return then === 'gone' ? resultOf(joiner.rest(), true, false) : undefined;
       }
       const lines: Line[] = [];
       // No line of an engine is as long as the buffer, so a buffer without an end of line is skipped.
@@ -147,12 +147,12 @@ export function createFollower(path: string, known: string | undefined): FileFol
       }
       offset += used;
       tail = Buffer.from(buffer.subarray(Math.max(0, used - TAIL_BYTES), used));
-      return told(lines, false, true);
+      return resultOf(lines, false, true);
     },
     get isWithinLine() {
       return Object.keys(joiner.parts).length > 0;
     },
-    finish: () => told(joiner.rest(), false, false),
+    finish: () => resultOf(joiner.rest(), false, false),
     close() {
       if (file !== undefined) closeSync(file.descriptor);
       file = undefined;

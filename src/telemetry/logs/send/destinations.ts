@@ -2,7 +2,8 @@
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import { messageOf } from '#src/base/fault.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { nameOf, revealed, type Secrets, type SendSettings } from '../settings.ts';
 import type { History } from '../store/history.ts';

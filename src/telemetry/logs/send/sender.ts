@@ -3,7 +3,8 @@
  * lines that are deleted there before they could be sent are lost, which is logged.
  */
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { Clock, Log } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { History, Source } from '../store/history.ts';

@@ -5,7 +5,7 @@
  * Read next: segment.ts (one file), search.ts, ranges.ts (all lines in order, for senders).
  */
 import { statSync } from 'node:fs';
-import type { Log } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerRun, Line, Micros } from '../line.ts';
 import { complete, fileOf, filesIn, nextSegment, removeFile, setAside } from './files.ts';

@@ -1,7 +1,7 @@
 /** What every Random promises. */
 import type { TestFn } from 'ava';
 
-import type { Random } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
 
 export function randomContract(test: TestFn, name: string, make: () => Random): void {
   test(`${name}: bytes are a fresh array of the length asked for, and differ`, (t) => {

@@ -105,7 +105,7 @@ test('every proxy answers before the authority is told, and a new leader goes on
     ['n1', 'n2'].map((name) => c.answerAt(name, path, 'shop.example')),
     ['token-0.shop.example', 'token-0.shop.example'],
   );
-  t.false(c.authority.orders[0]?.isTold);
+  t.false(c.authority.orders[0]?.isReported);
   c.replica.setTerm(2);
   other.lead(2);
   await c.pass(30_000);

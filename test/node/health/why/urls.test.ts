@@ -13,7 +13,7 @@ import {
   waysOf,
   type GatewayObjects,
   type Surroundings,
-} from '#src/network/ingress/ways.ts';
+} from '#src/network/ingress/entry-points.ts';
 
 const namespace = 'default';
 const NGINX = 'nginx.ingress.kubernetes.io/';

@@ -13,7 +13,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
-import { spreadWorkloads } from '#src/federation/workloads/workloads.ts';
+import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createBareApi } from '#src/node/bare-api.ts';
 import { createWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
@@ -149,7 +149,7 @@ export class Site {
     const clock = this.#world.clock();
     const { term } = this.own;
     const prng = createPrng(this.own.entries.length, `${this.name} ${term}`);
-    const stop = spreadWorkloads({
+    const stop = propagateWorkloads({
       ...{ clock, log: createSimLog(clock), random: createSimRandom(prng), crypto: createSimCrypto({ clock, prng }) },
       client: this.#gatedClient(),
       term: () => term,

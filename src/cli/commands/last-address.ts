@@ -1,0 +1,71 @@
+/**
+ * Reads the address of a node at its last start. A node that is started again without address flags keeps its address, so that
+ * the others find it.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isLoopbackAddress } from '#src/cluster/reach.ts';
+import { API_ADDRESS, PEER_ADDRESS } from '#src/host/last-addresses.ts';
+import { isHost } from '#src/node/addresses.ts';
+import { type Flags, hostFlag, portFlags } from '../usage.ts';
+
+interface Place {
+  host: string;
+  port: number;
+}
+
+function placeIn(text: string | undefined): Place | undefined {
+  const [, host, port] = /^([^\s:]+):(\d{1,5})\s*$/.exec(text ?? '') ?? [];
+  return host !== undefined && isHost(host) ? { host, port: Number(port) } : undefined;
+}
+
+function textOf(file: string): string | undefined {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch {
+    return undefined; // The node has never started, or an earlier release started it.
+  }
+}
+
+/** The address in identity.json, for a restored directory or one of an earlier release. */
+function placeFromIdentity(data: string): Place | undefined {
+  try {
+    const {
+      nodeName,
+      member = nodeName,
+      peers,
+    } = JSON.parse(textOf(join(data, 'identity.json')) ?? '{}') as {
+      nodeName?: string;
+      member?: string;
+      peers?: Record<string, string>;
+    };
+    return placeIn(peers?.[member ?? '']);
+  } catch {
+    return undefined; // The start of the node reports what is wrong with the file.
+  }
+}
+
+/**
+ * The address of the API, for a node of an earlier release that has moved since it joined. A loopback address there only means
+ * that the node was started without --host, and the node returns to the address at which it joined.
+ */
+const movedTo = (api: Place | undefined): Place | undefined =>
+  api && !isLoopbackAddress(`${api.host}:${api.port}`) ? api : undefined;
+
+/** The given address and ports; those that are not given, as at the last start. */
+export function addressFlags(flags: Flags, data: string): { host: string; port: number; peerPort: number } {
+  const api = placeIn(textOf(join(data, API_ADDRESS)));
+  const last = placeIn(textOf(join(data, PEER_ADDRESS)));
+  const first = placeFromIdentity(data);
+  const peer = last ?? first;
+  const given = (name: string): boolean => flags.values[name] !== undefined;
+  const ports = portFlags(
+    given('port') || api === undefined ? flags : { ...flags, values: { ...flags.values, port: String(api.port) } },
+  );
+  const isSamePort = api === undefined || ports.port === api.port;
+  return {
+    host: given('host') ? hostFlag(flags) : ((last ?? movedTo(api) ?? first ?? api)?.host ?? hostFlag(flags)),
+    port: ports.port,
+    peerPort: given('peer-port') || !isSamePort ? ports.peerPort : (peer?.port ?? ports.peerPort),
+  };
+}

@@ -1,0 +1,179 @@
+/**
+ * Removes what ended nodes have left on this machine. Containers and sandboxes outlive their node on purpose, because a restarted
+ * node adopts them; network links and packet rules stay because nothing else removes them. `kontiki down` removes all of it and
+ * keeps the data.
+ */
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Identity } from '#src/cluster/identity.ts';
+import { createClock } from '#src/drivers/clock.ts';
+import { removeNodeNetwork, type NodeRemains } from '#src/drivers/dataplane/leftovers.ts';
+import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { createContainerLogs } from '#src/drivers/container-logs.ts';
+import { unlinkFromHost } from '#src/drivers/plugins/host-links.ts';
+import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
+import { removeSecretMemory } from '#src/drivers/volumes/secret-memory.ts';
+import { createDisk } from '#src/drivers/disk/disk.ts';
+import { createLog } from '#src/drivers/log/log.ts';
+import { chooseRuntime } from '#src/drivers/runtime.ts';
+import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
+import { endVolumeProcess } from '#src/drivers/volume-process.ts';
+import { cleanUp } from '#src/volumes/process/device.ts';
+import { isFault, messageOf } from '#src/base/fault.ts';
+import type { Shape } from './layout.ts';
+
+/** The kernel keeps the lock of a process until its last thread has ended, on a busy machine for seconds. */
+const LOCK_GONE_MS = 10_000;
+const POLL_MS = 50;
+
+export interface EndedNode {
+  /** The node's data directory, which tells its name. */
+  directory: string;
+  /** The runtime of the settings; with `auto` the node may have used any. */
+  runtime: Shape['runtime'];
+}
+
+/**
+ * Removes everything that can be removed, and prints the rest as errors. True when nothing is left. `isHeld`: the node stands still and has
+ * its lock.
+ */
+export async function removeRemains(nodes: readonly EndedNode[], { isHeld = false } = {}): Promise<boolean> {
+  /** By cluster. */
+  const remains = new Map<string, NodeRemains>();
+  let isClean = true;
+  const warn = (what: string, error: unknown): void => {
+    isClean = false;
+    console.error(`  ! ${what}: ${messageOf(error)}`);
+  };
+  const endVolumes = async ({ directory }: EndedNode): Promise<void> => {
+    if (!existsSync(join(directory, 'volumes'))) return;
+    const failed = (error: unknown): void => warn(`replicated volumes below ${directory} are still mounted`, error);
+    await endVolumeProcess(resolve(directory)).catch(failed);
+    // A process that was killed has left its mounts and loop devices.
+    await cleanUp(resolve(directory, 'volumes/files')).catch(failed);
+  };
+  const clean = async (node: EndedNode): Promise<void> => {
+    const identity = identityIn(node.directory);
+    // The node is in no cluster. It may have been in one, and be about to join anew.
+    if (identity === undefined) return await endVolumes(node);
+    const { clusterId, nodeName, podCidr } = identity;
+    const left = remains.get(clusterId) ?? { podUids: [], podCidrs: [] };
+    remains.set(clusterId, left);
+    const alone = isHeld ? async (_: string, work: () => Promise<void>) => await work() : whileLocked;
+    await alone(node.directory, async () => {
+      try {
+        left.podUids.push(...(await removeContainers(node, nodeName)));
+      } finally {
+        await endVolumes(node);
+      }
+      left.podCidrs.push(podCidr);
+      endRelay(node.directory);
+      hideFromHost(resolve(node.directory));
+      await removeSecretMemory(resolve(node.directory, 'runtime/volumes')).catch((error: unknown) =>
+        warn('the memory that Secrets of Pods had is still taken', error),
+      );
+      await unmountBelow(resolve(node.directory, 'kubelet')).catch((error: unknown) =>
+        warn(`volumes below ${node.directory} are still mounted; unmount them before you delete it`, error),
+      );
+    });
+  };
+  await Promise.all(
+    nodes.map((node) =>
+      clean(node).catch((error: unknown) => warn(`containers of the node in ${node.directory} may still run`, error)),
+    ),
+  );
+  const { tools } = findTools();
+  // Only root, with the network programs installed, can have made links and rules.
+  if (process.getuid?.() !== 0 || !tools) return isClean;
+  for (const [clusterId, left] of remains)
+    await removeNodeNetwork(tools, clusterId, left).catch((error: unknown) =>
+      warn('links and rules in the network of this machine may be left', error),
+    );
+  return isClean;
+}
+
+/** It goes on while its node is away, until this file is gone. */
+function endRelay(directory: string): void {
+  rmSync(join(directory, RELAY_FOLDER, HOLDER_FILE), { force: true });
+}
+
+/** The only node of a machine has links in the machine's own folders. */
+function hideFromHost(directory: string): void {
+  const logs = createContainerLogs({
+    directory: join(directory, 'logs'),
+    isAlone: true,
+    log: createLog({ level: 'error' }),
+  });
+  logs.show([]);
+  logs.stop();
+  unlinkFromHost(join(directory, 'kubelet'));
+}
+
+function identityIn(directory: string): Identity | undefined {
+  const file = join(directory, 'identity.json');
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Identity) : undefined;
+}
+
+/** Holds the node's lock meanwhile, because a supervisor may start the node again at any moment. */
+async function whileLocked(directory: string, work: () => Promise<void>): Promise<void> {
+  const disk = createDisk(directory);
+  let isLocked = false;
+  for (const endMs = performance.now() + LOCK_GONE_MS; !isLocked;) {
+    try {
+      await disk.lock();
+      isLocked = true;
+    } catch (error) {
+      if (!isFault(error, 'DISK_LOCKED')) break; // The disk is full: containers must end nevertheless.
+      if (performance.now() > endMs) throw error;
+      await sleep(POLL_MS);
+    }
+  }
+  try {
+    await work();
+  } finally {
+    if (isLocked) await disk.unlock();
+  }
+}
+
+const holds = (path: string): boolean => existsSync(path) && readdirSync(path).length > 0;
+
+type Used = 'docker' | 'containerd' | 'process';
+
+/** Removes the containers in every runtime that the node may have used. Returns the ids of their Pods. */
+async function removeContainers({ directory, runtime }: EndedNode, name: string): Promise<string[]> {
+  const files = join(directory, 'runtime');
+  const podUids = new Set<string>();
+  const used: Used[] = [
+    ...(runtime === 'process' || runtime === 'containerd' ? [] : (['docker'] as const)),
+    ...(runtime === 'containerd' || holds(join(files, 'cri')) ? (['containerd'] as const) : []),
+    ...(holds(join(files, 'sandboxes')) || holds(join(files, 'containers')) ? (['process'] as const) : []),
+  ];
+  for (const wanted of used) {
+    try {
+      for (const uid of await removeOf(wanted, name, directory)) podUids.add(uid);
+    } catch (error) {
+      // With `auto` an engine that is missing now was probably missing when the node ran.
+      if (runtime === 'docker' || wanted !== 'docker' || holds(join(files, 'docker'))) throw error;
+    }
+  }
+  return [...podUids];
+}
+
+async function removeOf(wanted: Used, node: string, directory: string): Promise<string[]> {
+  const runtime = await chooseRuntime({
+    wanted,
+    node,
+    directory,
+    routed: process.getuid?.() === 0 && findTools().tools !== undefined,
+    clock: createClock(),
+    log: createLog({ level: 'error' }, node),
+  });
+  for (const { id } of await runtime.listContainers()) await runtime.removeContainer(id);
+  const sandboxes = await runtime.listSandboxes();
+  for (const { id, podUid } of sandboxes) {
+    await runtime.removeSandbox(id);
+    await runtime.volumes.remove(podUid);
+  }
+  return sandboxes.map(({ podUid }) => podUid);
+}

@@ -1,0 +1,319 @@
+/**
+ * POST /ui/api/open: a port of a Pod in the browser. Each gets a port of its own on this node, so that browsers keep its page apart from
+ * the dashboard, and its links, cookies and WebSockets work as if it were alone.
+ * Only the browser that opened it gets in: by an address that works once, and then by a cookie. Each request needs the right of
+ * `kubectl port-forward`, and ends with the session behind it.
+ */
+import { ApiError } from '#src/api/api-error.ts';
+import { findKind } from '#src/api/kinds.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import { PODS } from '#src/api/resources.ts';
+import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
+import type { Gate } from '#src/server/apiserver/gate.ts';
+import type { Call, Reply, Route } from '#src/server/apiserver/route.ts';
+import { askOver, headerOf, type Answer, type HeaderList } from '#src/server/apiserver/http-client.ts';
+import { dialPod, type ForwardTarget } from '#src/server/apiserver/port-forward.ts';
+import { joinRaw } from '#src/server/apiserver/proxy.ts';
+import type { Identity } from '#src/client/client.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Random } from '#src/base/ports/random.ts';
+import type { Http, HttpRequest, HttpServer, HttpServerIdentity, HttpUpgrade } from '#src/base/ports/http.ts';
+import type { Registry } from '#src/server/registry/registry.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { OWN_IDENTITY } from './lists.ts';
+import type { Door } from './answers.ts';
+import { isOwnCookie } from '#src/base/own-cookies.ts';
+
+/** A door that nobody has used for this time is closed. */
+const UNUSED_MS = 30 * 60_000;
+const PER_USER_MAX = 8;
+const ALL_MAX = 64;
+/** What a server may take to answer the question whether it speaks HTTP. */
+const TRIAL_MS = 3_000;
+/** Answers that have begun go on for this time after a door was closed. */
+const GRACE_MS = 1_000;
+const SECRET_BYTES = 24;
+const ENTRY = '/.kontiki/';
+const HTTPS_PORTS = [443, 8443];
+/** They concern a single connection (RFC 9110 §7.6.1). */
+const HOP_BY_HOP = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade'];
+
+interface Place {
+  namespace: string;
+  name: string;
+  port: number;
+}
+
+interface OpenDoor {
+  key: string;
+  user: string;
+  place: Place;
+  isTls: boolean;
+  /** The bearer token of the session that opened it. */
+  token: string;
+  /** In the address that works once; '' after that. */
+  entry: string;
+  secret: string;
+  server: HttpServer | undefined;
+  usedMs: number;
+  /** Connections that last, such as WebSockets. */
+  lasting: number;
+}
+
+export interface Doors {
+  /** @throws ApiError 400 if the port speaks no HTTP, 403, 404, 429, 503. */
+  open(identity: Identity, asked: Place & { token: string }): Promise<Door>;
+}
+
+export function createDoors(of: {
+  http: Http;
+  clock: Clock;
+  random: Random;
+  registry: Registry;
+  gate: () => Gate;
+  streams: ForwardTarget['streams'];
+  /** Where the API listens. */
+  host: string;
+  certificate: () => Promise<Pick<HttpServerIdentity, 'certificatePem' | 'privateKeyPem'>>;
+}): Doors {
+  const { http, clock, random, registry, streams, host } = of;
+  const doors = new Map<string, OpenDoor>();
+
+  /** @throws ApiError 403, 404. */
+  async function podFor(identity: Identity, { namespace, name }: Place): Promise<Pod> {
+    const kind = findKind(PODS);
+    if (kind === undefined) throw new ApiError(503, 'ServiceUnavailable', 'there are no Pods');
+    registry.verbsFor(identity).require(kind, 'create', { namespace, name, subresource: 'portforward' });
+    return await registry.clientFor(OWN_IDENTITY).get<Pod>(PODS, name, { namespace, resourceVersion: '0' });
+  }
+
+  /** Returns whether the port speaks HTTP over TLS. @throws ApiError 400. */
+  async function tried(pod: Pod, port: number): Promise<boolean> {
+    const isHttp = async (isTls: boolean): Promise<boolean> => {
+      // A port that is there, and speaks no TLS, refuses the second try.
+      const stream = await dialPod({ streams, pod }, port, isTls).catch((error: unknown) => {
+        if (isTls) return undefined;
+        throw error;
+      });
+      if (stream === undefined) return false;
+      const late = clock.after(TRIAL_MS, () => stream.cancel('it does not answer'));
+      try {
+        const headers: HeaderList = [
+          ['Host', `${pod.status?.podIP ?? 'pod'}:${port}`],
+          ['Connection', 'close'],
+        ];
+        // Servers that speak TLS answer a plain question with 400.
+        return (await askOver(stream, { method: 'HEAD', target: '/', headers })).status !== 400 || isTls;
+      } catch {
+        return false;
+      } finally {
+        late.cancel();
+        stream.cancel('it was asked whether it speaks HTTP');
+      }
+    };
+    try {
+      const first = HTTPS_PORTS.includes(port);
+      if (await isHttp(first)) return first;
+      if (await isHttp(!first)) return !first;
+    } catch (error) {
+      throw new ApiError(503, 'ServiceUnavailable', `port ${port} cannot be reached: ${messageOf(error)}`);
+    }
+    throw new ApiError(400, 'BadRequest', `port ${port} does not speak HTTP; use kubectl port-forward`);
+  }
+
+  function closeUnused(): void {
+    const nowMs = clock.monotonicMs();
+    for (const door of doors.values()) if (door.lasting === 0 && nowMs - door.usedMs >= UNUSED_MS) close(door);
+    if (doors.size === 0) closing.stop();
+  }
+
+  const closing = createLoop({ clock, look: closeUnused, pauseMs: UNUSED_MS / 10 });
+
+  function close(door: OpenDoor): void {
+    doors.delete(door.key);
+    void door.server?.close(GRACE_MS);
+  }
+
+  /** The key in the cookie stands for the session that opened the door. @throws ApiError 403. */
+  function withSession(door: OpenDoor, request: HttpRequest): HttpRequest {
+    if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
+    if (!hasKey(door, request)) throw notInvited();
+    door.usedMs = clock.monotonicMs();
+    const { client: _certificate, ...rest } = request;
+    return { ...rest, headers: { authorization: `Bearer ${door.token}` } };
+  }
+
+  function routesOf(door: OpenDoor): Route[] {
+    const { namespace, name } = door.place;
+    const refusal = (error: unknown): Reply => {
+      const status = error instanceof ApiError ? error.status : 502;
+      // The session is over.
+      if (status === 401) close(door);
+      return { status, body: `${messageOf(error)}\n` };
+    };
+    return [
+      { method: 'GET', path: `${ENTRY}*`, needs: 'open', refusal, answer: (call) => enter(door, call) },
+      {
+        method: '*',
+        path: '*',
+        needs: ['signed-in', () => [{ verb: 'create', resource: PODS, subresource: 'portforward', namespace, name }]],
+        lasts: true,
+        credentials: (request) => withSession(door, request),
+        refusal,
+        answer: (call) => serve(door, call),
+        upgrade: (asked, { identity }) => upgrade(door, asked, identity),
+      },
+    ];
+  }
+
+  async function ask(door: OpenDoor, request: HttpRequest, pod: Pod, extra: HeaderList) {
+    const stream = await dialPod({ streams, pod }, door.place.port, door.isTls);
+    const isUpgrade = extra.some(([name]) => name === 'Upgrade');
+    const body = isUpgrade || ['GET', 'HEAD'].includes(request.method) ? undefined : request.parts?.();
+    const asked = { method: request.method, target: request.url, headers: [...headersFor(request), ...extra] };
+    try {
+      return { stream, answer: await askOver(stream, body === undefined ? asked : { ...asked, body }) };
+    } catch (error) {
+      stream.cancel(messageOf(error));
+      throw new ApiError(503, 'ServiceUnavailable', `the Pod did not answer: ${messageOf(error)}`);
+    }
+  }
+
+  async function serve(door: OpenDoor, { request, response, identity }: Call): Promise<void> {
+    const pod = await podFor(identity, door.place);
+    const { stream, answer } = await ask(door, request, pod, [['Connection', 'close']]);
+    response.onClose(() => stream.cancel('the client went away'));
+    response.head(answer.status, answerHeaders(answer));
+    try {
+      for await (const chunk of answer.body) {
+        if (response.closed) break;
+        if (!response.write(chunk)) await response.drained();
+      }
+      response.end();
+    } catch (error) {
+      // Only a cut connection tells the client that the answer is not whole.
+      response.abort(messageOf(error));
+    }
+    stream.cancel('the answer is whole');
+  }
+
+  async function upgrade(door: OpenDoor, asked: HttpUpgrade, identity: Identity): Promise<void> {
+    const { request } = asked;
+    const pod = await podFor(identity, door.place);
+    const { stream, answer } = await ask(door, request, pod, [
+      ['Connection', 'Upgrade'],
+      ['Upgrade', request.headers['upgrade'] ?? ''],
+    ]);
+    const headers = Object.fromEntries(answer.headers.filter(([name]) => !HOP_BY_HOP.includes(name)));
+    if (answer.status !== 101) {
+      stream.cancel('the upgrade was refused');
+      asked.refuse(answer.status, {}, new Uint8Array());
+      return;
+    }
+    const raw = asked.acceptRaw({
+      ...headers,
+      connection: 'Upgrade',
+      upgrade: headerOf(answer.headers, 'upgrade') ?? '',
+    });
+    door.lasting += 1;
+    try {
+      await joinRaw(raw, { stream, answer, clock });
+    } finally {
+      door.lasting -= 1;
+    }
+  }
+
+  async function listen(door: OpenDoor): Promise<HttpServer> {
+    const own = await of.certificate();
+    return await http.serve({
+      ...own,
+      // No client certificate is by this authority, so that browsers ask their users for none.
+      clientAuthorityPem: own.certificatePem,
+      listen: [{ host, port: 0 }],
+      ...of.gate().port(routesOf(door)),
+    });
+  }
+
+  return {
+    async open(identity, { token, ...place }) {
+      const pod = await podFor(identity, place);
+      const isTls = await tried(pod, place.port);
+      const newSecret = (): string => random.bytes(SECRET_BYTES).toHex();
+      const key = `${identity.user}/${place.namespace}/${place.name}/${place.port}`;
+      const known = doors.get(key);
+      const own = [...doors.values()].filter(({ user }) => user === identity.user);
+      if (known === undefined && own.length >= PER_USER_MAX && own[0] !== undefined) close(own[0]);
+      if (known === undefined && doors.size >= ALL_MAX)
+        throw new ApiError(
+          429,
+          'TooManyRequests',
+          `${ALL_MAX} ports are open at this node; close one, or use kubectl port-forward`,
+        );
+      const door: OpenDoor = known ?? {
+        ...{ key, user: identity.user, place, isTls, token, entry: '', secret: newSecret() },
+        ...{ server: undefined, usedMs: clock.monotonicMs(), lasting: 0 },
+      };
+      Object.assign(door, { token, isTls, entry: newSecret(), usedMs: clock.monotonicMs() });
+      door.server ??= await listen(door);
+      doors.set(key, door);
+      closing.start();
+      return { port: door.server.ports[0] ?? 0, path: ENTRY + door.entry };
+    },
+  };
+}
+
+/** The address that works once gives the browser its key. @throws ApiError 403. */
+function enter(door: OpenDoor, { request, response }: Call): void {
+  if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
+  else if (!hasKey(door, request)) throw notInvited();
+  const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
+  // A page that goes on by itself: browsers send a strict cookie only to requests that this address began.
+  response.head(200, { 'set-cookie': cookie, 'content-type': 'text/html', 'referrer-policy': 'no-referrer' });
+  response.end(
+    new TextEncoder().encode('<!doctype html><title>…</title><meta http-equiv="refresh" content="0;url=/">'),
+  );
+}
+
+const hasKey = (door: OpenDoor, request: HttpRequest): boolean =>
+  cookiesIn(request).find(([name]) => name === cookieOf(door))?.[1] === door.secret;
+
+const notInvited = (): ApiError =>
+  new ApiError(403, 'Forbidden', 'this address opens from the dashboard only, in the browser that asked for it');
+
+/** Cookies belong to all ports of a host, so that each door needs a name of its own. */
+const cookieOf = ({ server }: OpenDoor): string => `kontiki-door-${server?.ports[0] ?? 0}`;
+
+const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
+  (headers['cookie'] ?? '').split(/[;,] */).map((one) => {
+    const at = one.indexOf('=');
+    return [one.slice(0, at).trim(), one.slice(at + 1)];
+  });
+
+/** The Pod gets what the browser sent, without the keys of doors: one Pod has no business behind another's. */
+function headersFor(request: HttpRequest): HeaderList {
+  const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
+  const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isOwnCookie(name));
+  const kept = Object.entries(request.headers).filter(
+    ([name]) => !name.startsWith(':') && name !== 'cookie' && ![...HOP_BY_HOP, ...named].includes(name),
+  );
+  const cookie = cookies.map(([name, value]) => `${name}=${value}`).join('; ');
+  return [
+    ...kept,
+    ...(cookie === '' ? [] : ([['Cookie', cookie]] satisfies HeaderList)),
+    ['X-Forwarded-Host', request.headers['host'] ?? ''],
+    ['X-Forwarded-Proto', 'https'],
+  ];
+}
+
+function answerHeaders({ headers }: Answer): Record<string, string | string[]> {
+  const kept = headers.filter(
+    ([name, value]) => !HOP_BY_HOP.includes(name) && !(name === 'set-cookie' && isOwnCookie(value)),
+  );
+  return Object.fromEntries(
+    [...Map.groupBy(kept, ([name]) => name)].map(([name, all]) => {
+      const values = all.map(([, value]) => value);
+      return [name, values.length === 1 ? (values[0] ?? '') : values];
+    }),
+  );
+}

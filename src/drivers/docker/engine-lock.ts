@@ -1,0 +1,107 @@
+/**
+ * Work that nodes on one engine must not do twice. The right to do it is a container of a fixed
+ * name, never started: the engine gives a name to one creator (networks it would make twice).
+ */
+import { readlinkSync } from 'node:fs';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import { bootId, startTimeOf } from '../system/process-identity.ts';
+import { callOr, type Engine, engineFault, saidBy, statusOf } from './engine.ts';
+
+const LOOK_MS = 100;
+/** A holder of which nothing is known, and which has held the right for longer, has died. */
+const HELD_MS_MAX = 60_000;
+/** The longest that such work may take. */
+export const WORK_MS_MAX = 600_000;
+/** The label that names the process that holds the right. */
+const HOLDER = 'kontiki.holder';
+
+export interface Once<T> {
+  /** The name of the container. */
+  name: string;
+  /** The image of the container, which is present. */
+  image: () => Promise<string>;
+  /** The result, when it is there already. */
+  done: () => Promise<T | undefined>;
+  work: () => Promise<void>;
+}
+
+export async function onceOnEngine<T>(engine: Engine, log: Log, once: Once<T>): Promise<T> {
+  const { name, done } = once;
+  const begun = await done();
+  if (begun !== undefined) return begun;
+  let seen = { id: '', sinceMs: 0 };
+  for (;;) {
+    const own = await take(engine, name, await once.image());
+    if (own !== undefined) {
+      try {
+        if ((await done()) === undefined) await once.work();
+      } finally {
+        await drop(engine, own, { name, log });
+      }
+      const made = await done();
+      if (made !== undefined) return made;
+      throw new Fault(
+        'RUNTIME_UNSUPPORTED',
+        `the engine at ${engine.where} did the work of ${name}, and nothing came of it`,
+        'later',
+      );
+    }
+    const holder = await holderOf(engine, name);
+    if (holder && holder.id !== seen.id) seen = { id: holder.id, sinceMs: Date.now() };
+    const limitMs = { lives: WORK_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
+    // The container is removed by its id, since its name may belong to the next holder by now.
+    if (holder && Date.now() - seen.sinceMs >= limitMs[holder.state]) await drop(engine, holder.id, { name, log });
+    else await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
+    const result = await done();
+    if (result !== undefined) return result;
+  }
+}
+
+/**
+ * Names a process uniquely: by the boot of the machine, the namespace of process ids, and the process. Undefined: cannot be told.
+ */
+function nameOf(pid: number): { place: string; process: string | undefined } | undefined {
+  if (process.platform !== 'linux') return undefined;
+  return { place: `${bootId()} ${readlinkSync('/proc/self/ns/pid')}`, process: startTimeOf(pid) };
+}
+
+const self = (): string => {
+  const own = nameOf(process.pid);
+  return own ? `${own.place} ${process.pid} ${own.process}` : '';
+};
+
+/** The holder of the right; undefined: it is free again. */
+async function holderOf(
+  engine: Engine,
+  name: string,
+): Promise<{ id: string; state: 'lives' | 'gone' | 'unknown' } | undefined> {
+  const found = await callOr(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  if (!found) return undefined;
+  const id = found.Id;
+  const [, place = '', pid = '', started = ''] = /^(.*) (\d+) (\S+)$/.exec(found.Config.Labels[HOLDER] ?? '') ?? [];
+  const there = nameOf(Number(pid));
+  if (place === '' || there?.place !== place) return { id, state: 'unknown' };
+  return { id, state: there.process === started ? 'lives' : 'gone' };
+}
+
+/** The id of the container; undefined: another process has the right. */
+async function take(engine: Engine, name: string, image: string): Promise<string | undefined> {
+  try {
+    return (await engine.calls.createContainer({ name, Image: image, Labels: { [HOLDER]: self() } })).id;
+  } catch (error) {
+    // Podman answers 500.
+    if (statusOf(error) === 409 || /name .* is already in use/.test(saidBy(error))) return undefined;
+    throw engineFault(engine, error, name);
+  }
+}
+
+async function drop({ calls }: Engine, id: string, { name, log }: { name: string; log: Log }): Promise<void> {
+  await calls
+    .getContainer(id)
+    .remove({ force: true })
+    .catch((error: unknown) => {
+      if (statusOf(error) !== 404)
+        log.warn('a container that stands for a right stays', { name, error: messageOf(error) });
+    });
+}

@@ -1,0 +1,188 @@
+/** Containers of Pods that have no other one: made with the Pod's namespaces, connected once they run. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ContainerCreateOptions } from 'dockerode';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { ContainerSpec, ContainerState } from '#src/base/ports/runtime.ts';
+import { elsewhere, isOfContainer, killOfContainer } from '../engines/container-processes.ts';
+import { LABEL } from '../engines/security.ts';
+import { call, engineFault, withDeadline } from './engine.ts';
+import { type Coming, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
+import {
+  failureFile,
+  type FoundMember,
+  holdNetwork,
+  isLone,
+  type LonePod,
+  takePlace,
+} from './single-container-pods.ts';
+import { commandOf, loneBody } from './single-container-specs.ts';
+import { GATE_PATH, passGate, placeGate } from './start-gate.ts';
+
+/** The time limit for the end of a container that was killed. */
+const END_MS = 10_000;
+
+/** Returns true if Pods of one container need no sandbox here. */
+export async function canBeAlone(host: Host): Promise<boolean> {
+  if (process.platform !== 'linux' || (await host.isPodman())) return false;
+  // SELinux lets no container run a file of the node.
+  if ((await host.enforced()).some((option) => option.startsWith('name=selinux'))) return false;
+  return (await host.gate()) !== undefined;
+}
+
+export const gateOf = async (host: Pick<Host, 'files'>): Promise<string | undefined> =>
+  await placeGate(join(host.files, '..'));
+
+/** All containers that the engine has for this node, whatever their sandboxes. */
+export async function findMembers(host: Host): Promise<FoundMember[]> {
+  const found = await inAll(await listKind(host, 'container'), async (listed): Promise<FoundMember[]> => {
+    const { Id: id, Labels } = listed;
+    const isFirst = Labels[LABEL.isFirst] === 'true';
+    const [sandboxId = '', podUid = '', podName = ''] = [LABEL.sandbox, LABEL.podUid, LABEL.podName].map(
+      (label) => Labels[label],
+    );
+    const member = { id, pid: undefined, isFirst, sandboxId, podUid, podName };
+    try {
+      const info = await inspectListed(host, listed);
+      return info ? [{ ...member, pid: info.State.Running ? info.State.Pid : 0 }] : [];
+    } catch {
+      return [member]; // The container hangs in the engine, and is inspected again later.
+    }
+  });
+  return found.flat();
+}
+
+export async function createLone(
+  host: Host,
+  lone: LonePod,
+  { spec, body }: { spec: ContainerSpec; body: ContainerCreateOptions },
+): Promise<string> {
+  const { mate, settled } = await takePlace(lone);
+  try {
+    const path = mate || lone.spec.hostNetwork ? undefined : await host.gate();
+    const command = path === undefined ? [] : commandOf(spec, await host.images.commandOf(spec.image));
+    // Without a command the engine reports the mistake.
+    const gate = path === undefined || command.length === 0 ? undefined : { path, command };
+    const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
+    const wanted = loneBody(body, { pod: lone.spec, mate: joined, gate });
+    const { id } = await make(host, wanted, path);
+    host.coming.set(id, { lone, isFirst: !mate, program: gate?.command[0], settled });
+    return id;
+  } catch (error) {
+    settled();
+    throw error;
+  }
+}
+
+/** The engine lets no container join the shared memory of one that has a volume there, or has joined another one itself. */
+async function hasOwnMemory(host: Host, id: string): Promise<boolean> {
+  const { Mounts } = await inspectKnown(host, id);
+  return Mounts.some(({ Destination }) => Destination === '/dev/shm');
+}
+
+async function make(
+  { engine }: Host,
+  wanted: ContainerCreateOptions,
+  gatePath: string | undefined,
+): Promise<{ id: string }> {
+  try {
+    return await call(engine, 'create container', engine.calls.createContainer(wanted));
+  } catch (error) {
+    const isAbsent = gatePath !== undefined && messageOf(error).endsWith(`does not exist: ${gatePath}`);
+    throw isAbsent ? elsewhere(engine, `${gatePath} is not there`) : error;
+  }
+}
+
+/**
+ * Lets a started container in: its network is connected, and its program runs when this resolves. Faults: RUNTIME_START_FAILED.
+ */
+export async function letIn(
+  host: Host,
+  id: string,
+  { lone, isFirst, program }: Coming,
+  connect: ((netnsPath: string) => Promise<void>) | undefined,
+): Promise<void> {
+  const { State } = await inspect(host, id);
+  if (!State.Running) return;
+  const pid = State.Pid;
+  const bringsNetwork = isFirst && !lone.spec.hostNetwork;
+  if (bringsNetwork && !isOfContainer(pid, id)) {
+    // The container may have ended between the two inspections.
+    if (!(await inspect(host, id)).State.Running) return;
+    await end(host, id, pid);
+    throw elsewhere(host.engine, `process ${pid} here is another one, or none`);
+  }
+  lone.members.set(id, { id, pid, isFirst });
+  const giveUp = async (): Promise<void> => {
+    await end(host, id, pid);
+    // An engine that is away cannot tell the end, and the process may exist for a moment: no container may join it any more.
+    lone.members.set(id, { id, pid: 0, isFirst });
+  };
+  if (!bringsNetwork) return;
+  holdNetwork(lone, pid);
+  if (!connect) return;
+  try {
+    await connect(`/proc/${pid}/ns/net`);
+  } catch (error) {
+    await giveUp();
+    throw new Fault('RUNTIME_START_FAILED', `its network cannot be connected: ${messageOf(error)}`, 'later', error);
+  }
+  const wrong = program === undefined ? undefined : await passGate(pid, program);
+  if (wrong === undefined) return;
+  // The failure is written before the end of the container is seen.
+  writeFileSync(failureFile(host.files, lone.id, id), wrong);
+  await giveUp();
+  throw new Fault('RUNTIME_START_FAILED', wrong, 'never');
+}
+
+/**
+ * The container was started again by another client (`docker restart`): it would wait for a network that is never connected. After
+ * its end the Pod gets a new container.
+ */
+export async function endRestarted(host: Host, id: string): Promise<void> {
+  try {
+    const member = await host.lonePods.member(id);
+    if (!member?.isFirst || member.pid === undefined || isOfContainer(member.pid, id)) return;
+    const { Config, State } = await inspect(host, id);
+    if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== GATE_PATH) return;
+    host.log.info('a container was started again by somebody else; it is made anew', { container: id.slice(0, 12) });
+    await end(host, id, State.Pid);
+  } catch (error) {
+    host.log.debug('a container that was started again cannot be looked at', {
+      container: id,
+      error: messageOf(error),
+    });
+  }
+}
+
+/**
+ * An engine that is away or hangs must not leave the container behind: the next one would join a network that is never connected.
+ */
+export async function end(host: Host, id: string, pid: number): Promise<void> {
+  const container = host.engine.calls.getContainer(id);
+  const ended = container.wait() as Promise<unknown>;
+  ended.catch(() => undefined); // The call may still fail after the deadline.
+  const isKilled = killed(pid, id);
+  if (!isKilled) await container.kill({ signal: 'SIGKILL' }).catch(() => undefined); // It has ended.
+  const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `container ${id.slice(0, 12)} does not end`, 'later');
+  await withDeadline(ended, END_MS, late).catch((error: unknown) => {
+    if (!isKilled) throw engineFault(host.engine, error, `end of container ${id.slice(0, 12)}`);
+  });
+  host.known.delete(id);
+}
+
+function killed(pid: number, id: string): boolean {
+  try {
+    return killOfContainer(pid, id);
+  } catch {
+    return false; // It has just ended, or is not ours to kill.
+  }
+}
+
+/** The engine takes the gate for the program: that it became nothing else is for us to tell. */
+export function withStartFailure({ files }: Host, state: ContainerState): ContainerState {
+  if (state.state !== 'exited' || !isLone(state.sandboxId)) return state;
+  const path = failureFile(files, state.sandboxId, state.id);
+  if (!existsSync(path)) return state;
+  return { ...state, exitCode: 128, reason: 'StartError', message: readFileSync(path, 'utf8') };
+}

@@ -1,0 +1,164 @@
+/**
+ * A question about the content of volumes over a socket of its own, with pieces of content both ways: between a node and its volume process,
+ * and between the processes of nodes. Whoever reads slowly slows the other side down.
+ *
+ * A frame: where its bytes belong (f64, little endian), their length (u32), the bytes. Two places have a meaning of their own: RESULT and
+ * FAULT, with JSON. The question is a RESULT, too; the pieces that are given end with one, and so does the answer.
+ */
+import { once } from 'node:events';
+import type { Duplex } from 'node:stream';
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Piece } from '#src/base/ports/volume-process.ts';
+
+const HEAD_BYTES = 12;
+const [RESULT, FAULT] = [-1, -2];
+const FRAME_BYTES_MAX = 16 * 1024 * 1024;
+/** The other side is gone when it was silent for so long. Each tells that it goes on while it has nothing to send. */
+const SILENT_MS = 60_000;
+const ALIVE_MS = 10_000;
+const ALIVE = -3;
+
+export type Answerer = (
+  asked: object,
+  given: AsyncGenerator<Piece, unknown, void>,
+) => AsyncGenerator<Piece, unknown, void>;
+
+/** Faults: those of the other side, and VOLUME_LINK when the connection ends before the answer. */
+export async function* ask(
+  socket: Duplex,
+  asked: object,
+  given?: AsyncIterable<Piece>,
+): AsyncGenerator<Piece, unknown, void> {
+  stayAlive(socket);
+  /** Why not all was given: the link then ends, too. */
+  let failure: unknown;
+  void (async () => {
+    await send(socket, RESULT, jsonOf(asked));
+    for await (const { offset, bytes } of given ?? []) await send(socket, offset, bytes);
+    await send(socket, RESULT, jsonOf({}));
+  })().catch((error: unknown) => {
+    failure = error;
+    if (!isFault(error, 'VOLUME_LINK')) socket.destroy();
+  });
+  try {
+    return yield* piecesIn(framesIn(socket));
+  } catch (error) {
+    throw isFault(error, 'VOLUME_LINK') ? (failure ?? error) : error;
+  } finally {
+    socket.destroy();
+  }
+}
+
+/** Serves one question. */
+export async function answer(socket: Duplex, answerer: Answerer): Promise<void> {
+  stayAlive(socket);
+  let pieces: ReturnType<Answerer> | undefined;
+  try {
+    const frames = framesIn(socket);
+    const first = await frames.next();
+    if (first.done === true) return;
+    pieces = answerer(JSON.parse(first.value.bytes.toString()) as object, piecesIn(frames));
+    let next = await pieces.next();
+    for (; next.done !== true; next = await pieces.next()) await send(socket, next.value.offset, next.value.bytes);
+    await send(socket, RESULT, jsonOf({ result: next.value }));
+  } catch (error) {
+    const { code, retry } = error instanceof Fault ? error : { code: 'VOLUME_FAILED', retry: 'later' };
+    await send(socket, FAULT, jsonOf({ code, retry, message: messageOf(error) })).catch(() => undefined);
+  } finally {
+    await pieces?.return(undefined).catch(() => undefined);
+    // What is not read would hide that the other side has ended.
+    socket.resume();
+    socket.end();
+  }
+}
+
+function stayAlive(socket: Duplex): void {
+  const timer = setInterval(() => {
+    if (socket.writableLength === 0 && socket.writable) socket.write(headOf(ALIVE, 0));
+  }, ALIVE_MS);
+  socket.on('close', () => clearInterval(timer));
+  // Whoever reads or writes is told.
+  socket.on('error', () => undefined);
+}
+
+const jsonOf = (value: object): Buffer => Buffer.from(JSON.stringify(value));
+
+function headOf(offset: number, length: number): Buffer {
+  const head = Buffer.allocUnsafe(HEAD_BYTES);
+  head.writeDoubleLE(offset, 0);
+  head.writeUInt32LE(length, 8);
+  return head;
+}
+
+async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<void> {
+  if (socket.destroyed) throw new Fault('VOLUME_LINK', 'the connection has ended', 'later');
+  socket.write(headOf(offset, bytes.length));
+  if (socket.write(bytes)) return;
+  // `close` comes without `drain`.
+  const ended = new AbortController();
+  try {
+    await Promise.race([
+      once(socket, 'drain', { signal: ended.signal }),
+      once(socket, 'close', { signal: ended.signal }),
+    ]);
+  } finally {
+    ended.abort();
+  }
+}
+
+/** Returns the result. */
+async function* piecesIn(
+  frames: AsyncGenerator<{ offset: number; bytes: Buffer }, void, void>,
+): AsyncGenerator<Piece, unknown, void> {
+  for (let next = await frames.next(); next.done !== true; next = await frames.next()) {
+    const { offset, bytes } = next.value;
+    if (offset === ALIVE) continue;
+    if (offset >= 0) {
+      yield { offset, bytes };
+      continue;
+    }
+    const parsed = JSON.parse(bytes.toString()) as {
+      result?: unknown;
+      code: string;
+      retry: Fault['retry'];
+      message: string;
+    };
+    if (offset === FAULT) throw new Fault(parsed.code, parsed.message, parsed.retry);
+    return parsed.result;
+  }
+  throw new Fault('VOLUME_LINK', 'the connection ended before all had come', 'later');
+}
+
+async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes: Buffer }, void, void> {
+  let chunks: Buffer[] = [];
+  let have = 0;
+  let wanted = HEAD_BYTES;
+  let isWaiting = true;
+  const silence = setTimeout(() => (isWaiting ? socket.destroy() : silence.refresh()), SILENT_MS);
+  try {
+    for await (const chunk of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      isWaiting = false;
+      chunks.push(chunk);
+      have += chunk.length;
+      while (have >= wanted) {
+        const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, have);
+        const length = all.readUInt32LE(8);
+        if (length > FRAME_BYTES_MAX)
+          throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${FRAME_BYTES_MAX} are taken`, 'never');
+        wanted = HEAD_BYTES + length;
+        chunks = [all];
+        if (have < wanted) break;
+        yield { offset: all.readDoubleLE(0), bytes: all.subarray(HEAD_BYTES, wanted) };
+        const rest = all.subarray(wanted);
+        [chunks, have, wanted] = [[rest], rest.length, HEAD_BYTES];
+      }
+      isWaiting = true;
+      silence.refresh();
+    }
+  } catch (error) {
+    if (error instanceof Fault) throw error;
+    throw new Fault('VOLUME_LINK', `the connection ended: ${messageOf(error)}`, 'later', error);
+  } finally {
+    clearTimeout(silence);
+  }
+}

@@ -1,0 +1,257 @@
+/** The node's copies of the objects that Ingresses are made of. Secrets are read one by one, since a node needs few of them. */
+import type { KubeObject } from '#src/api/object.ts';
+import type { Secret } from '#src/api/objects/namespace.ts';
+import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Crypto } from '#src/base/ports/crypto.ts';
+import type { ProblemKind } from '#src/base/ports/problems.ts';
+import { observe } from '#src/base/problems.ts';
+import { Slices } from '#src/base/slices.ts';
+import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { byService } from '#src/client/indices.ts';
+import type { Informer } from '#src/client/informer.ts';
+import { challengeRoutes, isOrder } from './acme/orders.ts';
+import { secretsOf } from './annotations.ts';
+import { isOurs, strayMessage } from './classes.ts';
+import { certificateFrom } from './gateway/listeners.ts';
+import { createObjectReader, type Kept } from './gateway/reader.ts';
+import { sorted } from './parts.ts';
+import type { Certificate } from './route.ts';
+import { type Put, Sites, type IngressReport } from './sites.ts';
+
+const NO_DEFAULT: ProblemKind = {
+  part: 'ingress-certificates',
+  effect: 'Hosts without a certificate of their own get a self-signed one.',
+  remedy: 'Correct the Secret or the setting ingress.defaultCertificate.',
+  afterMs: 0,
+};
+
+const NETWORKING = { group: 'networking.k8s.io', version: 'v1' };
+const SECRETS: ResourceRef = { group: '', version: 'v1', resource: 'secrets' };
+const NODES: ResourceRef = { group: '', version: 'v1', resource: 'nodes' };
+
+export interface IngressStock {
+  readonly services: Informer<Service>;
+  readonly slices: Informer<EndpointSlice>;
+  readonly nodes: Informer<Node>;
+  readonly secrets: Informer<MetadataOnly>;
+  /** The Ingresses of this controller, and what they have become. */
+  readonly sites: Sites;
+  /** Resolves when all objects are known. */
+  start(): Promise<void>;
+  stop(): void;
+  /**
+   * Brings the table up to date with what has changed since the last call, and with the answers to the challenges of open certificate
+   * orders. Returns the Ingresses about which there may be something new to tell.
+   */
+  advance(): Promise<Map<string, IngressReport | null>>;
+  /** `tableChanged` is called when there is something to advance, `statusChanged` when only the status of an Ingress is another. */
+  follow(on: { tableChanged: () => void; statusChanged: (ingress: Ingress) => void }): void;
+}
+
+/** The default certificate goes before the one that a proxy shows where there is none at all, whose key is `~`. */
+const DEFAULT_KEY = '}';
+/** The number of Ingresses after which other work may run: some milliseconds. */
+const INGRESSES_PER_SLICE = 100;
+
+export function createIngressStock(options: {
+  cache: Cache;
+  client: Client;
+  clock: Clock;
+  crypto: Crypto;
+  log: Log;
+  /** `NAMESPACE/NAME` of the Secret whose certificate is shown where no other one fits. */
+  defaultCertificate: string | undefined;
+  strictTransport: string;
+  /** Takes the parts of the table that change. */
+  put: Put;
+}): IngressStock {
+  const { cache, client, clock, put, defaultCertificate, strictTransport } = options;
+  const ingresses = cache.whole<Ingress>({ ...NETWORKING, resource: 'ingresses' });
+  const classes = cache.whole<IngressClass>({ ...NETWORKING, resource: 'ingressclasses' });
+  const services = cache.whole<Service>({ group: '', version: 'v1', resource: 'services' });
+  const slices = cache.whole<EndpointSlice>(
+    { group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' },
+    { indices: { service: byService } },
+  );
+  const nodes = cache.whole<Node>(NODES);
+  const secrets = cache.metadata(SECRETS);
+  const all = [ingresses, classes, services, slices, nodes, secrets];
+  const readSecrets = createObjectReader<Secret>(client, SECRETS, lastGood(options.crypto));
+  const sites = new Sites(
+    {
+      service: (namespace, name) => services.get(namespace, name),
+      slices: (namespace, name) => slices.byIndex('service', `${namespace}/${name}`),
+      secret: (namespace, name) => readSecrets.get(namespace, name),
+      spoiled: (namespace, name) => readSecrets.spoiled(namespace, name),
+      strictTransport,
+    },
+    put,
+  );
+  /** What has changed since the table was last brought up to date, by NAMESPACE/NAME. */
+  const due = { ingresses: new Set<string>(), slices: new Set<string>(), orders: new Set<string>() };
+  /** Ingresses with a Secret that could not be decrypted: it is asked for again the next time. */
+  const unread = new Set<string>();
+  /** The Ingresses that nobody serves, and null for those of other controllers, until they are returned. */
+  const strays = new Map<string, IngressReport | null>();
+  /** The number of challenges that each open order has in the table. */
+  const challenges = new Map<string, number>();
+  let removals: (() => void)[] = [];
+
+  async function advanceIngresses(): Promise<void> {
+    for (const key of unread) due.ingresses.add(key);
+    unread.clear();
+    const pauses = new Slices(clock, INGRESSES_PER_SLICE);
+    const known = classes.list();
+    for (const key of due.ingresses) {
+      // What changes from now on makes it due again.
+      due.ingresses.delete(key);
+      const [namespace, name = ''] = key.split('/');
+      const one = ingresses.get(namespace, name);
+      const found = one !== undefined && isOurs(one, known) ? one : undefined;
+      const wanted = found === undefined ? [] : secretsOf(found);
+      try {
+        await readSecrets.load(wanted);
+      } catch (error) {
+        due.ingresses.add(key);
+        throw error;
+      }
+      if (wanted.some((secret) => readSecrets.isDue(secret))) unread.add(key);
+      const left = sites.secretsOf(key);
+      if (found === undefined) sites.drop(key);
+      else sites.put(found);
+      if (found === undefined) strays.set(key, one === undefined ? null : strayFrom(one, known));
+      for (const secret of left)
+        if (!sites.isUsed('secrets', secret) && secret !== defaultCertificate) readSecrets.drop(secret);
+      if (pauses.isOver(1)) await pauses.next();
+    }
+  }
+
+  /** The answers to the challenges go before all Ingresses. */
+  async function advanceOrders(): Promise<void> {
+    for (const key of [...due.orders]) {
+      due.orders.delete(key);
+      const [namespace = '', name = ''] = key.split('/');
+      await readSecrets.load([key]);
+      const routes = challengeRoutes([readSecrets.get(namespace, name)]);
+      const keyOfRoute = (i: number): string => `0 ${key} ${sorted(i)}`;
+      for (const [i, route] of routes.entries()) put('routes', keyOfRoute(i), route);
+      for (let i = routes.length; i < (challenges.get(key) ?? 0); i += 1) put('routes', keyOfRoute(i), undefined);
+      challenges.set(key, routes.length);
+      if (secrets.get(namespace, name) !== undefined) continue;
+      challenges.delete(key);
+      readSecrets.drop(key);
+    }
+  }
+
+  /** Its problem is told by the proxy, and in the log: no Ingress names this Secret. */
+  async function advanceDefault(): Promise<void> {
+    if (defaultCertificate === undefined || !readSecrets.isDue(defaultCertificate)) return;
+    await readSecrets.load([defaultCertificate]);
+    const [namespace = '', name = ''] = defaultCertificate.split('/');
+    const found = certificateFrom(readSecrets.get(namespace, name)?.data ?? {});
+    observe(
+      options.log.problems,
+      NO_DEFAULT,
+      'problem' in found ? `Secret ${defaultCertificate} ${found.problem}` : undefined,
+    );
+    if ('problem' in found)
+      options.log.warn(`the default certificate is not shown: Secret ${defaultCertificate} ${found.problem}`);
+    const certificate: Certificate = {
+      secret: defaultCertificate,
+      names: [],
+      isDefault: true,
+      certificatePem: '',
+      keyPem: '',
+    };
+    put('certificates', DEFAULT_KEY, 'problem' in found ? undefined : { ...certificate, ...found });
+  }
+
+  return {
+    ...{ services, slices, nodes, secrets, sites },
+    async start() {
+      for (const one of all) one.start();
+      await Promise.all(all.map((one) => one.synced()));
+    },
+    stop() {
+      for (const remove of removals) remove();
+      for (const one of all) one.stop();
+    },
+    async advance() {
+      await advanceIngresses();
+      await advanceOrders();
+      await advanceDefault();
+      for (const service of due.slices) sites.refresh(service);
+      due.slices.clear();
+      const reports = new Map([...sites.settle(), ...strays]);
+      strays.clear();
+      return reports;
+    },
+    follow({ tableChanged, statusChanged }) {
+      const changed = (kind: keyof typeof due, keys: Iterable<string>): void => {
+        let isAny = false;
+        for (const key of keys) isAny = due[kind].add(key).size > 0;
+        if (isAny) tableChanged();
+      };
+      removals = [
+        ingresses.onChange((type, now, before) => {
+          // Only the status has changed, which this controller writes itself.
+          if (type === 'MODIFIED' && before !== undefined && isSame(saysOf(now), saysOf(before))) statusChanged(now);
+          else changed('ingresses', [keyOf(now)]);
+        }),
+        classes.onChange(() => changed('ingresses', ingresses.list().map(keyOf))),
+        services.onChange((_, service) => changed('ingresses', sites.usersOf('services', keyOf(service)))),
+        slices.onChange((_, { metadata }) => {
+          const service = `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL]}`;
+          if (sites.isUsed('services', service)) changed('slices', [service]);
+        }),
+        secrets.onChange((_, secret) => {
+          const key = keyOf(secret);
+          readSecrets.forget(key);
+          if (key === defaultCertificate) tableChanged();
+          if (isOrder(secret)) changed('orders', [key]);
+          changed('ingresses', sites.usersOf('secrets', key));
+        }),
+      ];
+    },
+  };
+}
+
+function strayFrom(ingress: Ingress, classes: readonly IngressClass[]): IngressReport | null {
+  const message = strayMessage(ingress, classes);
+  return message === undefined ? null : { ingress, problems: [{ reason: 'NoIngressClass', message }], isStray: true };
+}
+
+const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
+const saysOf = ({ metadata, spec }: Ingress): unknown => [spec, metadata.annotations];
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+
+/** A Secret whose new certificate cannot be used keeps the one before, as in ingress-nginx: a failed renewal must not take a site down. Pure. */
+export const STILL = 'clients are still shown the certificate before it';
+const PAIR = ['tls.crt', 'tls.key'] as const;
+
+/** Chooses between a Secret as it is now and as it was. Only what has changed is checked, since that takes long for thousands. */
+export const lastGood =
+  (crypto: Pick<Crypto, 'holdsKey'>) =>
+  (now: Secret, before: Secret | undefined): Kept<Secret> => {
+    const had = PAIR.map((name) => before?.data?.[name] ?? '');
+    if (had.includes('') || PAIR.every((name, i) => now.data?.[name] === had[i])) return { object: now };
+    const why = problemIn(now, crypto);
+    if (why === undefined || (before !== undefined && problemIn(before, crypto) !== undefined)) return { object: now };
+    const kept = Object.fromEntries(PAIR.map((name, i) => [name, had[i] ?? '']));
+    return { object: { ...now, data: { ...now.data, ...kept } }, why: `${why}: ${STILL}` };
+  };
+
+function problemIn({ data = {} }: Secret, crypto: Pick<Crypto, 'holdsKey'>): string | undefined {
+  const [certificatePem = '', keyPem = ''] = PAIR.map((name) => Buffer.from(data[name] ?? '', 'base64').toString());
+  if (crypto.holdsKey(certificatePem, keyPem)) return undefined;
+  const found = certificateFrom(data);
+  if ('problem' in found) return found.problem;
+  return "has a certificate in 'tls.crt' that cannot be read, or is not for the key in 'tls.key'";
+}

@@ -1,0 +1,117 @@
+/** The ports of the proxy: two for Ingresses, and those of the table's listeners, which open and close while connections go on. */
+import type { Listener } from '#src/network/ingress/route.ts';
+import { createDatagrams } from './datagrams.ts';
+import { Door, type DoorOptions } from './listener.ts';
+import { listen, open, type OpenDoor, type Ports } from './listen.ts';
+
+export interface Doors {
+  /** Opens the ports for Ingresses; the result is undefined if none is free. `wanted` is for tests; port 0 there means any free port. */
+  open(host: string, wanted?: Ports): Promise<Ports | undefined>;
+  /** Opens and closes ports until they match the listeners. */
+  follow(listeners: readonly Listener[]): Promise<void>;
+  isForIngresses(port: number): boolean;
+  /** The open ports, except those that another process has opened. */
+  all(): OpenDoor[];
+  readonly ports: Ports;
+  /** Tries again to open the ports that failed. Called every second. */
+  check(): void;
+  /** Stops accepting clients. */
+  close(): void;
+}
+
+export function createDoors(
+  options: Omit<DoorOptions, 'isSecure'> & {
+    /** Called with the reason for each port that is not open, by port. */
+    onProblems: (problems: Record<string, string>) => void;
+    /** Called when a port of a listener has been opened. */
+    onOpened: (door: OpenDoor) => void;
+    /** Called when a port accepts no more clients; the requests of connected clients may finish. */
+    onClosed: (port: number) => void;
+  },
+): Doors {
+  const own = { http: new Door({ ...options, isSecure: false }), https: new Door({ ...options, isSecure: true }) };
+  const others = new Map<number, Door>();
+  const datagrams = createDatagrams(options.podFor);
+  let ports: Ports = { http: 0, https: 0 };
+  let host: string | undefined;
+  let wanted: readonly Listener[] = [];
+  /** Undefined until the first report. */
+  let problems: Record<string, string> | undefined;
+  /** Ports are changed one call after the other. */
+  let last: Promise<void> = Promise.resolve();
+  let isClosed = false;
+
+  async function settle(): Promise<void> {
+    if (host === undefined || isClosed) return;
+    const found: Record<string, string> = {};
+    Object.assign(found, await datagrams.follow(wanted, host));
+    const byPort = new Map<number, boolean>();
+    const spoken = new Map([
+      [ports.http, 'HTTP'],
+      [ports.https, 'TLS'],
+    ]);
+    for (const { port, protocol } of wanted) {
+      if (protocol === 'udp') continue;
+      const speaks = protocol === 'http' ? 'HTTP' : protocol === 'tcp' ? 'TCP' : 'TLS';
+      const others = spoken.get(port) ?? speaks;
+      spoken.set(port, others);
+      if (others !== speaks) found[port] = `it speaks ${others} for others already`;
+      else if (port !== ports.http && port !== ports.https) byPort.set(port, speaks === 'TLS');
+    }
+    for (const [port, door] of others)
+      if (byPort.get(port) !== door.isSecure) {
+        others.delete(port);
+        door.server.close();
+        options.onClosed(port);
+      }
+    for (const [port, isSecure] of byPort) {
+      if (others.has(port)) continue;
+      const door = new Door({ ...options, isSecure });
+      const problem = await open(door.server, host, port);
+      if (problem !== undefined) found[port] = problem;
+      else {
+        others.set(port, door);
+        options.onOpened(door);
+      }
+    }
+    for (const door of [own.https, ...others.values()]) door.refresh();
+    const isNews = JSON.stringify(found) !== JSON.stringify(problems ?? (wanted.length === 0 ? {} : undefined));
+    if (isNews) options.onProblems((problems = found));
+  }
+
+  function change(step: () => Promise<void>): Promise<void> {
+    last = last.then(step, step);
+    return last;
+  }
+
+  return {
+    get ports() {
+      return ports;
+    },
+    async open(at, exact) {
+      if (exact === undefined) {
+        const found = await listen({ http: own.http.server, https: own.https.server }, at);
+        if (found === undefined) return undefined;
+      } else for (const name of ['http', 'https'] as const) await open(own[name].server, at, exact[name]);
+      ports = { http: own.http.port, https: own.https.port };
+      host = at;
+      await change(settle);
+      return ports;
+    },
+    async follow(listeners) {
+      wanted = listeners;
+      await change(settle);
+    },
+    all: () => [own.http, own.https, ...others.values()],
+    isForIngresses: (port) => port === ports.http || port === ports.https,
+    check() {
+      datagrams.check();
+      if (Object.keys(problems ?? {}).length > 0) void change(settle);
+    },
+    close() {
+      isClosed = true;
+      datagrams.close();
+      for (const door of [own.http, own.https, ...others.values()]) door.server.close();
+    },
+  };
+}

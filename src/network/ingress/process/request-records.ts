@@ -1,0 +1,69 @@
+/** Records each request: a line in the access log, and counters. */
+import { lineOf, type LogFile, openLogFile, passedLineOf } from './access-log.ts';
+import type { Note } from './handler.ts';
+import type { Passed } from './passthrough.ts';
+import { createTallies } from './request-metrics.ts';
+
+/**
+ * Lines wait here as bytes. As strings they would outlive the young generation of V8's heap, and collecting them would cost more than
+ * everything else that is done for a request.
+ */
+const WAITING_BYTES = 65_536;
+const FILE_BYTES_MAX = 64 * 1024 * 1024;
+
+export interface Notes {
+  note(note: Note): void;
+  /** A connection that was forwarded unopened is logged, but is no request that counts. */
+  notePassed(passed: Passed): void;
+  /** Called every second. */
+  flush(): void;
+  /** `mayMove` is false if another process moves the file when it is full. */
+  openLog(file: string, mayMove: boolean): void;
+  text(connections: number): string;
+  /** Whether there were requests since the last call of `text`. */
+  hasNews: () => boolean;
+}
+
+/** Records each request: a line in the access log, and counters. */
+export function createNotes(): Notes {
+  const tallies = createTallies();
+  const waiting = Buffer.alloc(WAITING_BYTES);
+  let waitingBytes = 0;
+  let log: LogFile | undefined;
+  let isNew = false;
+
+  function flush(): void {
+    if (waitingBytes > 0) log?.write(waiting.subarray(0, waitingBytes));
+    waitingBytes = 0;
+  }
+
+  function keep(line: string): void {
+    // A line is never longer than this buffer, since the size of a head is limited.
+    if (waitingBytes + line.length > WAITING_BYTES) flush();
+    waitingBytes += waiting.write(line, waitingBytes, 'latin1');
+  }
+
+  return {
+    note(note) {
+      isNew = true;
+      const { route, pool, status, bytesOut, durationMs } = note;
+      tallies.count({ route, pool, status, bytesOut, durationMs, method: note.request.method });
+      if (log !== undefined) keep(lineOf(note, Date.now()));
+    },
+    notePassed(passed) {
+      if (log !== undefined) keep(passedLineOf(passed, Date.now()));
+    },
+    flush() {
+      flush();
+      log?.check();
+    },
+    openLog(file, mayMove) {
+      log = openLogFile(file, mayMove ? FILE_BYTES_MAX : undefined);
+    },
+    text(connections) {
+      isNew = false;
+      return tallies.text(connections);
+    },
+    hasNews: () => isNew,
+  };
+}

@@ -1,0 +1,123 @@
+/** A further worker of a proxy: it gets the ports from the first one, and asks it about limits. Read next: workers.ts, serving.ts. */
+import type { Server } from 'node:net';
+import type { Limits } from '#src/network/ingress/route.ts';
+import type { FromHelper, ToHelper } from './workers.ts';
+import { Door, type DoorOptions } from './listener.ts';
+import type { Doors } from './listeners.ts';
+import type { Ports } from './listen.ts';
+import type { Rates } from './rate-limits.ts';
+import { createServing } from './serving.ts';
+
+const METRICS_EVERY_TICKS = 5;
+
+export interface Helper {
+  take(message: ToHelper, server?: Server): Promise<void>;
+  /** The first worker has ended: no new clients are taken. */
+  end(): void;
+}
+
+export function createHelper(
+  { settings, ports }: Extract<ToHelper, { type: 'help' }>,
+  send: (message: FromHelper) => void,
+  ended: () => void,
+): Helper {
+  const rates = createAskedRates(send);
+  let ticks = 0;
+  const serving = createServing({
+    ...{ rates, ended },
+    send(message) {
+      // The first worker reports the same about certificates.
+      if (message.type === 'log') send(message);
+    },
+    doorsWith: (options) => createGivenDoors(options, ports),
+    onTick() {
+      ticks += 1;
+      if (ticks % METRICS_EVERY_TICKS === 0 && serving.notes.hasNews())
+        send({ type: 'metrics', text: serving.notes.text(serving.clients.size) });
+    },
+  });
+  const { doors, clients } = serving;
+  serving.heed(settings, false);
+
+  return {
+    async take(message, server) {
+      if (message.type === 'may') rates.answer(message.id, message.may);
+      else if (message.type === 'open' && server !== undefined) doors.adopt(message.port, message.isSecure, server);
+      else if (message.type === 'close') {
+        doors.drop(message.port);
+        clients.finish(message.port);
+      } else if (message.type === 'change') {
+        await serving.use(message.change);
+        send({ type: 'used' });
+      }
+    },
+    end() {
+      rates.giveUp();
+      serving.end();
+    },
+  };
+}
+
+interface GivenDoors extends Doors {
+  adopt(port: number, isSecure: boolean, server: Server): void;
+  drop(port: number): void;
+}
+
+/** Doors that another process has opened. */
+function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports): GivenDoors {
+  const doors = new Map<number, Door>();
+  return {
+    ports,
+    open: async () => ports,
+    async follow() {
+      for (const door of doors.values()) door.refresh();
+    },
+    isForIngresses: (port) => port === ports.http || port === ports.https,
+    all: () => [],
+    check: () => undefined,
+    close() {
+      for (const { server } of doors.values()) server.close();
+    },
+    adopt(port, isSecure, server) {
+      const door = new Door({ ...options, isSecure });
+      // From now on this door gets the connections, not the server that came with the message.
+      door.server.listen(server);
+      doors.set(port, door);
+      door.refresh();
+    },
+    drop(port) {
+      doors.get(port)?.server.close();
+      doors.delete(port);
+    },
+  };
+}
+
+/** Limits hold for all workers together, so the first one counts. */
+function createAskedRates(
+  send: (message: FromHelper) => void,
+): Rates & { answer(id: number, may: boolean): void; giveUp(): void } {
+  const waiting = new Map<number, (may: boolean) => void>();
+  let asked = 0;
+  let isAlone = false;
+  const ask = (what: 'mayPass' | 'enter', limits: Limits, client: string): boolean | Promise<boolean> => {
+    if (isAlone) return true;
+    asked += 1;
+    const id = asked;
+    send({ type: 'ask', id, what, limits, client });
+    return new Promise((resolve) => waiting.set(id, resolve));
+  };
+  return {
+    mayPass: (limits, client) => ask('mayPass', limits, client),
+    enter: (limits, client) => ask('enter', limits, client),
+    leave: (client) => send({ type: 'leave', client }),
+    answer(id, may) {
+      waiting.get(id)?.(may);
+      waiting.delete(id);
+    },
+    giveUp() {
+      isAlone = true;
+      for (const resolve of waiting.values()) resolve(true);
+      waiting.clear();
+    },
+  };
+}

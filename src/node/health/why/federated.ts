@@ -1,0 +1,91 @@
+/** Objects that run in several clusters of a federation: which of the clusters holds them up. */
+import { isApiError } from '#src/api/api-error.ts';
+import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
+import { BINDING_CURRENT, HERE_ANNOTATION } from '#src/api/well-known.ts';
+import type { Sources } from './finding.ts';
+import type { Explanation, Link, Look, Named } from './read-objects.ts';
+
+interface Binding extends KubeObject {
+  spec: { clusters?: { name: string; replicas?: number }[] };
+  status?: {
+    conditions?: ConditionLike[];
+    aggregatedStatus?: { clusterName: string; applied?: boolean; appliedMessage?: string; health?: string }[];
+  };
+}
+
+interface Spread {
+  /** The whole answer, when the cause is not in this cluster. */
+  elsewhere?: Explanation;
+  /** What is to be said before the object is looked at in this cluster. */
+  chain: Link[];
+}
+
+/** Undefined: the object is in this cluster only, or the user may not see where else. */
+export async function explainSpread(named: Named, look: Look, sources: Sources): Promise<Spread | undefined> {
+  const { kind, object } = named;
+  const { name = '', namespace = '', annotations } = object.metadata ?? {};
+  if (annotations?.[HERE_ANNOTATION] === undefined) return undefined;
+  const binding = await bindingOf(named, look);
+  if (binding === 'none') return { elsewhere: unplaced(named), chain: [] };
+  if (binding === undefined) return undefined;
+  const clusters = (binding.spec.clusters ?? []).map((one) => one.name).join(', ');
+  const current = findCondition(binding.status?.conditions, BINDING_CURRENT);
+  const old = current?.status === 'False' ? current.message : undefined;
+  const link: Link = {
+    kind: kind.kind,
+    ...(namespace === '' ? {} : { namespace }),
+    name,
+    state: `runs in ${clusters || 'no cluster'}`,
+    transitions: [],
+    ...(old === undefined ? {} : { warning: old }),
+  };
+  const scheduled = findCondition(binding.status?.conditions, 'Scheduled');
+  if (scheduled?.status === 'False') {
+    const remedy = 'change the placement of its PropagationPolicy, or add capacity to the clusters';
+    return {
+      elsewhere: { chain: [{ ...link, waitsFor: `eligible clusters: ${scheduled.message}` }], remedy },
+      chain: [],
+    };
+  }
+  const behind = binding.status?.aggregatedStatus?.find(
+    ({ applied, health }) => applied === false || health === 'Unhealthy',
+  );
+  if (behind === undefined) return { elsewhere: { chain: [link] }, chain: [] };
+  const held = { ...link, waitsFor: `its copy in cluster ${behind.clusterName}` };
+  if (behind.applied === false) {
+    return { elsewhere: { chain: [{ ...held, warning: behind.appliedMessage ?? '' }] }, chain: [] };
+  }
+  const found = await sources.elsewhere?.(behind.clusterName, { type: typeOf(named), namespace, name });
+  if (found === undefined) return { chain: [held] };
+  const chain = found.chain.map((one) => ({ cluster: behind.clusterName, ...one }));
+  return { elsewhere: { ...found, chain: [held, ...chain] }, chain: [] };
+}
+
+function unplaced({ kind, object }: Named): Explanation {
+  const { name = '', namespace } = object.metadata ?? {};
+  const link: Link = {
+    ...{ kind: kind.kind, name, state: 'not placed yet', transitions: [] },
+    ...(namespace === undefined ? {} : { namespace }),
+    waitsFor: 'its placement: a majority of the clusters of the federation decides where it runs',
+  };
+  return {
+    chain: [link],
+    remedy: "see 'kontiki federation status', and whether its policy names an override that is missing",
+  };
+}
+
+const typeOf = ({ kind }: Named): string => (kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`);
+
+/** 'none': it is not placed yet. Undefined: the user may not know. */
+async function bindingOf({ kind, object }: Named, look: Look): Promise<Binding | 'none' | undefined> {
+  const { name = '', namespace = '' } = object.metadata ?? {};
+  const type = kind.namespaced ? 'resourcebindings' : 'clusterresourcebindings';
+  try {
+    const found = await look.find(`${type}.work.karmada.io`, `${name}-${kind.kind.toLowerCase()}`, namespace);
+    return found === undefined ? 'none' : (found.object as Binding);
+  } catch (error) {
+    // The user may not read it, or the cluster has left its federation.
+    if (isApiError(error)) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,222 @@
+/** Claims, volumes, nodes and namespaces; and what can be said of any kind from its conditions and finalizers. */
+import { deviceClaimsOf } from '#src/api/device-claims.ts';
+import { shortagesOf } from '#src/api/evictions.ts';
+import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
+import type { ResourceClaim } from '#src/api/objects/devices.ts';
+import type { Namespace } from '#src/api/objects/namespace.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
+import { claimsOf, classOf, isBound, REPLICATED, waitsForPod } from '#src/api/volume-binding.ts';
+import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
+import { explainIngress } from './ingresses.ts';
+import type { Look } from './read-objects.ts';
+import { explainSource, isLess } from './snapshots.ts';
+
+export const OTHERS: Readonly<Record<string, Explainer>> = {
+  PersistentVolumeClaim: explainClaim,
+  PersistentVolume: explainVolume,
+  ResourceClaim: explainDeviceClaim,
+  Ingress: explainIngress,
+  Node: explainNode,
+  Namespace: explainNamespace,
+};
+
+/** A replicated volume has all of its copies, or its state names what is missing and what that may cost. */
+function explainCopies(volume: PersistentVolume, state: string, sources: Sources): Finding {
+  const found = sources.copies?.(volume);
+  if (found === undefined) return { state };
+  const { copies, wanted, loss } = found;
+  const whole = copies.filter((copy) => copy.state === 'whole' && copy.isThere);
+  if (whole.length >= wanted)
+    return { state: `${state}, with copies on ${whole.map(({ node }) => node).join(' and ')}` };
+  const away = copies.filter(({ isThere }) => !isThere).map(({ node }) => node);
+  const behind = copies.filter((copy) => copy.state === 'behind' && copy.isThere).map(({ node }) => node);
+  const missing = [
+    ...(away.length > 0 ? [`${away.join(' and ')} to come back`] : []),
+    ...(behind.length > 0 ? [`the copy on ${behind.join(' and ')} to resync`] : []),
+    ...(copies.length < wanted ? ['another node with free space'] : []),
+  ];
+  return {
+    state: `${state}; ${loss}`,
+    waitsFor: `${missing.join(', ')}: it has ${whole.length} of ${wanted} copies`,
+    remedy:
+      away.length > 0 ? `start ${away.join(' and ')} again; after 10 minutes another node gets the copy` : undefined,
+  };
+}
+
+async function explainClaim(
+  claim: PersistentVolumeClaim,
+  look: Look,
+  ...[said, sources]: [ActorSaid | undefined, Sources]
+): Promise<Finding> {
+  const { metadata, status } = claim;
+  const namespace = metadata.namespace ?? '';
+  const users = async (): Promise<Pod[]> =>
+    (await look.list<Pod>('pods', namespace)).filter((pod) => claimsOf(pod).includes(metadata.name ?? ''));
+  if (metadata.deletionTimestamp !== undefined) {
+    const [user] = await users();
+    if (user === undefined) return await explainOther(claim, look, said);
+    const waitsFor = `Pod ${user.metadata.name ?? ''}, which uses it, to be deleted`;
+    return { state: 'terminating', waitsFor };
+  }
+  if (isBound(claim)) {
+    const bound = await look.find('persistentvolumes', claim.spec?.volumeName ?? '', '').catch(() => undefined);
+    const found =
+      bound === undefined ? { state: 'Bound' } : explainCopies(bound.object as PersistentVolume, 'Bound', sources);
+    return found.waitsFor === undefined ? { ...found, ...explainGrowth(claim, await users(), look) } : found;
+  }
+  const state = status?.phase ?? 'Pending';
+  const name = classOf(claim);
+  if (name === '')
+    return {
+      state,
+      waitsFor: 'a matching PersistentVolume',
+      remedy: 'create one, or set a StorageClass that provisions volumes',
+    };
+  const storageClass = await look.find('storageclasses', name, '');
+  if (storageClass === undefined) {
+    const remedy = '`kubectl get storageclass` lists the existing ones';
+    return { state, waitsFor: `StorageClass ${name}, which does not exist`, remedy };
+  }
+  if (waitsForPod(storageClass.object as StorageClass) && (await users()).length === 0)
+    return {
+      state,
+      waitsFor: 'the first Pod that uses it',
+      remedy: 'create that Pod: the volume is provisioned on its node',
+    };
+  const source = await explainSource(claim, look);
+  if (source !== undefined) return source;
+  const { provisioner } = storageClass.object as StorageClass;
+  if (provisioner === REPLICATED) {
+    const remedy = '`kontiki volume` shows why a node cannot hold replicas';
+    return { state, waitsFor: 'a node with space for a replicated volume', remedy };
+  }
+  return { state, waitsFor: (said && inWords(said)) ?? `a volume from ${provisioner}` };
+}
+
+/** The size that is asked for is there once the file system on the volume has grown. */
+function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], look: Look): Partial<Finding> {
+  const [asked, there] = [spec?.resources?.requests?.['storage'], status?.capacity?.['storage']];
+  if (asked === undefined || there === undefined || !isLess(there, asked)) return {};
+  const waitsFor = `volume expansion from ${there} to ${asked}`;
+  const [user] = users;
+  if (user === undefined)
+    return { waitsFor, remedy: 'start a Pod that uses it: the file system grows when it is mounted' };
+  const remedy = `\`kubectl describe pod -n ${user.metadata.namespace} ${user.metadata.name}\` shows what blocks it`;
+  return { waitsFor, remedy, next: look.named('pods', user) };
+}
+
+async function explainVolume(
+  volume: PersistentVolume,
+  look: Look,
+  ...[said, sources]: [ActorSaid | undefined, Sources]
+): Promise<Finding> {
+  const { metadata, spec, status } = volume;
+  if (metadata.deletionTimestamp !== undefined) return await explainOther(volume, look, said);
+  const state = status?.phase ?? 'Pending';
+  if (state === 'Bound') return explainCopies(volume, state, sources);
+  if (state === 'Available') return { state, waitsFor: 'a matching claim' };
+  const { name, namespace } = spec?.claimRef ?? {};
+  if (state !== 'Released') return { state, waitsFor: status?.message ?? (said && inWords(said)) };
+  return {
+    state,
+    waitsFor: `an administrator to reclaim the data that claim ${namespace}/${name} left`,
+    remedy: 'delete the volume, or remove its `spec.claimRef` to give it to another claim',
+  };
+}
+
+async function explainDeviceClaim(claim: ResourceClaim, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+  const { allocation, reservedFor = [] } = claim.status ?? {};
+  const users = reservedFor.map(({ name }) => name).join(', ');
+  if (claim.metadata.deletionTimestamp !== undefined && users !== '')
+    return { state: 'terminating', waitsFor: `Pod ${users}, which uses its devices, to terminate` };
+  if (claim.metadata.deletionTimestamp !== undefined) return await explainOther(claim, look, said);
+  if (allocation !== undefined) return { state: users === '' ? 'allocated' : 'allocated, in use' };
+  const key = `${claim.metadata.namespace ?? ''}/${claim.metadata.name ?? ''}`;
+  const pods = await look.list<Pod>('pods', claim.metadata.namespace ?? '');
+  const next = pods.find((pod) => deviceClaimsOf(pod).some((one) => one.claim === key));
+  if (next === undefined)
+    return { state: 'pending', waitsFor: 'the first Pod that uses it', remedy: 'create that Pod' };
+  return {
+    state: 'pending',
+    waitsFor: `Pod ${next.metadata.name ?? ''} to be scheduled`,
+    next: look.named('pods', next),
+  };
+}
+
+async function explainNode(node: Node, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+  const ready = findCondition(node.status?.conditions, 'Ready');
+  const name = node.metadata.name ?? '';
+  if (node.metadata.deletionTimestamp !== undefined) return await explainOther(node, look, said);
+  const start = `start node ${name} again, or repair its network; if it is permanently gone, \`kubectl delete node ${name}\` reschedules its Pods`;
+  // The Node's condition changes only after a grace time of its own.
+  if (ready?.status === 'True' && said?.silentMs !== undefined)
+    return {
+      state: 'not responding',
+      waitsFor: `a heartbeat, missing for ${Math.round(said.silentMs / 1000)} s`,
+      remedy: start,
+    };
+  const [short] = shortagesOf(node);
+  if (ready?.status === 'True' && short !== undefined)
+    return {
+      state: `short of ${short.resource}: it evicts Pods and refuses new ones`,
+      waitsFor: 'five minutes without the shortage',
+      remedy: short.remedy,
+    };
+  const isCordoned = node.spec?.unschedulable === true;
+  if (ready?.status === 'True' && isCordoned)
+    return {
+      state: 'ready, cordoned',
+      waitsFor: 'an administrator to uncordon it',
+      remedy: `\`kubectl uncordon ${name}\``,
+    };
+  if (ready?.status === 'True') return { state: 'ready' };
+  const isSilent = ready?.status !== 'False';
+  return {
+    state: isSilent ? 'unreachable' : 'not ready',
+    waitsFor: `${(said && inWords(said)) ?? 'its kubelet'}${ready?.message ? `: ${ready.message}` : ''}`,
+    remedy: isSilent ? start : undefined,
+  };
+}
+
+const NAMESPACE_REMEDIES: Readonly<Record<string, string>> = {
+  NamespaceFinalizersRemaining: 'start the controller that set these finalizers, or remove them from those objects',
+  NamespaceDeletionDiscoveryFailure: 'start the API server that does not answer, or delete its APIService',
+};
+
+async function explainNamespace(namespace: Namespace, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+  if (namespace.metadata.deletionTimestamp === undefined) return { state: 'active' };
+  const conditions = (namespace.status?.conditions ?? []).filter(({ status }) => status === 'True');
+  const why = conditions.map(({ message }) => message).filter((message) => message !== undefined);
+  if (why.length === 0) return await explainOther(namespace, look, said);
+  const remedies = conditions.flatMap(({ type }) => NAMESPACE_REMEDIES[type ?? ''] ?? []);
+  return {
+    state: 'terminating',
+    waitsFor: why.join('; '),
+    remedy: remedies.length === 0 ? undefined : remedies.join('; '),
+  };
+}
+
+/** Any kind: what holds its end, else the first condition that tells of trouble, else what its controller says. */
+export async function explainOther(object: KubeObject, _look: Look, said: ActorSaid | undefined): Promise<Finding> {
+  const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
+  if (deletionTimestamp !== undefined)
+    return {
+      state: 'terminating',
+      waitsFor:
+        finalizers.length === 0 ? 'the garbage collector' : `the removal of the finalizers ${finalizers.join(', ')}`,
+    };
+  const { status: stored } = object as { status?: { conditions?: ConditionLike[] } };
+  const conditions = Array.isArray(stored?.conditions) ? stored.conditions : [];
+  const trouble = conditions.find(({ status, message }) => status === 'False' && message);
+  if (trouble !== undefined)
+    return { state: said?.state ?? `not ${trouble.type}`, waitsFor: `${trouble.type}: ${trouble.message}` };
+  const waitsFor = said && inWords(said);
+  return { state: said?.state ?? 'OK', waitsFor };
+}
+
+/** The text of an actor's report; undefined when it waits for nothing in particular. */
+function inWords({ waitsFor }: ActorSaid): string | undefined {
+  return waitsFor === '' || waitsFor === 'a change' ? undefined : waitsFor;
+}

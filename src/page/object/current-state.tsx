@@ -1,0 +1,269 @@
+/** The current state of an object: what it waits for, its main fields, its Pods, conditions and Events. */
+import type { JSX } from 'preact';
+import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
+import type { KubeObject } from '../cluster/live-object.ts';
+import { Later } from '../parts/lazy.tsx';
+import { ObjectLink } from '../parts/dialog.tsx';
+import { Sign } from '../parts/state.tsx';
+import { Age } from '../parts/time.tsx';
+import { FactList, factsOf, at } from './facts.tsx';
+import { PodPanel, TemplatePanel } from './pod-panel.tsx';
+import { JobsOfCronJob } from './cron-jobs.tsx';
+import { IngressRules } from './ingress-rules.tsx';
+import { OpenPort } from './open-port.tsx';
+import { podSelectorOf } from './pods-of.ts';
+import { hasUsage } from './usage-queries.ts';
+import { WhyChain } from './why.tsx';
+import type { ObjectsNow } from '#src/dashboard/answers.ts';
+import { usePolled } from '../parts/polled.ts';
+import { RoomLeft } from '../views/overview.tsx';
+import { Command } from '../parts/command.tsx';
+import { tableOf, type Row } from '../cluster/live-table.ts';
+import { Cell, LAST_SEEN, sinceMsOf, textIn } from '../parts/cell.tsx';
+import { useRedraw } from '../parts/store.ts';
+import { listHref } from '../route.ts';
+import { Table } from '../parts/table.tsx';
+
+interface Condition {
+  type: string;
+  status: string;
+  reason?: string;
+  message?: string;
+  lastTransitionTime?: string;
+}
+
+export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
+  const { namespace = '', name, uid = '' } = object.metadata;
+  const selector = podSelectorOf(object);
+  const pods = kindOf('', 'pods');
+  const events = kindOf('', 'events');
+  // Events about nodes have the node's name in place of its uid.
+  const isNode = kind.kind === 'Node' && kind.group === '';
+  const about = encodeURIComponent(
+    isNode ? `involvedObject.kind=Node,involvedObject.name=${name}` : `involvedObject.uid=${uid}`,
+  );
+  const is = (...named: string[]): boolean => named.includes(kind.kind);
+  return (
+    <div class="columns">
+      <div>
+        <WhyChain kind={kind} object={object} />
+        {is('Pod') && kind.group === '' && <PodPanel pod={object} />}
+        {is('Service') && kind.group === '' && <ServicePorts service={object} />}
+        {is('Ingress') && kind.group === 'networking.k8s.io' && <IngressRules ingress={object} />}
+        {is('CronJob') && kind.group === 'batch' && <JobsOfCronJob cronJob={object} />}
+        {is('ConfigMap', 'Secret') && kind.group === '' && (
+          <Later load={async () => (await import('./config-panel.tsx')).ConfigPanel} props={{ kind, object }} />
+        )}
+        {is('Node') && kind.group === '' && <NodePanel node={object} />}
+        {pods !== undefined && selector !== undefined && (
+          <SmallTable
+            title="Pods"
+            kind={pods}
+            path={pathOf(pods, namespace)}
+            query={`&labelSelector=${encodeURIComponent(selector)}`}
+            columns={['Name', 'Ready', 'Status', 'Restarts', 'Age', 'Node']}
+          />
+        )}
+        {is('Deployment', 'StatefulSet', 'DaemonSet', 'ReplicaSet', 'Job', 'CronJob') && (
+          <TemplatePanel object={object} />
+        )}
+        {events !== undefined && (
+          <SmallTable
+            title="Events"
+            kind={events}
+            path={pathOf(events, namespace || 'default')}
+            query={`&fieldSelector=${about}`}
+            columns={['Last Seen', 'Type', 'Reason', 'Message']}
+            isNewestFirst
+          />
+        )}
+      </div>
+      <div>
+        <section class="card">
+          <h2>Details</h2>
+          <FactList facts={factsOf(object)} />
+        </section>
+        {hasUsage(object) && (
+          <Later load={async () => (await import('./usage-panel.tsx')).UsagePanel} props={{ object }} isQuiet />
+        )}
+        <Conditions of={object} />
+        <Labels object={object} />
+      </div>
+    </div>
+  );
+}
+
+/** Conditions that are good when their status is not True. */
+const INVERSE = /Pressure$|Unavailable$|Failure$|^Failed$|^Stalled$|^Disrupt/;
+
+function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
+  const conditions = of.status?.['conditions'];
+  if (!Array.isArray(conditions) || conditions.length === 0) return null;
+  return (
+    <section class="card">
+      <h2>Conditions</h2>
+      <ul class="conditions">
+        {(conditions as Condition[]).map(({ type, status, reason, message, lastTransitionTime }) => {
+          const isGood = INVERSE.test(type) ? status === 'False' : status === 'True';
+          return (
+            <li key={type}>
+              <Sign tone={isGood ? 'good' : status === 'Unknown' ? 'bad' : 'wait'} />
+              <div>
+                <b>{type}</b> <span class="soft">{status === 'True' ? '' : status.toLowerCase()}</span>{' '}
+                <Age since={lastTransitionTime} />
+                {(message || reason) && !isGood && <p>{message || reason}</p>}
+              </div>
+            </li>
+          );
+        })}
+      </ul>
+    </section>
+  );
+}
+
+function Labels({ object }: { object: KubeObject }): JSX.Element {
+  const { labels = {}, annotations: all = {}, ownerReferences = [], namespace } = object.metadata;
+  // A copy of the whole object: of a Secret it has the values that people must ask for.
+  const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = all;
+  return (
+    <section class="card">
+      <h2>Owner</h2>
+      {ownerReferences.length === 0 && <p class="soft">No owner.</p>}
+      {ownerReferences.map(({ apiVersion, kind, name, uid }) => (
+        <p key={uid}>
+          <ObjectLink kind={kind} apiVersion={apiVersion} namespace={namespace} name={name} withKind />
+        </p>
+      ))}
+      <Pairs title="Labels" pairs={labels} />
+      <Pairs title="Annotations" pairs={annotations} />
+    </section>
+  );
+}
+
+const TEXT_CHARACTERS_MAX = 300;
+
+function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> }): JSX.Element | null {
+  const all = Object.entries(pairs);
+  if (all.length === 0) return null;
+  return (
+    <details open={title === 'Labels'}>
+      <summary>
+        {title} <span class="soft">{all.length}</span>
+      </summary>
+      <dl class="pairs">
+        {all.map(([name, value]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{value.length > TEXT_CHARACTERS_MAX ? `${value.slice(0, TEXT_CHARACTERS_MAX)} …` : value}</dd>
+          </div>
+        ))}
+      </dl>
+    </details>
+  );
+}
+
+const EVERY_MS = 5_000;
+
+/** The free room on a node, and its Pods. */
+function NodePanel({ node }: { node: KubeObject }): JSX.Element {
+  const { name } = node.metadata;
+  const { value } = usePolled<ObjectsNow>('/ui/api/overview', EVERY_MS);
+  const room = value?.room?.filter((one) => one.name === name) ?? [];
+  const pods = kindOf('', 'pods');
+  return (
+    <>
+      {room.length > 0 && <RoomLeft nodes={room} />}
+      {pods !== undefined && (
+        <SmallTable
+          title="Pods"
+          kind={pods}
+          path={pathOf(pods)}
+          query={`&fieldSelector=${encodeURIComponent(`spec.nodeName=${name}`)}`}
+          columns={['Name', 'Ready', 'Status', 'Restarts', 'Age']}
+        />
+      )}
+    </>
+  );
+}
+
+interface Port {
+  name?: string;
+  port: number;
+  targetPort?: number | string;
+  nodePort?: number;
+  protocol?: string;
+}
+
+/** The ports of a Service, and how to reach them. */
+function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
+  const { name, namespace = '' } = service.metadata;
+  return (
+    <section class="card">
+      <h2>Ports</h2>
+      <ul class="containers">
+        {((at(service, 'spec', 'ports') ?? []) as Port[]).map((one) => (
+          <li key={`${one.protocol}${one.port}`}>
+            <b>{one.port}</b> {one.name} <span class="soft">{one.protocol}</span> → target port {one.targetPort}
+            {one.nodePort !== undefined && <>, node port {one.nodePort}</>}{' '}
+            {(one.protocol ?? 'TCP') === 'TCP' && (
+              <OpenPort namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />
+            )}
+            <Command text={`kubectl port-forward -n ${namespace} service/${name} ${one.port}`} />
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+const ROWS_MAX = 50;
+/** Columns whose text may go on in the next line. */
+const WRAPS: Readonly<Record<string, true | 'wide'>> = { Status: true, Message: 'wide' };
+
+/** A short live table inside the view of an object: its Pods, its Events. */
+function SmallTable(props: {
+  title: string;
+  kind: Kind;
+  path: string;
+  query: string;
+  columns: readonly string[];
+  isNewestFirst?: boolean;
+}): JSX.Element | null {
+  const { title, kind, path, query, columns, isNewestFirst = false } = props;
+  const table = tableOf(path, query);
+  useRedraw((redraw) => table.onChange(redraw), [table]);
+  const places = columns.map((name) => table.columns.findIndex((column) => column.name === name));
+  const seenMs = (row: Row): number =>
+    sinceMsOf(row, LAST_SEEN, textIn(row, places[columns.indexOf(LAST_SEEN)] ?? -1)) ?? 0;
+  const rows = isNewestFirst ? table.rows.toSorted((a, b) => seenMs(b) - seenMs(a)) : table.rows;
+  if (table.state === 'refused')
+    return (
+      <section class="card">
+        <h2>{title}</h2>
+        <p class="soft">You do not have permission to list them.</p>
+      </section>
+    );
+  return (
+    <section class="card">
+      <h2>
+        {title} <span class="soft">{rows.length || ''}</span>
+      </h2>
+      {rows.length === 0 && <p class="soft">{table.state === 'loading' ? 'Loading …' : 'None.'}</p>}
+      {rows.length > 0 && (
+        <Table
+          isTight
+          label={title}
+          rows={rows.slice(0, ROWS_MAX)}
+          columns={columns.map((name, at) => ({
+            title: name,
+            isText: WRAPS[name] ?? false,
+            value: (row: Row) => sinceMsOf(row, name, textIn(row, places[at] ?? -1)) ?? textIn(row, places[at] ?? -1),
+            cell: (row: Row) => <Cell kind={kind} column={name} row={row} text={textIn(row, places[at] ?? -1)} />,
+          }))}
+          keyOf={({ uid, name }) => uid || name}
+        />
+      )}
+      {rows.length > ROWS_MAX && <a href={listHref(kind)}>{rows.length - ROWS_MAX} more</a>}
+    </section>
+  );
+}

@@ -1,0 +1,96 @@
+/** Says what was just changed here, and takes it back. */
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { pathOf, type Kind } from '../cluster/kinds.ts';
+import { wordsOf } from '../cluster/request.ts';
+import { Later } from '../parts/lazy.tsx';
+import { Notice } from '../parts/notice.tsx';
+import { useStore } from '../parts/store.ts';
+import { Age, now } from '../parts/time.tsx';
+import { lastChange, scale, type LastChange } from './last-change.ts';
+
+/** Later, somebody who looks at the object has other things in mind. */
+const OFFERED_MS = 15 * 60_000;
+
+/** The page that offers Undo: that of a Helm release, of one object (`uid`), or a list of a kind. */
+type Place = { release: string; revision: number } | { kind: Kind; uid?: string | undefined };
+
+export function TakeBack(place: Place): JSX.Element | null {
+  const change = useStore(lastChange);
+  const nowMs = useStore(now);
+  const [problem, setProblem] = useState('');
+  const [taken, setTaken] = useState<LastChange>();
+  const close = (): void => setTaken(undefined);
+  if (change === undefined || !belongsTo(change, place) || nowMs - change.atMs > OFFERED_MS) return null;
+  const begin = (): void => {
+    setProblem('');
+    if (change.isQuick) scaleBack(change).catch((error: unknown) => setProblem(wordsOf(error)));
+    else setTaken(change);
+  };
+  return (
+    <>
+      <Notice tone="good">
+        {summaryOf(change)}, <Age since={change.atMs} /> ago.{' '}
+        {change.back.length > 0 && (
+          <button type="button" onClick={begin}>
+            Undo
+          </button>
+        )}
+        {problem !== '' && <p>{problem}</p>}
+      </Notice>
+      {taken !== undefined && (
+        <Later
+          load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
+          props={{
+            ...{
+              title: `Undo: ${summaryOf(taken)}`,
+              act: 'Undo',
+              done: 'Undone',
+              steps: taken.back,
+              listsObjects: true,
+              close,
+            },
+            ...(taken.release !== undefined && {
+              isWhole: true,
+              release: { key: taken.release, revision: (taken.revision ?? 0) + 1, back: [] },
+            }),
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+function belongsTo(change: LastChange, place: Place): boolean {
+  if ('release' in place) return change.release === place.release && place.revision <= (change.revision ?? 0);
+  const { kind, uid } = place;
+  return (
+    change.release === undefined &&
+    change.of.some(({ step, before, after }) =>
+      uid === undefined
+        ? step.kind.resource === kind.resource && step.kind.group === kind.group
+        : (after ?? before)?.metadata.uid === uid,
+    )
+  );
+}
+
+const NAMES_MAX = 3;
+
+/** What was done, and to which objects. */
+function summaryOf({ said, of, release }: LastChange): string {
+  if (release !== undefined) return said;
+  const names = of.map(
+    ({ step: { kind, namespace, name } }) => `${kind.kind} ${namespace ? `${namespace}/` : ''}${name}`,
+  );
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
+  return `${said} (${names.slice(0, NAMES_MAX).join(', ')}${more})`;
+}
+
+async function scaleBack({ of: [changed], back: [step] }: LastChange): Promise<void> {
+  if (changed?.step.does.by !== 'merge' || step?.does.by !== 'merge') return;
+  const replicasIn = (patch: object): number => (patch as { spec: { replicas: number } }).spec.replicas;
+  const { kind, namespace, name } = step;
+  const [from, to] = [replicasIn(changed.step.does.patch), replicasIn(step.does.patch)];
+  const uid = changed.after?.metadata.uid ?? '';
+  await scale({ kind, namespace, name, uid, path: pathOf(kind, namespace, name), from, to });
+}

@@ -1,0 +1,156 @@
+/** Rows that somebody has chosen in a list, and what can be done with all of them. */
+import type { Together } from '../object/bulk-change.tsx';
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Kind } from '../cluster/kinds.ts';
+import type { Row } from '../cluster/live-table.ts';
+import { may, rightsStore, type Act } from '../cluster/rights.ts';
+import { Later } from '../parts/lazy.tsx';
+import { Store, useStore } from '../parts/store.ts';
+import type { Column } from '../parts/table.tsx';
+
+/** Objects that are changed in one go: the page asks the cluster about each of them first. */
+export const CHOSEN_MAX = 500;
+const COLUMN = 'Choose';
+
+export const keyOf = ({ namespace, name }: Row): string => `${namespace}/${name}`;
+
+export class Chosen extends Store<ReadonlySet<string>> {
+  /** The rows in the order in which they are shown. */
+  shown: readonly Row[] = [];
+  /** The row that was chosen last, from which a whole range is chosen with the Shift key. */
+  #last: string | undefined;
+
+  constructor() {
+    super(new Set());
+  }
+
+  choose(row: Row, isRange = false): void {
+    const key = keyOf(row);
+    const next = new Set(this.value);
+    const isChosen = !next.has(key);
+    const keys = isRange ? this.#between(key) : [key];
+    for (const one of keys) {
+      if (isChosen) next.add(one);
+      else next.delete(one);
+    }
+    this.#last = key;
+    this.set(next);
+  }
+
+  /** All that are shown, or none if they are chosen already. */
+  chooseAll(): void {
+    const keys = this.shown.map(keyOf);
+    this.set(new Set(keys.every((key) => this.value.has(key)) ? [] : keys));
+  }
+
+  #between(key: string): string[] {
+    const keys = this.shown.map(keyOf);
+    const ends = [keys.indexOf(this.#last ?? key), keys.indexOf(key)].toSorted((a, b) => a - b);
+    return ends[0] === -1 ? [key] : keys.slice(ends[0], (ends[1] ?? 0) + 1);
+  }
+}
+
+export function chosenColumn(chosen: Chosen): Column<Row> {
+  return {
+    title: COLUMN,
+    width: 5,
+    head: <Box chosen={chosen} />,
+    cell: (row) => <Box chosen={chosen} row={row} />,
+  };
+}
+
+/** Follows the store by itself, so that a choice draws only what it changes. */
+function Box({ chosen, row }: { chosen: Chosen; row?: Row }): JSX.Element {
+  const keys = useStore(chosen);
+  const isAll = row === undefined;
+  const is = isAll ? keys.size > 0 && chosen.shown.every((one) => keys.has(keyOf(one))) : keys.has(keyOf(row));
+  return (
+    <input
+      type="checkbox"
+      aria-label={isAll ? 'Select all' : `Select ${row.name}`}
+      checked={is}
+      onClick={({ shiftKey }) => (isAll ? chosen.chooseAll() : chosen.choose(row, shiftKey))}
+    />
+  );
+}
+
+const ACTS: readonly {
+  id: Together;
+  title: string;
+  needs: Pick<Act, 'verb' | 'subresource'>;
+  for: (kind: Kind) => boolean;
+}[] = [
+  {
+    id: 'restart',
+    title: 'Restart',
+    needs: { verb: 'patch' },
+    for: ({ group, kind }) => group === 'apps' && ['Deployment', 'StatefulSet', 'DaemonSet'].includes(kind),
+  },
+  {
+    id: 'scale',
+    title: 'Scale',
+    needs: { verb: 'patch', subresource: 'scale' },
+    for: ({ subresources }) => subresources.includes('scale'),
+  },
+  { id: 'label', title: 'Label', needs: { verb: 'patch' }, for: ({ verbs }) => verbs.includes('patch') },
+  { id: 'delete', title: 'Delete', needs: { verb: 'delete' }, for: ({ verbs }) => verbs.includes('delete') },
+];
+
+/** Shown as long as rows are chosen. */
+export function ChosenBar({
+  kind,
+  chosen,
+  rows,
+}: {
+  kind: Kind;
+  chosen: Chosen;
+  rows: readonly Row[];
+}): JSX.Element | null {
+  const keys = useStore(chosen);
+  useStore(rightsStore);
+  const [open, setOpen] = useState<{ act: Together; rows: readonly Row[] }>();
+  // The list may have ten thousand rows, and be drawn ten times a second.
+  const own = keys.size === 0 ? [] : rows.filter((row) => keys.has(keyOf(row)));
+  if (own.length === 0 && open === undefined) return null;
+  const places = [...new Set(own.map(({ namespace }) => namespace))];
+  const isTooMany = own.length > CHOSEN_MAX;
+  return (
+    <div class="tools chosen" role="group" aria-label="Selection">
+      <b role="status">{own.length.toLocaleString('en')} selected</b>
+      {ACTS.filter((act) => act.for(kind)).map(({ id, title, needs }) => {
+        const isAllowed = places.every((namespace) => may({ kind, namespace, ...needs }));
+        return (
+          <button
+            key={id}
+            type="button"
+            class={id === 'delete' ? 'danger' : ''}
+            disabled={!isAllowed || isTooMany}
+            title={isAllowed ? undefined : `You may not ${needs.verb} all of them.`}
+            onClick={() => setOpen({ act: id, rows: own })}
+          >
+            {title}
+          </button>
+        );
+      })}
+      <button type="button" class="quiet" onClick={() => chosen.set(new Set())}>
+        Clear
+      </button>
+      {isTooMany && <span class="soft">At most {CHOSEN_MAX} at once.</span>}
+      {open !== undefined && (
+        <Later
+          key={open.act}
+          load={async () => (await import('../object/bulk-change.tsx')).TogetherDialog}
+          props={{
+            kind,
+            ...open,
+            close(isDone: boolean) {
+              setOpen(undefined);
+              if (isDone) chosen.set(new Set());
+            },
+          }}
+        />
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,123 @@
+/**
+ * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
+ * since each block is written anew.
+ */
+import { encodeBlock, type Part, readBlock, type Stored, valuesOf } from './block.ts';
+import type { Catalog } from './catalog.ts';
+import type { BlockRow, Database } from './database.ts';
+import { tidyKeyOf } from './labels.ts';
+import type { Labels } from './series.ts';
+import { thinned } from './retention.ts';
+import { SPAN_WINDOWS, spanOf, windowOf } from './window.ts';
+
+interface Waiting {
+  labels: Labels;
+  /** The values by their times. */
+  samples: Map<number, number>;
+}
+
+/** The samples of one series in one window, by rising times. */
+interface Late {
+  id: number;
+  times: number[];
+  values: number[];
+}
+
+/**
+ * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
+ * since each block is written anew.
+ */
+export class LateSamples {
+  #waiting = new Map<string, Waiting>();
+  count = 0;
+
+  add(timeMs: number, labels: Labels, value: number): void {
+    const key = tidyKeyOf(labels);
+    const known = this.#waiting.get(key) ?? { labels, samples: new Map<number, number>() };
+    this.#waiting.set(key, known);
+    if (known.samples.has(timeMs)) return;
+    known.samples.set(timeMs, value);
+    this.count++;
+  }
+
+  /**
+   * Finds the series of the waiting samples, and returns the function that writes them inside a transaction. Series get new ids when a file is
+   * opened again, so the function must not be kept.
+   */
+  prepare(catalog: Catalog): (database: Database) => void {
+    const byMetric = new Map<string, Map<number, Late[]>>();
+    for (const { labels, samples } of this.#waiting.values()) {
+      const times = [...samples.keys()].toSorted((a, b) => a - b);
+      const [first = 0, last = 0] = [times[0], times.at(-1)];
+      const series = catalog.find(labels) ?? catalog.create(labels, first);
+      if (first < series.sinceMs || last > series.untilMs) {
+        series.sinceMs = Math.min(series.sinceMs, first);
+        series.untilMs = Math.max(series.untilMs, last);
+        catalog.unsaved.push(series);
+      }
+      const metric = series.labels['__name__'] ?? '';
+      const windows = byMetric.get(metric) ?? new Map<number, Late[]>();
+      byMetric.set(metric, windows);
+      for (const [window, own] of Map.groupBy(times, windowOf)) {
+        const late = { id: series.id, times: own, values: own.map((time) => samples.get(time) ?? 0) };
+        const others = windows.get(window);
+        if (others === undefined) windows.set(window, [late]);
+        else others.push(late);
+      }
+    }
+    return (database) => {
+      for (const [name, windows] of byMetric) {
+        const metric = database.ensureMetric(name);
+        for (const [window, late] of windows) putLate(database, { metric, name, window }, late);
+      }
+    };
+  }
+
+  clear(): void {
+    this.#waiting = new Map();
+    this.count = 0;
+  }
+}
+
+function putLate(
+  database: Database,
+  { metric, name, window }: { metric: number; name: string; window: number },
+  late: readonly Late[],
+): void {
+  const span = spanOf(window);
+  const rows = database.rows<BlockRow>('blocks', metric, span, span + SPAN_WINDOWS - 1);
+  // A span that was thinned has one block, which must stay the only one.
+  const whole = rows.find(({ level }) => level > 0);
+  const before = whole ?? rows.find((row) => row.window === window);
+  const parts = merged(before === undefined ? [] : readBlock(before.data), late);
+  if (whole === undefined) database.putBlock({ metric, window, level: 0 }, parts);
+  else database.putBlock({ metric, window: span, level: whole.level }, thinned(readBlock(encodeBlock(parts)), name));
+}
+
+/** Adds samples to those of a block. A time that the block has already keeps its value. */
+function merged(before: readonly Stored[], late: readonly Late[]): Part[] {
+  const known = new Map(before.map((stored) => [stored.id, stored]));
+  // Series of one scrape go on sharing their times.
+  const shared = new Map<string, Float64Array>();
+  const places = new Map<Float64Array, number>();
+  const parts = new Map<number, Part>();
+  for (const stored of before) {
+    const { id, times } = stored;
+    if (!places.has(times)) places.set(times, places.size);
+    parts.set(id, { id, times, values: valuesOf(stored), from: 0, to: times.length });
+  }
+  for (const { id, times, values } of late) {
+    const stored = known.get(id);
+    const all = new Map<number, number>(times.map((time, at) => [time, values[at] ?? 0]));
+    const old = parts.get(id);
+    for (const [at, time] of old?.times.entries() ?? []) all.set(time, old?.values[at] ?? 0);
+    const key = `${stored === undefined ? '' : places.get(stored.times)} ${times.join(' ')}`;
+    const sorted = shared.get(key) ?? Float64Array.from(all.keys()).toSorted();
+    shared.set(key, sorted);
+    parts.set(id, {
+      ...{ id, times: sorted, values: Float64Array.from(sorted, (time) => all.get(time) ?? 0) },
+      ...{ from: 0, to: sorted.length },
+    });
+  }
+  return [...parts.values()].toSorted((a, b) => a.id - b.id);
+}

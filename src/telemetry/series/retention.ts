@@ -1,0 +1,167 @@
+/** Thins old blocks and later deletes them, a little at each check so that nothing else waits long. */
+import type { Log } from '#src/base/ports/log.ts';
+import { type Part, readBlock, type Stored, valuesOf } from './block.ts';
+import type { Catalog, KnownSeries } from './catalog.ts';
+import type { BlockRow, Database } from './database.ts';
+import { keptSamples } from './downsample.ts';
+import { SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
+
+export interface UpkeepLimits {
+  ageMsMax: number;
+  bytesMax: number;
+  seriesMax: number;
+  log: Log;
+}
+
+/** The age up to which all samples are kept. */
+const FULL_MS = 2 * 3_600_000;
+/**
+ * The interval of which only the last sample is kept once samples are older. Two intervals fit into the shortest window that dashboards
+ * use, so that `rate(x[1m])` of yesterday has an answer.
+ */
+const THINNED_MS = 30_000;
+/** The number of samples for each series that one check thins; it thins at least one metric. Fewer come between two checks. */
+const THINNED_A_SERIES = 3;
+/** The number of windows that one check deletes. */
+const DELETED_A_CHECK = 2;
+/** The share of all series that one check removes to make room. */
+const FORGOTTEN_SHARE = 0.1;
+/** The number of free pages that one check gives back to the disk. */
+const PAGES_A_CHECK = 512;
+/** The time after a jump of the clock during which nothing is deleted by age: the clock may jump back. */
+const UNSURE_MS = 600_000;
+
+export class Upkeep {
+  readonly #limits: UpkeepLimits;
+  readonly #catalog: Catalog;
+  #lastMs: number | undefined;
+  #jumpedMs = 0;
+
+  constructor(limits: UpkeepLimits, catalog: Catalog) {
+    this.#limits = limits;
+    this.#catalog = catalog;
+  }
+
+  work(database: Database, nowMs: number): void {
+    if (this.#lastMs === undefined || Math.abs(nowMs - this.#lastMs) > UNSURE_MS) this.#jumpedMs = nowMs;
+    this.#lastMs = nowMs;
+    this.#thin(database, nowMs);
+    this.#delete(database, nowMs);
+    this.#makeRoom(database);
+  }
+
+  #thin(database: Database, nowMs: number): void {
+    const last = spanOf(windowOf(nowMs - FULL_MS)) - 1;
+    let samples = 0;
+    while (samples === 0 || samples < this.#catalog.size * THINNED_A_SERIES) {
+      const [next] = database.rows<{ metric: number; window: number }>('unthinned', last);
+      if (next === undefined) return;
+      const span = spanOf(next.window);
+      const rows = database.rows<BlockRow>('blocks', next.metric, span, span + SPAN_WINDOWS - 1);
+      const parts = thinned(
+        rows.flatMap(({ data }) => readBlock(data)),
+        database.metricName(next.metric),
+      );
+      database.transaction(() => {
+        for (const { metric, window } of rows) database.run('removeBlock', metric, window);
+        database.putBlock({ metric: next.metric, window: span, level: 1 }, parts);
+      });
+      for (const row of rows) samples += row.samples;
+    }
+  }
+
+  #delete(database: Database, nowMs: number): void {
+    const { ageMsMax, bytesMax, log } = this.#limits;
+    const isSure = nowMs - this.#jumpedMs >= UNSURE_MS;
+    let deleted = 0;
+    while (deleted < DELETED_A_CHECK) {
+      const [oldest] = database.rows<{ level: number; window: number }>('oldest');
+      if (oldest === undefined) break;
+      const endMs = (oldest.window + (oldest.level === 0 ? 1 : SPAN_WINDOWS)) * WINDOW_MS;
+      const isTooOld = isSure && endMs < nowMs - ageMsMax;
+      const isTooMuch = database.bytes() > bytesMax;
+      if (!isTooOld && !isTooMuch) break;
+      if (!isTooOld)
+        log.info('the history of metrics is full: its oldest part is deleted', {
+          until: new Date(endMs).toISOString(),
+        });
+      database.transaction(() => database.run('removeWindow', oldest.window));
+      deleted++;
+    }
+    if (deleted > 0) this.#forgetSeries(database, nowMs);
+    database.shrink(PAGES_A_CHECK);
+  }
+
+  /** Forgets the series whose samples are all deleted. */
+  #forgetSeries(database: Database, nowMs: number): void {
+    const [oldest] = database.rows<{ window: number }>('oldest');
+    const first = oldest === undefined ? nowMs : oldest.window * WINDOW_MS;
+    this.#forget(
+      database,
+      [...this.#catalog.all()].filter(({ open, untilMs }) => open === undefined && untilMs < first),
+    );
+  }
+
+  /** Removes the series that ended longest ago when there are too many: where Pods come and go quickly, new series matter more. */
+  #makeRoom(database: Database): void {
+    const { seriesMax, log } = this.#limits;
+    if (this.#catalog.size < seriesMax) return;
+    // The series with the highest id stays: the id must not be given again while blocks have it.
+    const { lastId } = this.#catalog;
+    const ended = [...this.#catalog.all()].filter(({ id, open }) => open === undefined && id !== lastId);
+    const oldest = ended.toSorted((a, b) => a.untilMs - b.untilMs).slice(0, Math.ceil(seriesMax * FORGOTTEN_SHARE));
+    if (oldest.length > 0)
+      log.info(`there are ${seriesMax} series: those that ended first are forgotten`, { count: oldest.length });
+    this.#forget(database, oldest);
+  }
+
+  #forget(database: Database, forgotten: readonly KnownSeries[]): void {
+    if (forgotten.length === 0) return;
+    database.transaction(() => {
+      for (const { id } of forgotten) database.run('removeSeries', id);
+    });
+    for (const series of forgotten) this.#catalog.remove(series);
+    this.#catalog.forgetObjects();
+  }
+}
+
+/** The samples of one metric, from several windows, as parts of one block. */
+export function thinned(blocks: readonly Stored[], name: string): Part[] {
+  const bySeries = new Map<number, Stored[]>();
+  for (const stored of blocks) {
+    const parts = bySeries.get(stored.id);
+    if (parts === undefined) bySeries.set(stored.id, [stored]);
+    else parts.push(stored);
+  }
+  let last: { stored: readonly Stored[]; kept: Uint32Array; times: Float64Array } | undefined;
+  return Array.from(bySeries)
+    .toSorted(([a], [b]) => a - b)
+    .map(([id, stored]) => {
+      const all = { name, times: joined(stored.map((part) => part.times)), values: joined(stored.map(valuesOf)) };
+      const kept = keptSamples(all, THINNED_MS);
+      // Series of one scrape go on sharing their times.
+      const isShared =
+        last !== undefined &&
+        last.stored.length === stored.length &&
+        last.stored.every((part, at) => part.times === stored[at]?.times) &&
+        last.kept.length === kept.length &&
+        last.kept.every((index, at) => index === kept[at]);
+      const times = isShared && last !== undefined ? last.times : chosen(all.times, kept);
+      last = { stored, kept, times };
+      return { id, times, values: chosen(all.values, kept), from: 0, to: kept.length };
+    });
+}
+
+function joined(pieces: readonly Float64Array[]): Float64Array {
+  const all = new Float64Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    all.set(piece, at);
+    at += piece.length;
+  }
+  return all;
+}
+
+function chosen(numbers: Float64Array, kept: Uint32Array): Float64Array {
+  return Float64Array.from(kept, (index) => numbers[index] ?? 0);
+}

@@ -1,0 +1,223 @@
+/** A server's side of replicated volumes: answers the nodes' questions, and chooses which of them get copies. */
+import { askEach } from '#src/base/ask-each.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
+import type { VolumeRecords, VolumesState } from './records.ts';
+import { COPIES_MAX, audited, isOfEarlierCluster } from './lineage.ts';
+import { ROOM_METHOD, type AgentRight, type News, type Question, type Room } from './messages.ts';
+import { choosePlaces, repairedCopies, orderedCopies, type CopiesOrder, type Place } from './placement.ts';
+import { refusalOfAgent } from './allowed-changes.ts';
+import { createAudit, type Audit } from './audit.ts';
+import { confirmedCopies, factsOf, SERVES, type Rooms } from './reports.ts';
+
+export { SERVES };
+
+export const ROOM_MS = 2000;
+const GIBIBYTE = 1024 ** 3;
+
+export interface VolumesController extends Omit<Audit, 'beforeWriter'> {
+  /** `node`: that asks. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE, VOLUME_ROOM, VOLUME_RIGHTS for an agent. */
+  answer(node: string, question: Question): Promise<unknown>;
+  /** Gives volumes new copies in place of those on nodes that are away for long. Of the leader. */
+  mend(awayMs: (node: string) => number): Promise<void>;
+  /** What an administrator wants. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
+  order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
+  /** What the process of each node says; those that do not answer are missing. `nodes`: only these are asked. */
+  rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
+}
+
+export function createVolumesController(options: {
+  records: VolumeRecords;
+  /** The id of this cluster, which is another one after a recovery or restore. */
+  cluster?: string;
+  /** By the names of nodes. */
+  peers: Pick<Peers, 'request'>;
+  zoneOf: (node: string) => string | undefined;
+  isAgent: (node: string) => boolean;
+  /** Returns true if a Pod of this node gets the volume. */
+  isAttached: (id: string, node: string) => boolean;
+  /** Returns true if a claim is bound to the volume. */
+  isClaimed: (id: string) => boolean;
+  log: Log;
+}): VolumesController {
+  const { records, peers, zoneOf, cluster } = options;
+  const log = options.log.scope('volumes');
+
+  const carriers = (): string[] =>
+    [...records.local().places].flatMap(([node, { address }]) => (address === undefined ? [] : [node]));
+
+  async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, Room>> {
+    const { answers } = await askEach(nodes, (node) => peers.request(node, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }));
+    return new Map(answers.map(({ node, answer }) => [node, answer as Room]));
+  }
+
+  const placesOf = (found: Rooms): Place[] =>
+    [...found].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
+  const { beforeWriter, ...audit } = createAudit({ records, cluster, rooms, log });
+
+  async function create(asked: Extract<Question, { create: object }>['create']): Promise<VolumeRecord> {
+    const { id, bytes, copies, node, source, shared } = asked;
+    if (!Number.isSafeInteger(bytes) || bytes <= 0 || !Number.isInteger(copies) || copies < 1 || copies > COPIES_MAX)
+      throw new Fault('VOLUME_CHANGE', `a volume has 1 to ${COPIES_MAX} copies and some bytes`, 'never');
+    const { records: known } = await records.confirmed();
+    const there = known.find((one) => one.id === id);
+    if (there !== undefined) return there;
+    const found = await rooms();
+    // It was made before, after the state from which the cluster was restored. Without a cluster its record is compared with the copies.
+    const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
+    const all = placesOf(found);
+    const chosen = choosePlaces(all, { bytes, count: copies, first: node });
+    if (all.length === 0) {
+      const lacks = [...records.local().places].flatMap(([name, { missing }]) =>
+        missing ? `${name}: ${missing}` : [],
+      );
+      const why = lacks.join('; ') || 'no node answers';
+      throw new Fault('VOLUME_NO_NODE', `no node can carry replicated volumes: ${why}`, 'later');
+    }
+    if (chosen.length === 0) {
+      const free = all.map((one) => `${one.node} has ${Math.max(0, one.freeBytes / GIBIBYTE).toFixed(1)} GiB`);
+      const size = `${(bytes / GIBIBYTE).toFixed(1)} GiB`;
+      throw new Fault('VOLUME_ROOM', `no node has room for ${size}: ${free.join(', ')}`, 'later');
+    }
+    const record: VolumeRecord = {
+      ...{ id, bytes, wanted: copies, generation: 0, snapshots: [], ...(source && { source }) },
+      copies: chosen.map((place) => ({ node: place.node, state: 'whole' })),
+      ...(shared === true && { shared }),
+      ...(cluster !== undefined && !isKnown && { cluster }),
+    };
+    return await records.create(record);
+  }
+
+  /** No server can carry volumes, so agents make, fill and delete them. */
+  const areAgentsNeeded = ({ places: known }: VolumesState): boolean =>
+    ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
+
+  /** Only a refusal needs a quorum. */
+  async function mayOpen(right: AgentRight): Promise<boolean> {
+    const holds = (state: VolumesState): boolean =>
+      right === 'sources'
+        ? areAgentsNeeded(state)
+        : options.isAttached(right.id, right.node) ||
+          state.records.some((one) => one.id === right.id && hostsVolume(one, right.node));
+    return holds(records.local()) || holds(await records.confirmed());
+  }
+
+  /** A machine that was broken into must not get at the volumes of others. */
+  async function refuseAgent(node: string, question: Question): Promise<void> {
+    const state = await records.confirmed();
+    const isNeeded = areAgentsNeeded(state);
+    const refuse = (why: string): never => {
+      throw new Fault('VOLUME_RIGHTS', `${node} may not do this with volumes: ${why}`, 'later');
+    };
+    if (('create' in question || 'remove' in question) && !isNeeded) refuse('servers make and delete them');
+    if ('remove' in question && options.isClaimed(question.remove)) refuse('a claim has the volume');
+    if (!('change' in question)) return;
+    const { id, to } = question.change;
+    const change = { before: state.records.find((one) => one.id === id), to };
+    const why = refusalOfAgent(node, change, {
+      isAttached: options.isAttached(id, node),
+      isClaimed: options.isClaimed(id),
+      isNeeded,
+    });
+    if (why !== undefined) refuse(why);
+  }
+
+  /** A node wants to take the place of the home of a shared volume, which it cannot reach. Others may reach it. */
+  async function checkHome({ id, to }: Extract<Question, { change: object }>['change']): Promise<void> {
+    const before = records.localRecord(id);
+    const home = before?.writer;
+    if (
+      before?.shared !== true ||
+      before.isLent === true ||
+      home === undefined ||
+      to.writer === undefined ||
+      to.writer === home
+    )
+      return;
+    const room = await peers.request(home, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }).catch(() => undefined);
+    const state = (room as Room | undefined)?.states[id]?.state;
+    if (state !== undefined && SERVES.has(state))
+      throw new Fault('VOLUME_CHANGE', `the files of the volume ${id} are served by ${home}`, 'later');
+  }
+
+  return {
+    ...audit,
+    rooms,
+    async answer(node, question) {
+      if ('mayOpen' in question) return { isAllowed: await mayOpen(question.mayOpen) };
+      if (options.isAgent(node)) await refuseAgent(node, question);
+      if ('change' in question) {
+        await checkHome(question.change);
+        await beforeWriter(question.change.id, question.change.to);
+        return await records.change(question.change);
+      }
+      if ('create' in question) return await create(question.create);
+      if ('remove' in question) return await records.remove(question.remove);
+      if ('place' in question) return await records.setPlace(node, question.place);
+      const { records: all, places: processes } = await records.confirmed();
+      if ('record' in question) return all.find(({ id }) => id === question.record);
+      const news: News = {
+        cluster,
+        records: all.filter(
+          ({ writer, copies, discarded = [] }) =>
+            writer === node || [...copies, ...discarded].some((one) => one.node === node),
+        ),
+        peers: Object.fromEntries([...processes].flatMap(([name, { address }]) => (address ? [[name, address]] : []))),
+      };
+      return news;
+    },
+    async order(id, wanted) {
+      const found = await rooms();
+      const { records: known } = await records.confirmed();
+      const record = known.find((one) => one.id === id);
+      if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
+      const to = ordered(record, wanted, { rooms: found, places: placesOf(found), cluster });
+      return await records.change({ id, revision: record.revision ?? 0, to }, true);
+    },
+    async mend(awayMs) {
+      const needy = records
+        .local()
+        .records.filter(
+          ({ copies, wanted }) => copies.length !== wanted || copies.some((copy) => awayMs(copy.node) > 0),
+        )
+        .filter((record) => !isOfEarlierCluster(record, cluster));
+      if (needy.length === 0) return;
+      const found = await rooms();
+      for (const stored of needy) {
+        const record = audited(stored, factsOf(stored, found));
+        const copies = repairedCopies(record, { awayMs, places: placesOf(found) });
+        if (copies === undefined) continue;
+        const { id, revision = 0 } = record;
+        try {
+          await records.change({ id, revision, to: { ...record, copies } }, true);
+          log.info('a volume has other copies', { volume: id, nodes: copies.map((copy) => copy.node).join(' ') });
+        } catch (error) {
+          log.debug('a volume keeps its copies for now', { volume: id, error: messageOf(error) });
+        }
+      }
+    },
+  };
+}
+
+/** A copy is removed only in favour of one that its node has confirmed. Faults: VOLUME_COPIES. */
+export function ordered(
+  stored: VolumeRecord,
+  order: CopiesOrder,
+  { rooms, places, cluster }: { rooms: Rooms; places: Place[]; cluster: string | undefined },
+): VolumeRecord {
+  if (isOfEarlierCluster(stored, cluster))
+    throw new Fault(
+      'VOLUME_COPIES',
+      'its copies are not compared with the restored cluster yet: start their nodes',
+      'later',
+    );
+  const record = audited(stored, factsOf(stored, rooms));
+  const confirmed = confirmedCopies(record, rooms);
+  return orderedCopies(
+    record,
+    order,
+    order.remove === undefined ? places : places.filter(({ node }) => confirmed.includes(node)),
+  );
+}

@@ -1,0 +1,291 @@
+/**
+ * A node's side of its volume process: starts it once the cluster has replicated volumes, tells it the records, and takes its questions to
+ * the cluster. The process goes on without the node.
+ */
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock, Timer } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import { messageOf } from '#src/base/fault.ts';
+import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
+import type { VolumeRecord } from '#src/volumes/record.ts';
+import {
+  UNUSED,
+  type VolumePlace,
+  type CopyState,
+  type News,
+  type Question,
+  type Room,
+  type VolumesCluster,
+} from './messages.ts';
+import { applyReport, type ProblemReport } from './process-problems.ts';
+import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
+
+const PROCESS_DIES: ExpiringProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'Pods on this node lose their replicated volumes each time.',
+  expiresMs: 120_000,
+};
+
+const NO_PROCESS: ProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'This node holds no copies of replicated volumes, and its Pods cannot mount them.',
+  remedy: "'kontiki doctor' names what this machine lacks.",
+};
+
+const PROCESS_HANGS: ProblemKind = {
+  part: 'replicated-volumes',
+  effect: 'Reads and writes of replicated volumes on this node wait, and its copies fall behind.',
+  remedy:
+    "Check the disk of the data directory. If it works, kill the process 'kontiki volumes': the node starts a new one.",
+  afterMs: 0,
+};
+
+const PING_MS = 5000;
+/** Counted, not timed: a node that stood still itself has not seen the answers. */
+const UNANSWERED_MAX = 3;
+/** The time between two looks at the mark, which costs next to nothing. */
+const LOOK_MS = 500;
+/** The same while the cluster has no volumes. Most nodes wake each second anyway, and twice as often would show in what an idle one costs. */
+const UNUSED_LOOK_MS = 1000;
+/** A machine without FUSE may get it. Each attempt starts a program, so they become rare. */
+const RETRY_MS = 15_000;
+const RETRY_MS_MAX = 900_000;
+/** The port that the process was told may be taken. */
+const PORT_MS = 3000;
+/** The process ends when the cluster has had no volumes for so long, and nothing that was deleted is kept here. */
+const UNUSED_MS = 5 * 60_000;
+
+export interface ProcessClient {
+  start(): void;
+  stop(): void;
+  room(): Room;
+}
+
+interface ProcessMessage {
+  ask?: number;
+  port?: number;
+  program?: string;
+  state?: Record<string, CopyState>;
+  log?: string;
+  problems?: ProblemReport;
+}
+
+export function createProcessClient(options: {
+  process: VolumeProcess;
+  cluster: VolumesCluster;
+  clock: Clock;
+  log: Log;
+  nodeName: string;
+  /** The address at which other nodes reach this machine, and the port of the process; 0: any. */
+  host: string;
+  port: number;
+  /** PEM, of the links between nodes. */
+  certificates: () => { ca: string; cert: string; key: string };
+}): ProcessClient {
+  const { cluster, clock, nodeName } = options;
+  const log = options.log.scope('volumes');
+  let link: VolumeProcessLink | undefined;
+  let retryMs = 0;
+  let restMs = RETRY_MS;
+  /** What the process was told last. */
+  let lastSent: { mark?: string | undefined; certificate?: string } = {};
+  let portTimer: Timer | undefined;
+  /** Programs that were asked to give way. If one is still there, it was asked in vain. */
+  const replaced = new Set<string | undefined>();
+  let isGivingWay = false;
+  /** The process of an earlier release says nothing about the files of its copies. */
+  let isOwnRelease = true;
+  let place = '';
+  let records: readonly VolumeRecord[] = [];
+  /** Undefined: the process has not said it yet. */
+  let states: Record<string, CopyState> | undefined;
+  let unusedSinceMs: number | undefined;
+  let isResting = false;
+  let pingTimer: Timer | undefined;
+  let unanswered = 0;
+  let report: ProblemReport = {};
+
+  const isHanging = (): boolean => unanswered > UNANSWERED_MAX;
+
+  function takeReport(now: ProblemReport): void {
+    applyReport(log.problems, { before: report, now });
+    report = now;
+    unanswered = 0;
+    log.problems.ended(PROCESS_HANGS);
+  }
+
+  /** Goes on while there is a link. The process of an earlier release does not know the question. */
+  function ping(): void {
+    pingTimer = undefined;
+    if (link === undefined || !isOwnRelease) takeReport({});
+    if (link === undefined) return;
+    pingTimer = clock.after(PING_MS, ping);
+    unanswered += 1;
+    if (isHanging())
+      log.problems.failed(
+        PROCESS_HANGS,
+        `the volume process has not answered for ${((unanswered - 1) * PING_MS) / 1000} s`,
+      );
+    // One that hangs has enough of them to answer.
+    else link.send({ ping: true });
+  }
+
+  async function setPlace(next: VolumePlace): Promise<void> {
+    const text = JSON.stringify(next);
+    if (text === place) return;
+    await cluster.ask({ place: next });
+    place = text;
+  }
+
+  function hello(port: number): void {
+    const tls = options.certificates();
+    link?.send({ hello: { node: nodeName, tls, listen: port } });
+    lastSent = { ...lastSent, certificate: tls.cert };
+  }
+
+  async function answer(question: Question & { ask: number }): Promise<void> {
+    const { ask, ...asked } = question;
+    try {
+      const value = await cluster.ask(asked as Question);
+      link?.send({ answer: ask, value: value ?? null });
+    } catch (error) {
+      link?.send({ answer: ask, error: messageOf(error) });
+    }
+  }
+
+  function heard(message: ProcessMessage): void {
+    if (message.ask !== undefined) void answer(message as Question & { ask: number });
+    if (message.state !== undefined) states = message.state;
+    if (message.problems !== undefined) takeReport(message.problems);
+    if (message.log !== undefined) log.warn(message.log);
+    if (message.port === undefined) return;
+    portTimer?.cancel();
+    giveWay(message.program);
+    setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
+      log.debug('the others do not know the process yet', { error: messageOf(error) });
+      link?.close();
+      link = undefined; // All is told anew.
+    });
+  }
+
+  /** The process may be older than this node, which was upgraded. Its volumes go on meanwhile. */
+  function giveWay(running: string | undefined): void {
+    const { id, command } = options.process.program;
+    isOwnRelease = running === id;
+    if (running === id || replaced.has(running)) return;
+    replaced.add(running);
+    log.info('the process for volumes is replaced by the one of this release');
+    isGivingWay = true;
+    link?.send({ succeed: { program: command } });
+  }
+
+  async function connect(): Promise<void> {
+    if (clock.monotonicMs() < retryMs) return;
+    try {
+      link = await options.process.connect({
+        message: (message) => heard(message as ProcessMessage),
+        closed() {
+          link = undefined;
+          states = undefined;
+          // Its successor has all volumes, and Pods wait until it knows the cluster.
+          if (isGivingWay) loop.soon(0);
+          else log.warn('the volume process has ended', {}, PROCESS_DIES);
+          isGivingWay = false;
+        },
+      });
+      log.problems.ended(NO_PROCESS);
+      lastSent = {};
+      place = '';
+      restMs = RETRY_MS;
+      takeReport({});
+      pingTimer ??= clock.after(PING_MS, ping);
+      hello(options.port);
+      if (options.port !== 0) portTimer = clock.after(PORT_MS, () => hello(0));
+    } catch (error) {
+      retryMs = clock.monotonicMs() + restMs;
+      restMs = Math.min(2 * restMs, RETRY_MS_MAX);
+      const missing = messageOf(error);
+      log.problems.failed(NO_PROCESS, missing);
+      if (!place.includes(JSON.stringify(missing)))
+        log.warn('this node cannot carry replicated volumes', { error: missing });
+      await setPlace({ missing });
+    }
+  }
+
+  /** The cluster has no volumes. Returns true if this node needs no process. */
+  async function rest(): Promise<boolean> {
+    unusedSinceMs ??= clock.monotonicMs();
+    if (link === undefined && !isResting) {
+      // One from before may still be there.
+      const { peers } = (await cluster.ask({ look: true })) as News;
+      isResting = peers[nodeName] === undefined;
+      if (isResting) log.problems.ended(NO_PROCESS);
+    }
+    const isEmpty = states !== undefined && Object.keys(states).length === 0;
+    if (isResting || !isEmpty || clock.monotonicMs() - unusedSinceMs < UNUSED_MS) return isResting;
+    await setPlace({});
+    link?.send({ end: true });
+    link?.close();
+    link = undefined;
+    states = undefined;
+    isResting = true;
+    return true;
+  }
+
+  async function look(): Promise<number | void> {
+    const mark = cluster.mark();
+    const restMs = clock.shared?.(UNUSED_LOOK_MS) ?? UNUSED_LOOK_MS;
+    if (mark === undefined) return restMs;
+    if (mark !== UNUSED) {
+      unusedSinceMs = undefined;
+      isResting = false;
+    } else if (await rest()) return restMs;
+    if (link === undefined) await connect();
+    if (link === undefined) return;
+    if (lastSent.certificate !== options.certificates().cert) hello(options.port);
+    if (lastSent.mark === mark) return;
+    const news = (await cluster.ask({ look: true })) as News;
+    records = news.records;
+    link.send({ peers: news.peers });
+    link.send({ records: news.records, cluster: news.cluster });
+    lastSent = { ...lastSent, mark };
+  }
+
+  const loop = createLoop({
+    ...{ clock, look, pauseMs: LOOK_MS },
+    failed: (error) => log.debug('the volumes cannot be looked up', { error: messageOf(error) }),
+    log,
+    problem: {
+      part: 'replicated-volumes',
+      effect: 'This node does not learn of changes to replicated volumes.',
+      needsLeader: true,
+    },
+  });
+  return {
+    start: () => loop.start(0),
+    stop() {
+      loop.stop();
+      pingTimer?.cancel();
+      pingTimer = undefined;
+      portTimer?.cancel();
+      link?.close();
+      link = undefined;
+    },
+    room() {
+      let freeBytes = options.process.freeBytes();
+      // What copies may still take is not free.
+      for (const { id, bytes, copies } of records)
+        if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
+      for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
+      // The process looks at its files every few seconds, and another copy may be removed on the strength of this answer.
+      // One that hangs confirms nothing, and another node may take over its shared volumes.
+      const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
+        ([id, { copy, ...rest }]): [string, CopyState] => [
+          id,
+          copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
+        ],
+      );
+      return { freeBytes, states: Object.fromEntries(confirmed), reportsCopies: isOwnRelease };
+    },
+  };
+}

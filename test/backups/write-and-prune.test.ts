@@ -1,0 +1,67 @@
+/** Which backups stay, and what an interrupted one leaves in a directory. */
+import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'ava';
+import { createDisk } from '#src/drivers/disk/disk.ts';
+import { backupChunks } from '#src/backups/backup.ts';
+import { directoryTarget } from '#src/backups/directory-target.ts';
+import { backupName, keepBackup, surplus } from '#src/backups/write-and-prune.ts';
+import { createStore } from '#src/consensus/store/store.ts';
+
+const CLUSTER = '0123abcd-0000';
+const DAY_MS = 86_400_000;
+const NOW_MS = Date.UTC(2026, 5, 30);
+const daysAgo = (days: number, cluster = CLUSTER): string => backupName(cluster, NOW_MS - days * DAY_MS);
+const names = [3, 1, 40, 0, 2].map((days) => daysAgo(days));
+
+const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: number[]][] = [
+  ['a number', { keep: 3 }, [3, 40]],
+  ['an age', { keepDays: 10 }, [40]],
+  ['both', { keep: 4, keepDays: 2 }, [3, 40]],
+  ['one alone', { keep: 1 }, [1, 2, 3, 40]],
+];
+for (const [title, rule, gone] of rules)
+  test(`backups stay by ${title}`, (t) => {
+    const found = surplus([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
+      ...{ clusterId: CLUSTER, nowMs: NOW_MS },
+      ...rule,
+    });
+    t.deepEqual(
+      found,
+      gone.map((days) => daysAgo(days)),
+    );
+  });
+
+test('the newest stays even if it is too old by a clock that was set back', (t) => {
+  const rule = { clusterId: CLUSTER, nowMs: NOW_MS, keepDays: 1 };
+  t.deepEqual(surplus([daysAgo(50)], daysAgo(50), rule), []);
+});
+
+test('a directory never has half a backup under its name, and what was interrupted goes', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kt-backups-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const target = directoryTarget(createDisk(directory), directory);
+  writeFileSync(join(directory, `${daysAgo(1)}.partial`), 'half');
+  writeFileSync(join(directory, 'other.partial'), 'of somebody else');
+  const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
+  const chunks = () => backupChunks(createStore(), facts, () => Promise.resolve());
+  const common = { target, settings: { keep: 2 }, clusterId: CLUSTER };
+  const kept = await keepBackup({ ...common, nowMs: NOW_MS, chunks: chunks() });
+  t.is(kept.place, join(directory, daysAgo(0)));
+  t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
+  t.is(statSync(kept.place).mode & 0o777, 0o600, 'it holds all Secrets');
+
+  async function* ending(): AsyncGenerator<Uint8Array> {
+    yield* chunks();
+    throw new Error('the store is gone');
+  }
+  await t.throwsAsync(keepBackup({ ...common, nowMs: NOW_MS + DAY_MS, chunks: ending() }), {
+    message: /store is gone/,
+  });
+  async function* cut(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks()) if (chunk.length !== 65) yield chunk;
+  }
+  await t.throwsAsync(keepBackup({ ...common, nowMs: NOW_MS + DAY_MS, chunks: cut() }), { code: 'BACKUP_BROKEN' });
+  t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
+});

@@ -1,0 +1,41 @@
+/** A node that is started again without flags for it stays where it was. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { addressFlags } from '#src/cli/commands/last-address.ts';
+import { ADDRESS_FLAGS, readFlags } from '#src/cli/usage.ts';
+
+function directoryWith(t: ExecutionContext, files: Record<string, string>): string {
+  const directory = mkdtempSync(join(tmpdir(), 'kept-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+  return directory;
+}
+
+const identity = JSON.stringify({
+  nodeName: 'b',
+  member: 'b.2',
+  peers: { 'b.2': '192.0.2.2:8000', a: '192.0.2.1:7443' },
+});
+const was = { 'api-address': '192.0.2.9:7000\n', 'peer-address': '192.0.2.9:8100\n', 'identity.json': identity };
+
+const cases: [title: string, files: Record<string, string>, args: string[], want: [string, number, number]][] = [
+  ['a new one', {}, [], ['127.0.0.1', 6443, 7443]],
+  ['one that is started again', was, [], ['192.0.2.9', 7000, 8100]],
+  ['one that moves', was, ['--host', '192.0.2.7'], ['192.0.2.7', 7000, 8100]],
+  ['one that gets another port', was, ['--port', '6000'], ['192.0.2.9', 6000, 7000]],
+  ['one of an earlier release', { ...was, 'peer-address': '' }, [], ['192.0.2.9', 7000, 8000]],
+  [
+    'one that an earlier release has put at a loopback address',
+    { 'api-address': '127.0.0.1:6443', 'identity.json': identity },
+    [],
+    ['192.0.2.2', 6443, 8000],
+  ],
+  ['one that was restored', { 'identity.json': identity }, [], ['192.0.2.2', 6443, 8000]],
+  ['one whose files are damaged', { 'identity.json': '{', 'api-address': 'x' }, [], ['127.0.0.1', 6443, 7443]],
+];
+for (const [title, files, args, [host, port, peerPort]] of cases)
+  test(`the address of ${title}`, (t) => {
+    t.deepEqual(addressFlags(readFlags(args, ADDRESS_FLAGS), directoryWith(t, files)), { host, port, peerPort });
+  });

@@ -1,0 +1,27 @@
+import test from 'ava';
+import type { Node } from '#src/api/objects/node.ts';
+import { proxiesIn } from '#src/node/agent/ingress-forward.ts';
+
+const node = (name: string, options: { ports?: string; isServer?: boolean; ready?: 'True' | 'Unknown' }): Node => ({
+  metadata: {
+    name,
+    annotations: { 'kontiki/ingress-ports': options.ports ?? '80,443' },
+    labels: options.isServer === false ? {} : { 'node-role.kubernetes.io/control-plane': '' },
+  },
+  status: {
+    addresses: [{ type: 'InternalIP', address: `192.0.2.${name.slice(1)}` }],
+    conditions: [{ type: 'Ready', status: options.ready ?? 'True' }],
+  },
+});
+
+test('traffic for Ingresses goes on to servers that are ready, never to another agent', (t) => {
+  const nodes = [
+    node('s1', {}),
+    node('s2', { ports: '10080,10443' }),
+    node('s3', { ready: 'Unknown' }),
+    node('s4', { ports: '' }),
+    node('w5', { isServer: false }),
+  ];
+  t.deepEqual(proxiesIn(nodes, 'w5', 0), ['192.0.2.1:80', '192.0.2.2:10080']);
+  t.deepEqual(proxiesIn(nodes, 'w5', 1), ['192.0.2.1:443', '192.0.2.2:10443']);
+});

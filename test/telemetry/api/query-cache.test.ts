@@ -1,0 +1,100 @@
+/** Range queries whose earlier steps are remembered give the same answers as those that are evaluated whole. */
+import test from 'ava';
+import { createRangeMemory } from '#src/telemetry/api/query-cache.ts';
+import { evaluate, QUERY_LIMITS, QueryProblem, readExpression, type Answer } from '#src/telemetry/promql/promql.ts';
+import type { Source } from '#src/telemetry/series/series.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+import { END_MS, makeSeries, memorySource, START_MS } from '#test/telemetry/promql-data.ts';
+import { equal } from '#test/support/equal.ts';
+import { EXPRESSIONS } from '#test/telemetry/promql-expressions.ts';
+
+const MINUTE = 60_000;
+const STEP_MS = 2 * MINUTE;
+
+function lab(missing: string[] = []) {
+  const hand = byHand();
+  const series = memorySource(makeSeries(1), missing);
+  const read: number[] = [];
+  const source: Source = {
+    select(matchers, fromMs, toMs) {
+      read.push(toMs - fromMs);
+      return series.select(matchers, fromMs, toMs);
+    },
+  };
+  const memory = createRangeMemory(hand.clock);
+  const limits = { ...QUERY_LIMITS, clock: { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) } };
+  const outcome = async (work: Promise<Answer>): Promise<unknown> => {
+    try {
+      return await work;
+    } catch (error) {
+      if (error instanceof QueryProblem) return error.message;
+      throw error;
+    }
+  };
+  hand.move(END_MS - 30 * MINUTE);
+  return {
+    ...{ hand, read },
+    /** The last hour, remembered and whole. */
+    ask: async (query: string) => {
+      const endMs = Math.floor(hand.clock.wallMs() / STEP_MS) * STEP_MS;
+      const time = { startMs: Math.max(START_MS, endMs - 60 * MINUTE), endMs, stepMs: STEP_MS };
+      const expression = readExpression(query);
+      read.length = 0;
+      const remembered = await outcome(memory.evaluate({ expression, query, scope: '', time, source, limits }));
+      return { remembered, whole: await outcome(evaluate(expression, time, series, limits)) };
+    },
+  };
+}
+
+test('every expression has the same answer as without a memory, as time goes on', async (t) => {
+  const { ask, hand } = lab();
+  for (let round = 0; round < 2; round += 1) {
+    for (const query of [...EXPRESSIONS, 'up @ end()', 'sum(rate(up[5m] @ start()))']) {
+      const { remembered, whole } = await ask(query);
+      equal(t, remembered, whole, query);
+    }
+    hand.move(7 * MINUTE);
+  }
+});
+
+test('only the last minutes are read again, unless a node was silent or the query looks elsewhere', async (t) => {
+  const spans = async (query: string, missing: string[] = []): Promise<number> => {
+    const { ask, hand, read } = lab(missing);
+    await ask(query);
+    hand.move(MINUTE);
+    await ask(query);
+    return read[0] ?? 0;
+  };
+  t.true((await spans('{__name__=~".+"}')) < 15 * MINUTE);
+  t.true((await spans('{__name__=~".+"} offset -5m')) > 60 * MINUTE);
+  t.true((await spans('{__name__=~".+"}', ['n3'])) > 60 * MINUTE);
+});
+
+test('after ten minutes all is read again, since old samples may have come late', async (t) => {
+  const { ask, hand, read } = lab([]);
+  for (let minute = 0; minute < 10; minute += 1) {
+    await ask('{__name__=~".+"}');
+    t.true(minute === 0 || (read[0] ?? 0) < 15 * MINUTE, String(minute));
+    hand.move(MINUTE);
+  }
+  await ask('{__name__=~".+"}');
+  t.true((read[0] ?? 0) > 60 * MINUTE);
+});
+
+test('a clock that was set back gets no steps from its future', async (t) => {
+  const hand = byHand();
+  let wallMs = END_MS;
+  const memory = createRangeMemory({ ...hand.clock, wallMs: () => wallMs });
+  const limits = { ...QUERY_LIMITS, clock: hand.clock };
+  const time = { startMs: START_MS, endMs: END_MS, stepMs: STEP_MS };
+  const ask = async (value: number): Promise<Answer> => {
+    const source = memorySource([
+      { labels: { __name__: 'x' }, times: Float64Array.of(START_MS), values: Float64Array.of(value) },
+    ]);
+    return await memory.evaluate({ expression: readExpression('x'), query: 'x', scope: '', time, source, limits });
+  };
+  const first = await ask(1);
+  t.deepEqual(await ask(2), first);
+  wallMs = START_MS + 10 * MINUTE;
+  t.notDeepEqual(await ask(2), first);
+});
