@@ -91,7 +91,7 @@ const MAY_IMPORT = {
   // The scheduler decides, in a loop without nodes.
   'lab/workload': ['base', 'api', 'actors/scheduler', 'lab'],
   // Experiments on controllers speak the API, with the simulator or with real processes.
-  'lab/controllers': ['base', 'api', 'lab'],
+  'lab/controllers': ['base', 'api', 'lab', 'pkg:yaml'],
   // The API server and the controllers, without nodes around them.
   'lab/sim/controllers': ['base', 'api', 'consensus', 'client', 'actors', 'server', 'lab'],
   'lab/sim': ['base', 'api', 'consensus', 'client', 'federation', 'volumes', 'node', 'lab'],

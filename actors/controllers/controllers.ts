@@ -70,56 +70,60 @@ const RESTS = 2;
 const REST_MS_MAX = 20;
 
 /** Controllers of objects (define-controller.ts). */
-const DEFINED: readonly Controller[] = [
-  nodes,
-  deployments,
-  replicaSets,
-  replicationControllers,
-  jobs,
-  cronJobs,
-  statefulSets,
-  daemonSets,
-  services,
-  mirroredEndpoints,
-  namespaces,
-  volumeClaims,
-  persistentVolumes,
-  flowSchemas,
-  signingRequests,
-  autoscalers,
-  resourceClaims,
-  volumeAttachments,
-];
+const DEFINED: Readonly<Record<string, Controller>> = {
+  node: nodes,
+  deployment: deployments,
+  replicaset: replicaSets,
+  replicationcontroller: replicationControllers,
+  job: jobs,
+  cronjob: cronJobs,
+  statefulset: statefulSets,
+  daemonset: daemonSets,
+  service: services,
+  'mirrored-endpoints': mirroredEndpoints,
+  namespace: namespaces,
+  'volume-claim': volumeClaims,
+  'persistent-volume': persistentVolumes,
+  'flow-schema': flowSchemas,
+  'signing-request': signingRequests,
+  autoscaler: autoscalers,
+  'resource-claim': resourceClaims,
+  'volume-attachment': volumeAttachments,
+};
 
 /** Control loops, which follow no single object (control-loop.ts). */
-const LOOPS: readonly ((context: ControllerContext) => ControlLoop)[] = [
-  aggregateClusterRoles,
-  cleanUpDefinitions,
-  keepApiServices,
-  keepBudgets,
-  endStaleDisruptions,
-  collectGarbage,
-  keepServiceAccounts,
-  publishRootCa,
-  expireEvents,
-  collectPods,
-  fillTokenSecrets,
-  giveAddresses,
-  releaseJobPods,
-  makeDeviceClaims,
-  keepAttachments,
-  reportAttachedVolumes,
-  deleteLeftEndpoints,
-  keepBetaLabels,
-  keepSnapshots,
-  makeEphemeralClaims,
-];
+const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop>> = {
+  'cluster-role': aggregateClusterRoles,
+  definition: cleanUpDefinitions,
+  'api-service': keepApiServices,
+  'disruption-budget': keepBudgets,
+  'stale-disruption': endStaleDisruptions,
+  'garbage-collector': collectGarbage,
+  'service-account': keepServiceAccounts,
+  'root-ca': publishRootCa,
+  'event-expiry': expireEvents,
+  'pod-collector': collectPods,
+  'token-secret': fillTokenSecrets,
+  'load-balancer': giveAddresses,
+  'job-pod': releaseJobPods,
+  'device-claim': makeDeviceClaims,
+  attachment: keepAttachments,
+  'attached-volume': reportAttachedVolumes,
+  'left-endpoints': deleteLeftEndpoints,
+  'beta-label': keepBetaLabels,
+  snapshot: keepSnapshots,
+  'ephemeral-claim': makeEphemeralClaims,
+};
+
+export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });
 
 export interface ControllersSetup {
   /** The node's; absent: it has one of its own. */
   cache?: Cache | undefined;
   /** Identity system:kube-controller-manager or system:masters. */
   client: Client;
+  /** For experiments: a client for each controller, by its name. A controller that gets none does not run. */
+  clientOf?: (controller: string) => Client | undefined;
   clock: Clock;
   log: Log;
   random: Random;
@@ -161,14 +165,20 @@ export interface Controllers {
 
 export function createControllers(setup: ControllersSetup): Controllers {
   const { client, clock, random } = setup;
-  const defined = [...DEFINED, ...(setup.more ?? [])];
+  const defined = [...Object.entries(DEFINED), ...(setup.more ?? []).map((one) => ['more', one] as const)];
   const log = setup.log.scope('controllers');
   const informers = createInformers(
     { client, clock, log, random, cache: setup.cache },
-    defined.flatMap(({ reads }) => reads),
+    defined.flatMap(([, { reads }]) => reads),
   );
   const recorders = new Map<string, EventRecorder>();
   const config = { ...DEFAULT_CONFIG, ...setup.config };
+  const writerOf = (writer: Client): ControllerContext['write'] =>
+    createOnce({
+      ...{ client: writer, random },
+      write: writeInLots({ client: writer, clock }),
+      caughtUp: (resource) => informers.metadata(resource)?.caughtUp(),
+    });
   const context: ControllerContext = {
     client,
     clock,
@@ -183,20 +193,23 @@ export function createControllers(setup: ControllersSetup): Controllers {
     callDriver: setup.callDriver,
     wholeCopies: setup.wholeCopies,
     informers,
-    write: createOnce({
-      ...{ client, random },
-      write: writeInLots({ client, clock }),
-      caughtUp: (resource) => informers.metadata(resource)?.caughtUp(),
-    }),
+    write: writerOf(client),
     recorder(component) {
       const recorder = recorders.get(component) ?? createEventRecorder({ client, clock, log, random, component });
       recorders.set(component, recorder);
       return recorder;
     },
   };
-  const hosts: { host: ActorHost; keys: () => string[] }[] = defined.map((controller) => controller.host(context));
+  const created = <T>(name: string, create: (context: ControllerContext) => T): T[] => {
+    if (setup.clientOf === undefined) return [create(context)];
+    const own = setup.clientOf(name);
+    return own === undefined ? [] : [create({ ...context, client: own, write: writerOf(own) })];
+  };
+  const hosts: { host: ActorHost; keys: () => string[] }[] = defined.flatMap(([name, controller]) =>
+    created(name, (own) => controller.host(own)),
+  );
   if (setup.onTransition !== undefined) for (const { host } of hosts) host.onTransition(setup.onTransition);
-  const loops = LOOPS.map((create) => create(context));
+  const loops = Object.entries(LOOPS).flatMap(([name, create]) => created(name, create));
   let waiting: Timer | undefined;
   let run = 0;
 

@@ -13,6 +13,7 @@ const MISTAKES_TOLD = 20;
 
 export class Source {
   readonly path: string;
+  readonly text: string;
   readonly root: Field;
   readonly #lines: LineCounter;
   readonly #mistakes: string[] = [];
@@ -20,6 +21,7 @@ export class Source {
   /** Faults: LAB_FILE when the text is no YAML or too long. */
   constructor(path: string, text: string) {
     this.path = path;
+    this.text = text;
     if (text.length > BYTES_MAX)
       throw new Fault(
         'LAB_FILE',

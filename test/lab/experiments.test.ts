@@ -9,7 +9,10 @@ import type { World } from '#src/lab/experiment.ts';
 import { verdictOn } from '#src/lab/results.ts';
 
 const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import.meta.url));
-const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.yaml'));
+/** Experiments on controllers have tests of their own. */
+const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
+  (path) => path.endsWith('.yaml') && !/^(operators|controllers)\//.test(path),
+);
 /** What shows something wrong does so here, too. */
 const VERDICTS: Record<string, Record<string, string>> = {
   'wrong-on-purpose.yaml': { 'trusting-leader': 'unsafe' },

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { isAboutController } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
@@ -36,10 +37,10 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
 
 /** Reads an experiment that is no file; paths in it are beside `path`. Faults: LAB_FILE. */
 export function experimentIn(path: string, text: string, onFile?: (path: string) => void): Experiment {
+  if (isAboutController(text))
+    throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
   const locate = (module: string): string | undefined => {
-    const found = resolve(dirname(path), module);
-    // An installed package contains JavaScript instead of TypeScript.
-    const there = [found, found.replace(/\.ts$/, '.js')].find((one) => existsSync(one));
+    const there = fileBeside(path, module);
     if (there !== undefined) onFile?.(there);
     return there;
   };
@@ -55,8 +56,18 @@ export function experimentIn(path: string, text: string, onFile?: (path: string)
   });
 }
 
+/** An experiment on a controller, or one of its findings. Faults: UsageError. */
+export const isControllerFile = (path: string): boolean => isAboutController(namedText(path));
+
+/** The absolute path of a file that the experiment at `path` names; undefined: there is none. */
+export function fileBeside(path: string, name: string): string | undefined {
+  const found = resolve(dirname(path), name);
+  // An installed package contains JavaScript instead of TypeScript.
+  return [found, found.replace(/\.ts$/, '.js')].find((one) => existsSync(one));
+}
+
 /** The text of a file that an experiment names. Faults: UsageError. */
-function namedText(path: string): string {
+export function namedText(path: string): string {
   try {
     return readTextFile(path);
   } catch (error) {

@@ -27,7 +27,7 @@ import { type Output, outputFlags, writeAll } from '../output-flags.ts';
 import { choiceFlag, type Flags, integerFlag, readFlags, shellWord, taskOf, textFlag, UsageError } from '../usage.ts';
 import { originOf, PACK_FLAGS, packCommand, VERIFY_FLAGS, verifyCommand } from './archive.ts';
 import { COURSE_FLAGS, courseCommand } from './course.ts';
-import { experimentFrom } from './file.ts';
+import { experimentFrom, isControllerFile } from './file.ts';
 import { playLocally } from './local.ts';
 import { stopExperiment } from './local-cluster.ts';
 import { TRACE_FLAGS, traceCommand } from './trace.ts';
@@ -93,8 +93,22 @@ const RUN_FLAGS = {
   quiet: { type: 'boolean', meaning: 'do not show progress' },
 } as const;
 
+const CONTROLLER_FLAGS = {
+  variant: { type: 'string', value: 'NAME', meaning: 'with a controller: play only this variant' },
+  findings: {
+    type: 'string',
+    value: 'DIR',
+    default: 'findings',
+    meaning: 'with a controller: the folder for findings',
+  },
+} as const;
+
 export const FORMS: readonly Form[] = [
-  { names: 'run FILE', flags: RUN_FLAGS },
+  {
+    names: 'run FILE',
+    flags: { ...RUN_FLAGS, ...CONTROLLER_FLAGS },
+    notes: ['FILE: an experiment, or a finding of an experiment on a controller, which is replayed'],
+  },
   {
     names: 'compare FILE [FILE ...]',
     flags: RUN_FLAGS,
@@ -168,8 +182,11 @@ async function resultsFrom(path: string): Promise<Results> {
 }
 
 async function runCommand(args: string[], { compares }: { compares: boolean }): Promise<number> {
-  const flags = readFlags(args, RUN_FLAGS, 1);
+  const flags = readFlags(args, compares ? RUN_FLAGS : { ...RUN_FLAGS, ...CONTROLLER_FLAGS }, 1);
   const [path = ''] = flags.positionals;
+  if (!compares && isControllerFile(path)) return runOnController(path, flags);
+  if (flags.values['variant'] !== undefined)
+    throw new UsageError(`--variant is for experiments on a controller, and ${path} has no field 'controller'`);
   const experiment = withSeeds(await experimentFrom(path), flags);
   const source = readTextFile(path);
   const outputs = await outputFlags(flags, OUTPUTS);
@@ -185,6 +202,18 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   // Requests to nodes that are gone would keep the process.
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
   return isWritten && isAsExpected(results) ? 0 : 1;
+}
+
+async function runOnController(path: string, flags: Flags): Promise<number> {
+  // Imported on demand: it loads the API server and all controllers.
+  const { controllersCommand } = await import('./controllers.ts');
+  const [end, stop] = [new EarlyEnd(), new AbortController()];
+  end.onEnd = () => stop.abort();
+  end.isPatient = true;
+  const code = await controllersCommand(path, flags, stop.signal);
+  end.forget();
+  if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
+  return code;
 }
 
 /** The exit code after a signal is 128 plus its number, as in a shell. */

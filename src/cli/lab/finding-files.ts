@@ -1,0 +1,65 @@
+/** The file of a finding on a controller: what was found, and what is needed to play it again. */
+import { mkdir } from 'node:fs/promises';
+import { dirname, join, relative, resolve } from 'node:path';
+import { messageOf } from '#src/base/fault.ts';
+import { writeOutput } from '#src/host/output-file.ts';
+import type { Finding } from '#src/lab/controllers/controllers.ts';
+import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import { UsageError } from '../usage.ts';
+import { namedText } from './file.ts';
+
+export interface FindingFile {
+  /** The path of the experiment. In the file it is relative to the file. */
+  experiment: string;
+  variant: string;
+  seed: number;
+  /** The titles of the steps. */
+  steps: string[];
+  finding: Finding;
+}
+
+/** Returns the paths, in the order of `found`. */
+export async function writeFindings(folder: string, name: string, found: readonly FindingFile[]): Promise<string[]> {
+  if (found.length === 0) return [];
+  await mkdir(folder, { recursive: true }).catch((error: unknown) => {
+    throw new UsageError(`--findings ${folder} cannot be made: ${messageOf(error)}`);
+  });
+  const paths: string[] = [];
+  for (const [at, one] of found.entries()) {
+    const words = [name, one.variant, one.finding.fault?.kind ?? 'no-fault', at + 1];
+    const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);
+    await writeOutput(
+      path,
+      `${JSON.stringify({ ...one, experiment: relative(folder, one.experiment) }, undefined, 2)}\n`,
+    );
+    paths.push(path);
+  }
+  return paths;
+}
+
+/** Undefined: the file is no finding. Faults: UsageError. */
+export function findingIn(path: string): FindingFile | undefined {
+  const file = jsonOf(namedText(path)) as Partial<FindingFile> | null | undefined;
+  if (file?.finding === undefined) return undefined;
+  const fault = file.finding?.fault;
+  const checks = {
+    experiment: typeof file.experiment === 'string',
+    variant: typeof file.variant === 'string',
+    seed: Number.isSafeInteger(file.seed),
+    finding: file.finding !== null,
+    'finding.fault':
+      fault === undefined || (FAULT_KINDS.includes(fault?.kind) && typeof fault.what === 'string' && fault.nth >= 1),
+  };
+  for (const [field, isRight] of Object.entries(checks))
+    if (!isRight) throw new UsageError(`${path}: the field ${field} is missing or damaged; run the experiment again`);
+  return { ...(file as FindingFile), experiment: relative('.', resolve(dirname(path), file.experiment!)) };
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    // Then it is YAML.
+    return undefined;
+  }
+}

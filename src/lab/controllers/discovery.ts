@@ -1,0 +1,66 @@
+/** Finds the resource for a kind or for a word such as `deploy`, as kubectl does. What was found is kept for later runs. */
+import { Fault } from '#src/base/fault.ts';
+import type { Api, Time } from './stage.ts';
+
+/** A new definition is served after at most this long. */
+const SERVED_MS_MAX = 10_000;
+const RETRY_MS = 250;
+
+export interface Resource {
+  /** `/api/v1` or `/apis/GROUP/VERSION`. */
+  base: string;
+  /** The plural. */
+  name: string;
+  kind: string;
+  namespaced: boolean;
+  singularName?: string;
+  shortNames?: string[];
+}
+
+type Cluster = Api & { time: Time };
+
+export class Discovery {
+  readonly #found = new Map<string, Resource>();
+
+  /** Without `apiVersion`, `word` may end in its group: `widgets.example.com`. Faults: LAB_STORY. */
+  async find(cluster: Cluster, word: string, apiVersion?: string): Promise<Resource> {
+    const key = `${word} ${apiVersion}`;
+    for (const endMs = cluster.time.nowMs() + SERVED_MS_MAX; !this.#found.has(key);) {
+      const resource = await search(cluster, word, apiVersion);
+      if (resource !== undefined) this.#found.set(key, resource);
+      else if (cluster.time.nowMs() < endMs) await cluster.time.sleep(RETRY_MS);
+      else {
+        const what = apiVersion === undefined ? `'${word}'` : `'${word}' in ${apiVersion}`;
+        throw new Fault('LAB_STORY', `the cluster has no kind ${what}; put its definition under 'setup'`, 'never');
+      }
+    }
+    return this.#found.get(key)!;
+  }
+}
+
+async function search(api: Api, word: string, apiVersion: string | undefined): Promise<Resource | undefined> {
+  const [short, ...groupParts] = word.toLowerCase().split('.');
+  const group = groupParts.join('.');
+  for (const version of apiVersion === undefined ? await preferredVersions(api) : [apiVersion]) {
+    if (group !== '' && !version.startsWith(`${group}/`)) continue;
+    const base = `${version === 'v1' ? '/api' : '/apis'}/${version}`;
+    const { resources = [] } = (await api.send('GET', base)).body as { resources?: Resource[] };
+    const found = resources.find(
+      ({ name, kind, singularName, shortNames = [] }) =>
+        !name.includes('/') && [name, kind.toLowerCase(), singularName, ...shortNames].includes(short),
+    );
+    if (found !== undefined) return { ...found, base };
+  }
+  return undefined;
+}
+
+async function preferredVersions(api: Api): Promise<string[]> {
+  const { groups = [] } = (await api.send('GET', '/apis')).body as {
+    groups?: { preferredVersion: { groupVersion: string } }[];
+  };
+  return ['v1', ...groups.map(({ preferredVersion }) => preferredVersion.groupVersion)];
+}
+
+export function pathOf({ base, name, namespaced }: Resource, namespace: string, objectName: string): string {
+  return `${base}${namespaced ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${name}/${encodeURIComponent(objectName)}`;
+}

@@ -1,0 +1,25 @@
+/** The differences that are no findings: those that follow from the fault itself, and those that an experiment ignores. */
+import type { Ignored } from './experiment.ts';
+import type { Excuse } from './run.ts';
+
+export function excusesOf(ignore: readonly Ignored[]): Excuse {
+  const rules = ignore.map((rule) => ({
+    ...rule,
+    objects: new RegExp(`^${patternOf(rule.object)}$`),
+    fields: new RegExp(`^${patternOf(rule.field)}($|[.[])`),
+  }));
+  return ({ object, field, expected, found }, { kind }) => {
+    const isFewer = (field === 'created' || field === 'deleted') && Number(found) < Number.parseInt(expected);
+    if (kind === 'missed-state' && isFewer) return 'a controller need not act on a state that it has not seen';
+    const rule = rules.find(
+      ({ objects, fields, faults }) => objects.test(object) && fields.test(field) && (faults?.includes(kind) ?? true),
+    );
+    return rule && `the experiment ignores ${rule.object} ${rule.field}`;
+  };
+}
+
+const patternOf = (text: string): string =>
+  text
+    .split('*')
+    .map((part) => RegExp.escape(part))
+    .join('.*');

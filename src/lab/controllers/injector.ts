@@ -1,0 +1,229 @@
+/**
+ * The instances of the controller in one run, and the gates in front of them. It notes their writes and events, and carries out the
+ * run's fault when its place is reached. All kinds of fault are here, for the simulator and for real processes alike.
+ */
+import { eventText, type PlannedFault, type SeenEvent, type SeenWrite, writeText } from './faults.ts';
+import type { Names } from './names.ts';
+import { isJudgedResource, type ObservedCluster } from './observed.ts';
+import type { AnswerFate, Change, Gate, Instance, Stage, WriteAnswer, WriteRequest } from './stage.ts';
+
+export interface InjectorSetup {
+  stage: Stage;
+  cluster: ObservedCluster;
+  /** Absent in a run without faults. */
+  planned?: { fault: PlannedFault; names: Names } | undefined;
+  /** Waits until the controller has done all that it does in its present view. */
+  calm: () => Promise<unknown>;
+  /** Gets the errors of faults that go on in the background. */
+  failed: (error: unknown) => void;
+}
+
+/** The injector's side of one instance. */
+interface Running {
+  state: 'working' | 'frozen' | 'killed';
+  instance?: Instance;
+}
+
+/** Watch events that wait. */
+interface Hold {
+  /** Undefined: those of all resources. */
+  resource: string | undefined;
+  over: PromiseWithResolvers<'deliver' | 'expire'>;
+}
+
+const never = <T>(): Promise<T> => new Promise(() => undefined);
+
+export class Injector {
+  /** Writes that were applied. */
+  readonly writes: SeenWrite[] = [];
+  readonly events: SeenEvent[] = [];
+  /** The step during which the place of the fault was reached. */
+  reachedInStep: number | undefined;
+  readonly #setup: InjectorSetup;
+  #current: Running = { state: 'working' };
+  #step = 0;
+  /** Until the first instance has started, no fault could kill it. */
+  #isArmed = false;
+  #tasks = 0;
+  /** How often the place's write or event has happened, and how many such writes are under way. */
+  #passed = 0;
+  #underWay = 0;
+  readonly #seenVersions = new Set<string>();
+  /** The newest revision that an instance was told of. */
+  #revision = 0;
+  #revisionBeforeWrite: number | undefined;
+  #stale: { revision: string; listed: Set<string> } | undefined;
+  #hold: Hold | undefined;
+  /** The hold ends in the step of this number. */
+  #holdsUntilStep: number | undefined;
+
+  constructor(setup: InjectorSetup) {
+    this.#setup = setup;
+  }
+
+  /** A fault is going on, so the objects say nothing yet. */
+  get isBusy(): boolean {
+    return this.#tasks > 0;
+  }
+
+  /** The controller is kept from seeing the present step. */
+  get hidesStep(): boolean {
+    return this.#holdsUntilStep !== undefined;
+  }
+
+  async start(): Promise<void> {
+    await this.#startInstance();
+    this.#isArmed = true;
+  }
+
+  /** Call when the story has made the requests of a step. */
+  stepTaken(): void {
+    if (this.#holdsUntilStep !== this.#step) return;
+    this.#holdsUntilStep = undefined;
+    this.#inBackground(() => this.#releaseWhenCalm('expire'));
+  }
+
+  /** Call when a step has settled. Returns true if a fault begins now, after which the step has to be judged again. */
+  stepSettled(): boolean {
+    const { fault } = this.#setup.planned ?? {};
+    const revision = this.#revisionBeforeWrite;
+    if (fault?.kind !== 'stale-state' || revision === undefined || this.#step < fault.afterStep) return false;
+    this.#revisionBeforeWrite = undefined;
+    this.#inBackground(async () => {
+      await this.#kill(this.#current);
+      this.#stale = { revision: String(revision), listed: new Set() };
+      this.#hold = { resource: undefined, over: Promise.withResolvers() };
+      await this.#startInstance();
+      await this.#releaseWhenCalm('deliver');
+    });
+    return true;
+  }
+
+  stepEnded(): void {
+    this.#step += 1;
+  }
+
+  async #startInstance(): Promise<void> {
+    const running: Running = { state: 'working' };
+    this.#current = running;
+    running.instance = await this.#setup.stage.start(this.#gateOf(running));
+  }
+
+  async #kill(running: Running): Promise<void> {
+    running.state = 'killed';
+    await running.instance?.kill();
+  }
+
+  #gateOf(running: Running): Gate {
+    const pass = (): Promise<void> => (running.state === 'working' ? Promise.resolve() : never());
+    return {
+      read: pass,
+      write: async (request) => {
+        await pass();
+        return await this.#write(running, request);
+      },
+      listAt: (resource) => {
+        const stale = this.#stale;
+        // Only the list that fills a cache is old. A controller that asks again gets a consistent answer, as the API promises.
+        if (stale === undefined || stale.listed.has(resource) || !isJudgedResource(resource)) return undefined;
+        stale.listed.add(resource);
+        return stale.revision;
+      },
+      event: async (resource, change) => {
+        if (change !== undefined && running.state === 'working') this.#noteEvent(resource, change);
+        const hold = this.#hold;
+        const isHeld = hold !== undefined && isJudgedResource(resource) && (hold.resource ?? resource) === resource;
+        const fate = isHeld ? await hold.over.promise : 'deliver';
+        return running.state === 'working' ? fate : await never();
+      },
+    };
+  }
+
+  async #write(running: Running, request: WriteRequest): Promise<(answer: WriteAnswer) => AnswerFate> {
+    const fateOf = (): AnswerFate => (running.state === 'working' ? 'deliver' : 'never');
+    if (!this.#isArmed || !isJudgedResource(request.resource)) return fateOf;
+    const fault = this.#pending((names) => writeText(request, names));
+    const revision = Math.max(this.#revision, this.#setup.cluster.revision);
+    let arrived: (() => void) | undefined;
+    if (fault !== undefined) {
+      this.#underWay += 1;
+      if (this.#passed + this.#underWay === fault.nth) arrived = await this.#beforeWrite(running, fault);
+    }
+    return ({ isApplied, resourceVersion }) => {
+      arrived?.();
+      if (fault !== undefined) this.#underWay -= 1;
+      if (!isApplied) return fateOf();
+      this.#revision = Math.max(this.#revision, Number(resourceVersion) || 0);
+      this.writes.push({ ...request, step: this.#step });
+      if (fault === undefined || this.reachedInStep !== undefined || (this.#passed += 1) < fault.nth) return fateOf();
+      this.reachedInStep = this.#step;
+      if (fault.kind === 'lost-answer') return 'lose';
+      if (fault.kind === 'stale-state') this.#revisionBeforeWrite = revision;
+      if (fault.kind === 'crash')
+        this.#inBackground(async () => {
+          await this.#kill(running);
+          await this.#startInstance();
+        });
+      return fateOf();
+    };
+  }
+
+  /** The faults that begin before a write. The result is to be called when that write has reached the API server. */
+  async #beforeWrite(old: Running, { kind }: PlannedFault): Promise<(() => void) | undefined> {
+    if (kind !== 'leader-change' && kind !== 'second-instance') return undefined;
+    this.reachedInStep = this.#step;
+    const [goesOn, arrived] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    if (kind === 'leader-change') old.state = 'frozen';
+    this.#inBackground(async () => {
+      await this.#startInstance();
+      if (kind === 'leader-change') await this.#setup.calm();
+      goesOn.resolve();
+      // A write whose connection has broken meanwhile never arrives.
+      const calm = this.#setup.calm();
+      await (kind === 'leader-change' ? Promise.race([arrived.promise, calm]) : calm);
+      await this.#kill(old);
+    });
+    await goesOn.promise;
+    return arrived.resolve;
+  }
+
+  #noteEvent(resource: string, { type, object }: Change): void {
+    const { namespace, name, generateName, resourceVersion = '' } = object.metadata ?? {};
+    this.#revision = Math.max(this.#revision, Number(resourceVersion));
+    // Several watches may bring the same event.
+    if (!this.#isArmed || !isJudgedResource(resource) || this.#seenVersions.has(resourceVersion)) return;
+    this.#seenVersions.add(resourceVersion);
+    const event = { resource, type, namespace, name, generateName, step: this.#step };
+    this.events.push(event);
+    const fault = this.#pending((names) => eventText(event, names));
+    if (fault?.kind !== 'missed-state' || (this.#passed += 1) < fault.nth) return;
+    this.reachedInStep = this.#step;
+    this.#hold = { resource, over: Promise.withResolvers() };
+    if (fault.throughNextStep) this.#holdsUntilStep = this.#step + 1;
+    else this.#inBackground(() => this.#releaseWhenCalm('expire'));
+  }
+
+  /** The run's fault, if it is still to come and waits for a write or event like this one. */
+  #pending(textOf: (names: Names) => string): PlannedFault | undefined {
+    const { planned } = this.#setup;
+    if (planned === undefined || this.reachedInStep !== undefined) return undefined;
+    return textOf(planned.names) === planned.fault.what ? planned.fault : undefined;
+  }
+
+  async #releaseWhenCalm(fate: 'deliver' | 'expire'): Promise<void> {
+    await this.#setup.calm();
+    this.#hold?.over.resolve(fate);
+    this.#hold = undefined;
+    this.#stale = undefined;
+  }
+
+  #inBackground(task: () => Promise<void>): void {
+    this.#tasks += 1;
+    task()
+      .finally(() => {
+        this.#tasks -= 1;
+        this.#setup.cluster.touch();
+      })
+      .catch(this.#setup.failed);
+  }
+}

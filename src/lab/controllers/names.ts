@@ -1,0 +1,49 @@
+/**
+ * Names with random parts, such as `web-x7k2p` or `worker-3fa9c1`, get a pattern in their place: `web-*`. Which parts are random is
+ * learned from the runs without faults, so it does not matter who generates them.
+ */
+import { GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import type { Snapshot } from './observed.ts';
+
+const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
+
+export class Names {
+  /** The parts between hyphens that names have in every run. */
+  readonly #steady: ReadonlySet<string>;
+  readonly #patterns = new Set<string>();
+
+  /** `runs`: the last snapshot of each run without faults. */
+  constructor(runs: readonly Snapshot[]) {
+    const words = runs.map(({ objects, deleted }) =>
+      [...objects, ...deleted].flatMap(({ metadata }) => metadata.name.match(WORD) ?? []),
+    );
+    const parts = words.map((all) => new Set(all.flatMap((word) => word.split('-'))));
+    this.#steady = parts.reduce((common, own) => common.intersection(own), parts[0] ?? new Set());
+    for (const word of words.flat()) this.#patterns.add(this.#patternOf(word));
+  }
+
+  /** The text with a pattern for each random name in it. */
+  inText(text: string): string {
+    return text.replace(WORD, (word) => {
+      const pattern = this.#patternOf(word);
+      // A lone star would match every word.
+      return pattern !== '*' && this.#patterns.has(pattern) ? pattern : word;
+    });
+  }
+
+  of({ name = '', generateName = '' }: { name?: string | undefined; generateName?: string | undefined }): string {
+    const isGenerated =
+      generateName !== '' && (name === '' || name.length === generateName.length + GENERATED_SUFFIX_LENGTH);
+    const whole = isGenerated ? `${generateName}?????` : name;
+    if (this.#patterns.has('*') && this.#patternOf(whole) === '*') return '*';
+    // The question marks stand for a random part, so that the pattern is that of the names before.
+    const pattern = this.#patternOf(whole);
+    if (this.#patterns.has(pattern)) return pattern;
+    return isGenerated ? `${generateName}*` : this.inText(name);
+  }
+
+  #patternOf(word: string): string {
+    const parts = word.split('-');
+    return parts.map((part) => (this.#steady.has(part) ? part : '*')).join('-');
+  }
+}

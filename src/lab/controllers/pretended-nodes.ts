@@ -1,0 +1,213 @@
+/**
+ * Pretended nodes: a Node with a Lease, and the status of its Pods, all through the API. Nothing runs.
+ * The state of a Pod is 'ready', 'unready', 'nopull', 'restarts:N' or 'exit:N'. An image of such a name leads to that state, any other
+ * to 'ready'; a story can say otherwise.
+ */
+import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Api, Time } from './stage.ts';
+
+export const POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
+const NODES = '/api/v1/nodes';
+const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
+const STRATEGIC = 'application/strategic-merge-patch+json';
+
+/** An object of any kind, with the fields that are read of Pods. */
+export interface Seen {
+  kind: string;
+  metadata: ObjectMeta & { name: string; uid: string };
+  spec?: { nodeName?: string; containers?: { name: string; image: string }[] };
+  status?: { phase?: string; podIP?: string; startTime?: string; conditions?: ConditionLike[] };
+}
+
+export type Listener<T> = (object: T, isGone: boolean) => void;
+
+/** A cluster with a live copy of its objects, by uid. */
+export interface FollowedCluster<T extends Seen> extends Api {
+  readonly time: Time;
+  readonly objects: ReadonlyMap<string, T>;
+  readonly listeners: Set<Listener<T>>;
+}
+
+const RENEW_MS = 8_000;
+/** The time that a container takes to start or to stop. */
+const STEP_MS = 400;
+const HEALTHY = { Ready: 'True', MemoryPressure: 'False', DiskPressure: 'False', PIDPressure: 'False' };
+
+export const hasEnded = (pod: Seen): boolean => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? '');
+export const isTrue = (object: Seen, type: string): boolean =>
+  object.status?.conditions?.some((one) => one.type === type && one.status === 'True') ?? false;
+export const imageOf = (pod: Seen): string => pod.spec?.containers?.[0]?.image ?? '';
+
+export interface NodeBehavior<T> {
+  /** A story's own rule for the state of a Pod. */
+  rule: (pod: T) => string | undefined;
+  /** While true, deleted Pods go on running. */
+  holdsDeletions: boolean;
+}
+
+export interface NodeShape {
+  labels?: Record<string, string | undefined> | undefined;
+  capacity?: Record<string, string> | undefined;
+  spec?: object;
+}
+
+export class PretendedNodes<T extends Seen = Seen> {
+  readonly behavior: NodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
+  /** States of single Pods, by uid. */
+  readonly states = new Map<string, string>();
+  readonly #cluster: FollowedCluster<T>;
+  /** The nodes that renew their Lease and report their Pods. */
+  readonly #live = new Set<string>();
+  readonly #written = new Map<string, string>();
+  readonly #busy = new Set<string>();
+  readonly #failed: (error: unknown) => void;
+  #addresses = 0;
+  readonly #listener: Listener<T> = (object, isGone) => {
+    if (object.kind === 'Pod' && !isGone) this.#tend(object.metadata.uid).catch(this.#failed);
+  };
+
+  /** `failed` gets the errors of work in the background; by default they are unhandled. */
+  constructor(cluster: FollowedCluster<T>, failed = (error: unknown): void => void Promise.reject(error as Error)) {
+    this.#cluster = cluster;
+    this.#failed = failed;
+    cluster.listeners.add(this.#listener);
+    this.#keepRenewing().catch(failed);
+  }
+
+  async add(name: string, { labels, capacity, spec }: NodeShape): Promise<void> {
+    const resources = { cpu: '4', memory: '8Gi', 'ephemeral-storage': '100Gi', pods: '250', ...capacity };
+    const own = { 'kubernetes.io/hostname': name, 'kubernetes.io/os': 'linux', 'kubernetes.io/arch': 'amd64' };
+    const annotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' };
+    const { code, body } = await this.#cluster.send('POST', NODES, {
+      metadata: { name, labels: { ...own, ...labels }, annotations },
+      spec,
+      status: { capacity: resources, allocatable: resources, conditions: this.#conditions(HEALTHY) },
+    });
+    const { message, metadata } = body as Seen & { message?: string };
+    if (code !== 201) throw new Fault('LAB_STORY', `the node ${name} was refused: ${message}`, 'never');
+    this.#live.add(name);
+    // A Pod may have been bound before the answer came.
+    this.tendAll();
+    await this.#cluster.send('POST', LEASES, {
+      metadata: { name, ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid: metadata.uid }] },
+      spec: { holderIdentity: name, leaseDurationSeconds: 40, renewTime: this.#microTime() },
+    });
+  }
+
+  silence(name: string): void {
+    this.#live.delete(name);
+  }
+
+  /** The node reports these conditions. If it was silent, it also reports all its Pods again. */
+  async report(name: string, conditions: Record<string, string> = {}): Promise<void> {
+    if (!this.#live.has(name)) this.#written.clear();
+    this.#live.add(name);
+    await this.#renew(name);
+    const status = { conditions: this.#conditions({ ...HEALTHY, ...conditions }) };
+    await this.#cluster.send('PATCH', `${NODES}/${name}/status`, { status }, STRATEGIC);
+    this.tendAll();
+  }
+
+  tendAll(): void {
+    for (const object of this.#cluster.objects.values()) this.#listener(object, false);
+  }
+
+  stop(): void {
+    this.#cluster.listeners.delete(this.#listener);
+    this.#live.clear();
+  }
+
+  async #keepRenewing(): Promise<void> {
+    while (this.#cluster.listeners.has(this.#listener)) {
+      await this.#cluster.time.sleep(RENEW_MS);
+      for (const name of this.#live) this.#renew(name).catch(this.#failed);
+    }
+  }
+
+  async #renew(name: string): Promise<void> {
+    const spec = { renewTime: this.#microTime() };
+    await this.#cluster.send('PATCH', `${LEASES}/${name}`, { spec }, 'application/merge-patch+json');
+  }
+
+  async #tend(uid: string): Promise<void> {
+    if (this.#busy.has(uid)) return;
+    this.#busy.add(uid);
+    while (this.#nextState(uid) !== undefined) {
+      await this.#cluster.time.sleep(STEP_MS);
+      const [pod, state] = [this.#cluster.objects.get(uid), this.#nextState(uid)];
+      if (pod !== undefined && state !== undefined) await this.#enter(pod, state);
+    }
+    this.#busy.delete(uid);
+  }
+
+  /** What the node has to report next of the Pod, if anything. */
+  #nextState(uid: string): string | undefined {
+    const pod = this.#cluster.objects.get(uid);
+    if (pod === undefined || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;
+    const written = this.#written.get(uid);
+    const isOver = hasEnded(pod) || written?.startsWith('exit');
+    const isStopping = pod.metadata.deletionTimestamp !== undefined && !this.behavior.holdsDeletions;
+    if (written === 'gone' || (isOver && !isStopping)) return undefined;
+    if (isStopping) return isOver ? 'gone' : 'exit:143';
+    const byImage = /^(unready|nopull|restarts:\d+|exit:\d+)/.exec(imageOf(pod))?.[0];
+    const state = this.states.get(uid) ?? this.behavior.rule(pod) ?? byImage ?? 'ready';
+    return state === written ? undefined : state;
+  }
+
+  async #enter(pod: Seen, state: string): Promise<void> {
+    const { uid, namespace, name } = pod.metadata;
+    const path = `/api/v1/namespaces/${namespace}/pods/${name}`;
+    const ip = pod.status?.podIP ?? this.#nextAddress();
+    const removal = { gracePeriodSeconds: 0, preconditions: { uid } };
+    const report = {
+      metadata: { uid },
+      status: statusOf(pod, { state, ip, now: formatTime(this.#cluster.time.nowMs()) }),
+    };
+    const { code } = await (state === 'gone'
+      ? this.#cluster.send('DELETE', path, removal)
+      : this.#cluster.send('PATCH', `${path}/status`, report, STRATEGIC));
+    if (code === 200) this.#written.set(uid, state);
+  }
+
+  #nextAddress(): string {
+    this.#addresses += 1;
+    return `10.77.${Math.floor(this.#addresses / 250) % 250}.${(this.#addresses % 250) + 1}`;
+  }
+
+  #microTime(): string {
+    return new Date(this.#cluster.time.nowMs()).toISOString().replace('Z', '000Z');
+  }
+
+  #conditions(statuses: Record<string, string>): object[] {
+    const now = formatTime(this.#cluster.time.nowMs());
+    const rest = { reason: 'Told', message: 'told', lastHeartbeatTime: now, lastTransitionTime: now };
+    return Object.entries(statuses).map(([type, status]) => ({ type, status, ...rest }));
+  }
+}
+
+function statusOf(pod: Seen, { state, ip, now }: { state: string; ip: string; now: string }): object {
+  const [what = '', number = '0'] = state.split(':');
+  const ready = what === 'ready';
+  const container = {
+    nopull: { waiting: { reason: 'ImagePullBackOff' } },
+    restarts: { waiting: { reason: 'CrashLoopBackOff' } },
+    exit: { terminated: { exitCode: Number(number), startedAt: now, finishedAt: now } },
+  }[what] ?? { running: { startedAt: now } };
+  const condition = (type: string, isSo: boolean) => {
+    const status = isSo ? 'True' : 'False';
+    const before = pod.status?.conditions?.find((one) => one.type === type && one.status === status);
+    return { type, status, lastTransitionTime: before?.lastTransitionTime ?? now };
+  };
+  const restartCount = what === 'restarts' ? Number(number) : 0;
+  return {
+    phase: { nopull: 'Pending', exit: number === '0' ? 'Succeeded' : 'Failed' }[what] ?? 'Running',
+    podIP: ip,
+    podIPs: [{ ip }],
+    startTime: pod.status?.startTime ?? now,
+    conditions: [condition('Initialized', true), condition('ContainersReady', ready), condition('Ready', ready)],
+    containerStatuses: pod.spec?.containers?.map(({ name, image }) => {
+      return { name, image, imageID: '', ready, restartCount, state: container };
+    }),
+  };
+}

@@ -1,0 +1,258 @@
+/** Reads the file of an experiment on a controller, with the allowed values and the default of each field. */
+import { isMap, isNode, parseDocument } from 'yaml';
+import type { KubeObject } from '#src/api/object.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { type Field, Source } from '#src/lab/fields.ts';
+import {
+  type ControllerExperiment,
+  type ControllerSpec,
+  FAULT_KINDS,
+  type FaultKind,
+  type Ignored,
+  type Selection,
+  type Step,
+  type Variant,
+} from './experiment.ts';
+import { POD_STATE } from './pretended-nodes.ts';
+
+const HOUR_MS = 3_600_000;
+const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;
+const TARGET_FIELDS = ['namespace', 'selector'];
+/** The fields that each step has beside its own name. */
+const STEP_FIELDS: Record<Step['type'], string[]> = {
+  apply: [],
+  patch: ['with', 'subresource', ...TARGET_FIELDS],
+  scale: ['replicas', ...TARGET_FIELDS],
+  delete: ['cascade', ...TARGET_FIELDS],
+  wait: ['until', 'timeout', ...TARGET_FIELDS],
+  pods: ['state', ...TARGET_FIELDS],
+  sleep: [],
+};
+
+/** What lies around the file. */
+export interface Surroundings {
+  directory: string;
+  builtIns: readonly string[];
+  /** The absolute path of a file that the experiment names; undefined: there is none. */
+  locate(name: string): string | undefined;
+  read(path: string): string;
+}
+
+/** Other experiments have none of these fields. The file of a finding has the last one. */
+export function isAboutController(text: string): boolean {
+  const { contents } = parseDocument(text, { logLevel: 'silent' });
+  return isMap(contents) && ['controller', 'story', 'finding'].some((name) => contents.has(name));
+}
+
+/** Faults: LAB_FILE with all mistakes, each with its line. */
+export function readControllerExperiment(path: string, text: string, around: Surroundings): ControllerExperiment {
+  const source = new Source(path, text);
+  const top = source.root.fields([
+    ...(['name', 'question', 'controller', 'setup', 'story', 'pods', 'nodes', 'faults', 'references'] as const),
+    ...(['quiet', 'patience', 'runsMax', 'ignore', 'invariants', 'expect', 'variants'] as const),
+  ]);
+  const setup = manifestsOf(top.setup, around);
+  const variants = variantsOf(top, { around, setup });
+  const story = top.story.items().flatMap((field) => stepOf(field, around) ?? []);
+  if (top.story.items().length === 0) top.story.fail("has no steps; begin with one such as '- apply: cluster.yaml'");
+  const pods = top.pods.choice(['pretended', 'real'], 'pretended');
+  if (pods === 'real' && variants.some(({ controller }) => isSimulated(controller)))
+    top.pods.fail("is 'real', but the simulator runs no containers; use 'pretended', or a controller with 'run'");
+  if (pods === 'real' && story.some(({ type }) => type === 'pods'))
+    top.pods.fail("is 'real', but a step 'pods' works only on pretended Pods; use 'pretended'");
+  const quietMs = top.quiet.duration(0, { minMs: 10, maxMs: HOUR_MS });
+  const patienceMs = top.patience.duration(0, { minMs: Math.max(10, quietMs), maxMs: HOUR_MS });
+  const experiment: ControllerExperiment = {
+    name: top.name.text(path.replace(/^.*\/|\.ya?ml$/g, '')),
+    question: top.question.text(''),
+    ...{ variants, setup, story, pods },
+    nodes: top.nodes.number(1, { min: 0, max: 100, whole: true }),
+    // One run cannot show what differs between runs.
+    references: top.references.number(3, { min: 2, max: 100, whole: true }),
+    runsMax: top.runsMax.number(2000, { min: 1, max: 1_000_000, whole: true }),
+    ignore: top.ignore.items().map(ignoredOf),
+    ...(quietMs > 0 ? { quietMs } : {}),
+    ...(patienceMs > 0 ? { patienceMs } : {}),
+    ...(top.invariants.isGiven ? { invariants: fileOf(top.invariants, around) ?? '' } : {}),
+  };
+  source.end();
+  return experiment;
+}
+
+export const isSimulated = ({ type }: ControllerSpec): boolean => type === 'builtIn' || type === 'module';
+
+interface Context {
+  around: Surroundings;
+  setup: readonly KubeObject[];
+}
+
+function variantsOf(top: Record<'controller' | 'faults' | 'expect' | 'variants', Field>, context: Context): Variant[] {
+  const variantOf = (
+    name: string,
+    own: Partial<Record<'controller' | 'env' | 'faults' | 'expect', Field>>,
+  ): Variant => {
+    const field = (which: 'controller' | 'faults' | 'expect'): Field => (own[which]?.isGiven ? own[which] : top[which]);
+    const faults = field('faults').isGiven ? kindsOf(field('faults')) : [...FAULT_KINDS];
+    const expect = kindsOf(field('expect'));
+    for (const kind of expect.filter((one) => !faults.includes(one)))
+      field('expect').fail(`has ${kind}, which is not played; add it to 'faults'`);
+    return { name, controller: controllerOf(field('controller'), own.env, context), faults, expect };
+  };
+  const named = [...top.variants.entries()];
+  if (named.length === 0) return [variantOf('controller', {})];
+  return named.map(([name, field]) => variantOf(name, field.fields(['controller', 'env', 'faults', 'expect'])));
+}
+
+const kindsOf = (field: Field): FaultKind[] => [
+  ...new Set(field.items().map((one) => one.choice(FAULT_KINDS, 'crash'))),
+];
+
+function controllerOf(field: Field, moreEnv: Field | undefined, { around, setup }: Context): ControllerSpec {
+  const fallback = { type: 'builtIn', name: 'all' } as const;
+  const fields = field.fields([...CONTROLLER_TYPES, 'env']);
+  const [type, ...others] = CONTROLLER_TYPES.filter((one) => fields[one].isGiven);
+  if (type === undefined || others.length > 0) {
+    field.fail(`must have exactly one of ${CONTROLLER_TYPES.join(', ')}, as in '{ run: [python3, operator.py] }'`);
+    return fallback;
+  }
+  const env = { ...textsOf(fields.env), ...(moreEnv && textsOf(moreEnv)) };
+  const given = fields[type];
+  switch (type) {
+    case 'builtIn':
+      if (Object.keys(env).length > 0) field.fail("is built in and takes no 'env'; remove it");
+      return { type, name: given.choice(['all', ...around.builtIns], 'all') };
+    case 'module':
+      return { type, path: fileOf(given, around) ?? '', env };
+    case 'run': {
+      if (!given.isList || given.items().length === 0)
+        given.fail(`is ${given.told}; it must be a list of the program and its arguments, as [python3, operator.py]`);
+      return { type, command: given.items().map((one) => one.text('')), directory: around.directory, env };
+    }
+    case 'deployment': {
+      const [name = '', namespace = 'default'] = given.text('').split('/').reverse();
+      const isIt = ({ kind, metadata }: KubeObject): boolean =>
+        kind === 'Deployment' && metadata?.name === name && (metadata.namespace ?? 'default') === namespace;
+      if (!setup.some(isIt))
+        given.fail(`is ${given.told}, but 'setup' has no such Deployment; name one as NAMESPACE/NAME`);
+      return { type, namespace, name, env };
+    }
+  }
+}
+
+function stepOf(field: Field, around: Surroundings): Step | undefined {
+  const types = Object.keys(STEP_FIELDS) as Step['type'][];
+  const entries = field.isMap ? field.entries() : new Map<string, Field>();
+  const [type, ...others] = types.filter((one) => entries.has(one));
+  if (type === undefined || others.length > 0) {
+    field.fail(`is ${field.told}; a step has exactly one of ${types.join(', ')}`);
+    return undefined;
+  }
+  const fields = field.fields([type, ...STEP_FIELDS[type]]);
+  const get = (name: string): Field => fields[name]!;
+  const needed = (name: string, example: string): Field => {
+    if (!get(name).isGiven) field.fail(`needs '${name}', as in '${name}: ${example}'`);
+    return get(name);
+  };
+  if (type === 'sleep') return { type, ms: needed(type, '10s').duration(0, { maxMs: HOUR_MS }) };
+  if (type === 'apply') return { type, objects: manifestsOf(needed(type, 'cluster.yaml'), around) };
+  const target = selectionOf(needed(type, 'Deployment/web'), {
+    namespace: get('namespace'),
+    selector: get('selector'),
+  });
+  switch (type) {
+    case 'patch': {
+      const patch = mapOf(needed('with', '{ spec: { size: 3 } }'));
+      return { type, target, patch, subresource: get('subresource').text('') };
+    }
+    case 'scale':
+      return { type, target, replicas: needed('replicas', '3').number(0, { min: 0, max: 10_000, whole: true }) };
+    case 'delete':
+      return { type, target, cascade: get('cascade').choice(['background', 'foreground', 'orphan'], 'background') };
+    case 'wait': {
+      const until = get('until').told === "'deleted'" ? 'deleted' : mapOf(get('until'));
+      return { type, target, until, timeoutMs: get('timeout').duration(60_000, { maxMs: HOUR_MS }) };
+    }
+    case 'pods': {
+      const state = needed('state', "'exit:1'").text('ready');
+      if (!POD_STATE.test(state))
+        get('state').fail(`is '${state}'; it must be ready, unready, nopull, restarts:N or exit:N`);
+      return { type, target, state };
+    }
+  }
+}
+
+function selectionOf(field: Field, { namespace, selector }: Record<'namespace' | 'selector', Field>): Selection {
+  const [kind = '', name, ...rest] = field.text('Pod').split('/');
+  if (kind === '' || name === '' || rest.length > 0)
+    field.fail(`is ${field.told}; it must be Kind/name, or Kind for all of a kind`);
+  if (name !== undefined && selector.isGiven)
+    selector.refuse(`cannot be used with a name; write '${kind}' for ${field.told}`);
+  return {
+    kind,
+    namespace: namespace.text('default'),
+    ...(name === undefined ? { selector: textsOf(selector) } : { name }),
+  };
+}
+
+function ignoredOf(field: Field): Ignored {
+  const fields = field.fields(['object', 'field', 'faults']);
+  const object = fields.object.text('');
+  if (!/[/*]/.test(object)) field.fail("needs 'object' as Kind/name, in which * stands for any text: 'ConfigMap/*'");
+  return {
+    object,
+    field: fields.field.text('*'),
+    ...(fields.faults.isGiven ? { faults: kindsOf(fields.faults) } : {}),
+  };
+}
+
+/** Files and manifests, alone or in a list. */
+function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
+  return field.items().flatMap((item) => {
+    const path = item.isMap ? undefined : fileOf(item, around);
+    if (!item.isMap && path === undefined) return [];
+    const documents = documentsOf(item, () => (path === undefined ? yamlOf(item) : around.read(path)));
+    const objects = documents.flatMap((one) => {
+      const { kind, items } = (one ?? {}) as { kind?: unknown; items?: unknown };
+      return kind === 'List' && Array.isArray(items) ? (items as unknown[]) : one === null ? [] : [one];
+    }) as KubeObject[];
+    for (const [at, object] of objects.entries()) {
+      const parts = { apiVersion: object?.apiVersion, kind: object?.kind, 'metadata.name': object?.metadata?.name };
+      for (const [name, value] of Object.entries(parts))
+        if (typeof value !== 'string')
+          item.fail(`${path === undefined ? 'the manifest' : `manifest ${at + 1} of ${item.told}`} needs ${name}`);
+    }
+    return objects;
+  });
+}
+
+function mapOf(field: Field): object {
+  if (field.isMap) return documentsOf(field, () => yamlOf(field))[0] ?? {};
+  if (field.isGiven) field.fail(`is ${field.told}; it must hold fields of the object, as { status: { phase: Ready } }`);
+  return {};
+}
+
+/** Parts of objects are read as kubectl reads them, which is not the YAML of the experiment itself: `0400` is octal. */
+function yamlOf({ node, source }: Field): string {
+  const [from = 0, to] = (isNode(node) && node.range) || [];
+  return ' '.repeat(from - (source.text.lastIndexOf('\n', from - 1) + 1)) + source.text.slice(from, to);
+}
+
+function documentsOf(field: Field, text: () => string): unknown[] {
+  try {
+    return readDocuments(text());
+  } catch (error) {
+    field.fail(`cannot be read: ${messageOf(error)}`);
+    return [];
+  }
+}
+
+function fileOf(field: Field, around: Surroundings): string | undefined {
+  const name = field.text('');
+  const path = name === '' ? undefined : around.locate(name);
+  if (path === undefined) field.fail(`is ${field.told}; there is no such file in ${around.directory}`);
+  return path;
+}
+
+const textsOf = (field: Field): Record<string, string> =>
+  Object.fromEntries([...field.entries()].map(([name, value]) => [name, value.text('')]));

@@ -1,0 +1,200 @@
+/** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and judges it. */
+import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { PlannedFault, SeenEvent, SeenWrite } from './faults.ts';
+import { Injector } from './injector.ts';
+import type { Names } from './names.ts';
+import { ObservedCluster, type Snapshot } from './observed.ts';
+import type { Seen } from './pretended-nodes.ts';
+import type { Difference, Reference } from './reference.ts';
+import type { Stage } from './stage.ts';
+
+/** A cluster that has not become quiet after so many times `patience` never will. */
+const PATIENCES_MAX = 4;
+
+export interface Story {
+  /** Runs before the controller starts. */
+  prepare(scene: Scene): Promise<void>;
+  /** Faults: LAB_STORY when a step cannot be taken. */
+  play(scene: Scene): Promise<void>;
+}
+
+export interface Scene {
+  readonly cluster: ObservedCluster;
+  /** Ends a step: waits until the cluster is quiet, and judges it. It rejects when the run is over. */
+  endStep(title: string): Promise<void>;
+  /** Ends the run with an error of work in the background. */
+  readonly failed: (error: unknown) => void;
+}
+
+/** Returns a text that says what is wrong, or nothing. `isSettled`: a step is over, and the cluster is quiet. */
+export type Invariant = (cluster: { objects: readonly Seen[]; isSettled: boolean }) => unknown;
+
+/** Returns why a difference is no finding, or nothing. */
+export type Excuse = (difference: Difference, fault: PlannedFault) => string | undefined;
+
+export interface RunSetup {
+  story: Story;
+  invariants: Readonly<Record<string, Invariant>>;
+  quietMs: number;
+  patienceMs: number;
+  /** How long a cluster must be quiet before a fault ends. */
+  calmMs: number;
+  /** No step is shorter than without faults, so that timers of the controller fire in the same steps. */
+  keepsPace: boolean;
+  /** Absent in a run without faults. `names` are those with which the fault was planned. */
+  faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse };
+}
+
+export interface Trace {
+  /** The first is the start of the controller. */
+  steps: { title: string; snapshot: Snapshot; tookMs: number }[];
+  writes: SeenWrite[];
+  events: SeenEvent[];
+  /** Undefined: the place of the fault did not come. */
+  reachedInStep: number | undefined;
+  /** They were found in the step after the last of `steps`, and ended the run. */
+  differences: Difference[];
+  excused: (Difference & { reason: string })[];
+}
+
+export class Run {
+  readonly #setup: RunSetup;
+  readonly #stage: Stage;
+  readonly #cluster: ObservedCluster;
+  readonly #injector: Injector;
+  readonly #steps: Trace['steps'] = [];
+  readonly #failure = Promise.withResolvers<never>();
+  #differences: Difference[] = [];
+  readonly #excused = new Map<string, Trace['excused'][number]>();
+  #stepBeganMs = 0;
+
+  constructor(stage: Stage, setup: RunSetup) {
+    const { calmMs, patienceMs, faulted } = setup;
+    this.#setup = setup;
+    this.#stage = stage;
+    this.#cluster = new ObservedCluster(stage);
+    this.#injector = new Injector({
+      ...{ stage, cluster: this.#cluster, failed: this.#failure.reject },
+      planned: faulted,
+      calm: () => this.#cluster.quiet(calmMs, patienceMs),
+    });
+  }
+
+  /** Faults: LAB_STORY when a run without faults cannot be played to its end; those of the stage. */
+  async play(): Promise<Trace> {
+    try {
+      await Promise.race([this.#failure.promise, this.#playStory()]);
+    } catch (error) {
+      if (isFault(error, 'LAB_THREW')) this.#differences = [abnormal('controller', 'error', error.message)];
+      else if (isFault(error, 'LAB_STORY') && this.#injector.reachedInStep !== undefined)
+        this.#differences = [abnormal('story', 'error', error.message)];
+      else if (!isFault(error, 'LAB_DIFFERS')) throw error;
+    }
+    const { writes, events, reachedInStep } = this.#injector;
+    const excused = [...this.#excused.values()];
+    return { steps: this.#steps, writes, events, reachedInStep, differences: this.#differences, excused };
+  }
+
+  async #playStory(): Promise<void> {
+    const { story, invariants } = this.#setup;
+    const cluster = this.#cluster;
+    const scene: Scene = { cluster, endStep: (title) => this.#endStep(title), failed: this.#failure.reject };
+    await this.#stage.follow((change) => cluster.see(change));
+    await story.prepare(scene);
+    cluster.beginCounting();
+    if (Object.keys(invariants).length > 0)
+      cluster.listeners.add(() => {
+        const violated = this.#violations({ isSettled: false });
+        if (violated.length > 0) this.#failure.reject(this.#differs(violated));
+      });
+    this.#stepBeganMs = cluster.time.nowMs();
+    await this.#injector.start();
+    await this.#endStep('the controller starts');
+    await story.play(scene);
+  }
+
+  async #endStep(title: string): Promise<void> {
+    const injector = this.#injector;
+    const { time } = this.#cluster;
+    injector.stepTaken();
+    await this.#settle(title);
+    if (injector.stepSettled()) await this.#settle(title);
+    this.#steps.push({ title, snapshot: this.#cluster.snapshot(), tookMs: time.nowMs() - this.#stepBeganMs });
+    this.#stepBeganMs = time.nowMs();
+    injector.stepEnded();
+  }
+
+  async #settle(title: string): Promise<void> {
+    const { quietMs, patienceMs, keepsPace, faulted } = this.#setup;
+    const cluster = this.#cluster;
+    const { time } = cluster;
+    const endMs = time.nowMs() + PATIENCES_MAX * patienceMs;
+    for (;;) {
+      const isQuiet = await cluster.quiet(quietMs, endMs - time.nowMs());
+      if (!isQuiet && this.#injector.reachedInStep === undefined) throw restless(title, cluster.lastChanged);
+      if (this.#injector.isBusy && time.nowMs() < endMs) continue;
+      const usualMs = keepsPace ? (faulted?.reference.traces[0]?.steps[this.#steps.length]?.tookMs ?? 0) : 0;
+      const earlyMs = this.#stepBeganMs + usualMs - time.nowMs();
+      if (earlyMs >= 1) await time.sleep(earlyMs);
+      if (this.#injector.hidesStep) return;
+      const differences = this.#judge();
+      if (differences.length === 0) return;
+      if (time.nowMs() >= endMs || !(await this.#changesWithinPatience())) throw this.#differs(differences);
+    }
+  }
+
+  async #changesWithinPatience(): Promise<boolean> {
+    const { quietMs, patienceMs } = this.#setup;
+    const cluster = this.#cluster;
+    const { changedAtMs } = cluster;
+    while (cluster.changedAtMs === changedAtMs && cluster.time.nowMs() < changedAtMs + patienceMs)
+      await cluster.time.sleep(quietMs);
+    return cluster.changedAtMs !== changedAtMs;
+  }
+
+  #judge(): Difference[] {
+    const violated = this.#violations({ isSettled: true });
+    const { faulted } = this.#setup;
+    // What differs before the fault is not its doing.
+    if (faulted === undefined || this.#injector.reachedInStep === undefined) return violated;
+    const { reference, fault, excuse } = faulted;
+    const judged = reference
+      .compare(this.#steps.length, this.#cluster.snapshot())
+      .map((difference) => ({ difference, reason: excuse(difference, fault) }));
+    const left = [
+      ...violated,
+      ...judged.filter(({ reason }) => reason === undefined).map(({ difference }) => difference),
+    ];
+    if (left.length > 0) return left;
+    for (const { difference, reason = '' } of judged)
+      this.#excused.set(`${difference.object} ${difference.field}`, { ...difference, reason });
+    return [];
+  }
+
+  #violations({ isSettled }: { isSettled: boolean }): Difference[] {
+    const objects = [...this.#cluster.objects.values()];
+    return Object.entries(this.#setup.invariants).flatMap(([name, invariant]) => {
+      try {
+        const said = invariant({ objects, isSettled });
+        if (typeof said === 'string' || said === false) return [abnormal('invariant', name, said || 'false')];
+        return [];
+      } catch (error) {
+        return [abnormal('invariant', name, `it threw: ${messageOf(error)}`)];
+      }
+    });
+  }
+
+  /** The first differences count. The fault ends the story. */
+  #differs(differences: Difference[]): Fault {
+    if (this.#differences.length === 0) this.#differences = differences;
+    return new Fault('LAB_DIFFERS', 'the run differs from the reference', 'never');
+  }
+}
+
+const abnormal = (object: string, field: string, found: string): Difference => ({ object, field, expected: '', found });
+
+function restless(title: string, last: Seen | undefined): Fault {
+  const which = `${last?.kind}/${last?.metadata.name}`;
+  const message = `the cluster does not become quiet after '${title}': ${which} keeps changing; shorten 'quiet' or lengthen 'patience'`;
+  return new Fault('LAB_STORY', message, 'never');
+}

@@ -1,0 +1,83 @@
+/**
+ * A snapshot in the form in which runs are compared: for each `Kind/name`, its fields by path. Objects whose names have the same
+ * pattern are one entry, with all of their values. The order in lists does not count, and nor do times, addresses and revisions.
+ */
+import type { Names } from './names.ts';
+import type { Snapshot } from './observed.ts';
+import type { Seen } from './pretended-nodes.ts';
+
+export const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
+const UID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
+const ADDRESS = /\b\d{1,3}(?:\.\d{1,3}){3}\b/g;
+const UNCOMPARED = new Set(['resourceVersion', 'managedFields', 'generation']);
+
+/** How many objects exist, were created and were deleted. */
+export const COUNTS = ['count', 'created', 'deleted'] as const;
+
+export type Entry = Record<(typeof COUNTS)[number], number> & {
+  /** The sorted values of each path, such as `status.conditions[Ready].status`. */
+  fields: Map<string, string[]>;
+};
+export type State = Map<string, Entry>;
+
+export const emptyEntry = (): Entry => ({ count: 0, created: 0, deleted: 0, fields: new Map() });
+
+/** `Kind/name`, with the namespace before the name unless it is `default`. */
+export function keyOf({ kind, metadata }: Pick<Seen, 'kind' | 'metadata'>, names: Names): string {
+  const { namespace = 'default' } = metadata;
+  return `${kind}/${namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(metadata)}`;
+}
+
+export function stateOf(snapshot: Snapshot, names: Names): State {
+  const state: State = new Map();
+  const entryOf = (object: Seen): Entry => state.getOrInsertComputed(keyOf(object, names), emptyEntry);
+  // A reference to an object that was replaced by another of its name must not equal a reference to the new one.
+  const uids = new Map<string, string>();
+  for (const object of snapshot.deleted) uids.set(object.metadata.uid, `<uid of a deleted ${keyOf(object, names)}>`);
+  for (const object of snapshot.objects) uids.set(object.metadata.uid, `<uid of ${keyOf(object, names)}>`);
+  const known = new Map<string, string>();
+  const plain = (text: string): string =>
+    known.getOrInsertComputed(text, () =>
+      names.inText(
+        text
+          .replace(TIME, '<time>')
+          .replace(ADDRESS, '<address>')
+          .replace(UID, (uid) => uids.get(uid) ?? '<uid>'),
+      ),
+    );
+  for (const object of snapshot.objects) {
+    const entry = entryOf(object);
+    entry.count += 1;
+    addFields(object, entry.fields, plain);
+  }
+  for (const object of snapshot.created) entryOf(object).created += 1;
+  for (const object of snapshot.deleted) entryOf(object).deleted += 1;
+  for (const { fields } of state.values()) for (const values of fields.values()) values.sort();
+  return state;
+}
+
+function addFields(object: Seen, fields: Entry['fields'], plain: (text: string) => string): void {
+  const add = (path: string, text: string): void => void fields.getOrInsertComputed(path, () => []).push(text);
+  const walk = (path: string, value: unknown): void => {
+    if (value === null || value === undefined) return;
+    if (typeof value === 'string') add(path, plain(value));
+    else if (Array.isArray(value)) for (const item of value) walk(`${path}[${plain(labelOf(item))}]`, item);
+    else if (typeof value !== 'object') add(path, String(value as number));
+    else
+      for (const [name, member] of Object.entries(value)) {
+        // A controller that writes twice raises the generation; what counts is whether it has seen the last one.
+        if (name === 'observedGeneration')
+          add(`${path}.${name}`, member === object.metadata.generation ? 'current' : 'behind');
+        else if (!UNCOMPARED.has(name)) walk(`${path}.${plain(name)}`, member);
+      }
+  };
+  const { name: _name, uid: _uid, ...metadata } = object.metadata;
+  for (const [name, member] of Object.entries({ ...object, metadata })) walk(name, member);
+}
+
+/** Items of lists are told apart by their name or type, where they have one. */
+function labelOf(item: unknown): string {
+  const { name, type } = (item ?? {}) as { name?: unknown; type?: unknown };
+  const label = name ?? type;
+  return typeof label === 'string' ? label : '';
+}

@@ -1,0 +1,117 @@
+/** The real store and API server in virtual time, without consensus, disks or nodes: a run costs milliseconds. */
+import type { KubeObject } from '#src/api/object.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
+import type { Value } from '#src/base/store/command.ts';
+import type { Identity } from '#src/client/client.ts';
+import type { Api, Change } from '#src/lab/controllers/stage.ts';
+import { CommittedLog } from '#src/lab/sim/search/federation/log.ts';
+import { createApiServer } from '#src/server/apiserver/apiserver.ts';
+import { decodeValue } from '#src/server/registry/bytes.ts';
+import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
+
+export const ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
+/** Without it a story's next request would come before any controller has seen the last one. */
+const LATENCY_MS = 5;
+const OBJECTS = { from: '/registry/', to: '/registry0' };
+const WATCH_BYTES_MAX = 64 * 1024 * 1024;
+const VERSION = {
+  ...{ major: '1', minor: '36', gitVersion: 'v1.36.0+kontiki.simulated', gitCommit: '', gitTreeState: 'clean' },
+  ...{ buildDate: '', goVersion: '', compiler: 'node', platform: 'simulator' },
+};
+
+export type BarePorts = { clock: Clock; log: Log; random: Random } & Pick<
+  RegistryPorts,
+  'tokens' | 'isFederated' | 'measureNode'
+>;
+
+export class BareCluster implements Api {
+  /** Its term is that of the leader. */
+  readonly log = new CommittedLog();
+  readonly registry: Registry;
+  readonly #clock: Clock;
+  readonly #handle: (request: HttpRequest, response: HttpResponse) => void;
+
+  constructor(ports: BarePorts) {
+    const { clock, log } = ports;
+    const { store } = this.log;
+    this.#clock = clock;
+    this.registry = createRegistry({
+      ...ports,
+      proposer: { propose: (transactions) => Promise.resolve(this.log.commit(transactions)) },
+      reader: { ageMs: () => 0, local: () => store, confirm: () => Promise.resolve(store) },
+      config: { serviceCidr: '10.96.0.0/16' },
+    });
+    const config = { serverAddress: '10.0.0.1:6443', version: VERSION };
+    // Only `start` uses the port.
+    this.#handle = createApiServer({
+      http: undefined as unknown as Http,
+      clock,
+      log,
+      registry: this.registry,
+      config,
+    }).handle;
+  }
+
+  async createNamespaces(): Promise<void> {
+    await applyFirstObjects(this.registry.clientFor(ADMIN), firstNamespaces(), { isChecked: true });
+  }
+
+  async send(method: string, url: string, body?: unknown, contentType = 'application/json'): ReturnType<Api['send']> {
+    await pause(this.#clock, LATENCY_MS);
+    const bytes = new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
+    const { response, answer } = collected();
+    this.#handle(
+      {
+        ...{ method, url, headers: { 'content-type': contentType }, httpVersion: '2', remoteAddress: '127.0.0.1:1' },
+        client: { commonName: ADMIN.user, organizations: ['system:masters'] },
+        body: () => Promise.resolve(bytes),
+      },
+      response,
+    );
+    return await answer;
+  }
+
+  /** One watch of the store, in the order of the log. Events are left out. */
+  follow(listener: (change: Change) => void): void {
+    const { store } = this.log;
+    const report = (type: Change['type'], key: string, value: Value): void => {
+      if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value) as KubeObject });
+    };
+    for (const { key, value } of store.range({ ...OBJECTS, limit: 0 }).items) report('ADDED', key, value);
+    const watch = store.watch({ ...OBJECTS, afterRevision: store.revision, queueBytesMax: WATCH_BYTES_MAX });
+    void (async () => {
+      for (let events = await watch.next(); events !== undefined; events = await watch.next())
+        for (const { type, key, value, previous } of events)
+          report(type === 'delete' ? 'DELETED' : previous === undefined ? 'ADDED' : 'MODIFIED', key, value);
+    })();
+  }
+}
+
+function collected(): { response: HttpResponse; answer: ReturnType<Api['send']> } {
+  const { promise, resolve, reject } = Promise.withResolvers<{ code: number; text: string }>();
+  const decoder = new TextDecoder();
+  const closers: (() => void)[] = [];
+  let [code, text] = [0, ''];
+  const response = {
+    closed: false,
+    head: (status: number) => void (code = status),
+    write(chunk: Uint8Array) {
+      text += decoder.decode(chunk, { stream: true });
+      return true;
+    },
+    drained: () => Promise.resolve(),
+    bufferedBytes: () => 0,
+    end(chunk?: Uint8Array) {
+      if (chunk !== undefined) response.write(chunk);
+      response.closed = true;
+      resolve({ code, text });
+      for (const close of closers) close();
+    },
+    abort: (reason: string) => reject(new Error(`the API server cut its answer: ${reason}`)),
+    onClose: (close: () => void) => void closers.push(close),
+  };
+  return { response, answer: promise.then((whole) => ({ code: whole.code, body: JSON.parse(whole.text) as unknown })) };
+}

@@ -1,0 +1,113 @@
+/** A `Client` whose requests and watch events pass the gate of an experiment: in the simulator, what a proxy is for real processes. */
+import { ApiError } from '#src/api/api-error.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { resourceName, type ResourceRef } from '#src/api/resources.ts';
+import { Fault } from '#src/base/fault.ts';
+import {
+  type Client,
+  type ObjectWatch,
+  type WatchOptions,
+  type Write,
+  type WriteOptions,
+  writingVerbs,
+} from '#src/client/client.ts';
+import type { Gate, WriteRequest } from '#src/lab/controllers/stage.ts';
+
+type Result = Awaited<ReturnType<Client['batch']>>[number];
+
+export interface GatedSetup {
+  gate: Gate;
+  /** The way of a request to the server. */
+  travel: () => Promise<void>;
+  /** The controller that uses this client, where an instance has several. */
+  by?: string | undefined;
+  /** Gets each watch, to be cancelled when the instance is killed. */
+  onWatch: (watch: ObjectWatch) => void;
+}
+
+export function gatedClient(client: Client, { gate, travel, by, onWatch }: GatedSetup): Client {
+  const read = async <T>(ask: () => Promise<T>): Promise<T> => {
+    await gate.read();
+    return await ask();
+  };
+
+  /** As when a proposal times out, a lost answer leaves the outcome of the whole batch unknown. */
+  const batch = async (writes: readonly Write[], options?: WriteOptions): Promise<Result[]> => {
+    if (options?.dryRun === true) return await read(() => client.batch(writes, options));
+    await travel();
+    const results: Result[] = [];
+    let isLost = false;
+    for (const write of writes) {
+      const answered = await gate.write({ ...requestOf(write), by });
+      const result = (await client.batch([write], options))[0]!;
+      const resourceVersion = result.ok ? result.object.metadata?.resourceVersion : undefined;
+      const fate = answered({ isApplied: result.ok, resourceVersion });
+      if (fate === 'never') await new Promise(() => undefined);
+      isLost ||= fate === 'lose';
+      results.push(result);
+    }
+    if (isLost)
+      throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write timed out; it may or may not be applied', 'later');
+    return results;
+  };
+
+  return {
+    identity: client.identity,
+    kinds: () => client.kinds(),
+    revision: () => client.revision(),
+    get: (...asked) => read(() => client.get(...asked)),
+    getScale: (...asked) => read(() => client.getScale(...asked)),
+    requestToken: (...asked) => read(() => client.requestToken(...asked)),
+    list: (resource, options = {}) =>
+      read(() => {
+        const resourceVersion = options.continue ? undefined : gate.listAt(resourceName(resource));
+        const at = resourceVersion === undefined ? {} : { resourceVersion, resourceVersionMatch: 'Exact' };
+        return client.list(resource, { ...options, ...at });
+      }),
+    async watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions) {
+      const watch = await read(() => client.watch<T>(resource, options));
+      onWatch(watch);
+      return gatedWatch(watch, resourceName(resource), gate);
+    },
+    batch,
+    ...verbsOver(batch),
+  };
+}
+
+export const verbsOver = (batch: Client['batch']): ReturnType<typeof writingVerbs> =>
+  writingVerbs(async (write, options) => {
+    const result = (await batch([write], options))[0]!;
+    if (!result.ok) throw result.error;
+    return result.object;
+  });
+
+function gatedWatch<T extends KubeObject>(watch: ObjectWatch<T>, resource: string, gate: Gate): ObjectWatch<T> {
+  return {
+    async next() {
+      const event = await watch.next();
+      const fate = await gate.event(resource, event?.type === 'BOOKMARK' ? undefined : event);
+      if (fate === 'deliver') return event;
+      watch.cancel();
+      throw new ApiError(410, 'Expired', 'too old resource version');
+    },
+    requestBookmark: () => watch.requestBookmark(),
+    cancel: () => watch.cancel(),
+  };
+}
+
+function requestOf(write: Write): WriteRequest {
+  const { namespace } = write;
+  if (write.verb === 'bind' || write.verb === 'evict') {
+    const subresource = write.verb === 'bind' ? 'binding' : 'eviction';
+    return { verb: 'create', resource: 'pods', subresource, namespace, name: write.name };
+  }
+  const metadata = 'object' in write ? write.object.metadata : undefined;
+  return {
+    verb: write.verb,
+    resource: resourceName(write.resource),
+    subresource: 'subresource' in write ? write.subresource : undefined,
+    namespace: namespace ?? metadata?.namespace,
+    name: ('name' in write ? write.name : undefined) ?? metadata?.name,
+    generateName: metadata?.generateName,
+  };
+}

@@ -1,0 +1,72 @@
+/** What runs as a controller in the simulator: built-in controllers, or a user's module. */
+import { CONTROLLER_NAMES, type ControllersSetup, createControllers } from '#actors/controllers/controllers.ts';
+import { createScheduler } from '#actors/scheduler/scheduler.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ResourceRef } from '#src/api/resources.ts';
+import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import { createCache } from '#src/client/cache.ts';
+import type { Client } from '#src/client/client.ts';
+import { createInformer, type Informer } from '#src/client/informer.ts';
+import type { ChangeHandler } from '#src/client/object-copy.ts';
+
+export const BUILT_INS: readonly string[] = [...CONTROLLER_NAMES, 'scheduler'];
+
+/** One instance's means. When it is killed, its timers never fire and its requests get no answer. */
+export interface Process {
+  clock: Clock;
+  log: Log;
+  random: Random;
+  /** `by` names the controller in findings. */
+  clientOf: (user: string, by?: string) => Client;
+  /** Makes this instance the leader, and returns its term. */
+  lead: () => number;
+}
+
+export type Program = (process: Process) => void;
+
+/** The settings and outside services of the built-in controllers. */
+export type BuiltInOptions = Omit<ControllersSetup, 'client' | 'clientOf' | 'cache' | 'clock' | 'log' | 'random'>;
+
+/** These controllers with one cache, as on a leader. */
+export function builtIns(names: readonly string[], options: BuiltInOptions = {}): Program {
+  const manager = 'system:kube-controller-manager';
+  return ({ clientOf, lead, ...ports }) => {
+    const client = clientOf(manager);
+    const cache = createCache({ ...ports, client });
+    const controllers = createControllers({
+      ...{ ...ports, ...options, client, cache },
+      config: { rootCa: '-----BEGIN CERTIFICATE-----', isHeard: () => false, ...options.config },
+      clientOf: (name) => (names.includes(name) ? clientOf(manager, name) : undefined),
+    });
+    const scheduler = names.includes('scheduler')
+      ? createScheduler({ ...ports, cache, client: clientOf('system:kube-scheduler', 'scheduler') })
+      : undefined;
+    const term = lead();
+    controllers.start(term);
+    scheduler?.start(term);
+  };
+}
+
+/** What the default export of a controller's module is called with, once for each instance. */
+export interface ControllerContext extends Pick<Process, 'clock' | 'log' | 'random'> {
+  client: Client;
+  env: Readonly<Record<string, string>>;
+  /** Lists and watches a resource, and calls `onChange` for each object and each change. */
+  informer: <T extends KubeObject>(resource: ResourceRef, onChange?: ChangeHandler<T>) => Informer<T>;
+}
+
+export type ControllerModule = (context: ControllerContext) => unknown;
+
+export function ownController(start: ControllerModule, env: Readonly<Record<string, string>>): Program {
+  return ({ clientOf, lead: _lead, ...ports }) => {
+    const client = clientOf('controller');
+    const informer = <T extends KubeObject>(resource: ResourceRef, onChange?: ChangeHandler<T>): Informer<T> => {
+      const started = createInformer<T>({ ...ports, client, resource });
+      // An informer only logs what a handler throws. Here it is an unhandled error, which the verdict shows.
+      if (onChange !== undefined) started.onChange((...change) => void (async () => onChange(...change))());
+      started.start();
+      return started;
+    };
+    void (async () => start({ ...ports, client, env, informer }))();
+  };
+}
