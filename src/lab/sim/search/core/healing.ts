@@ -29,7 +29,8 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
     const leaders = views.filter(({ role }) => role === 'leader');
     if (leaders.some((leader) => isLevel(leader, views))) return undefined;
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
-    else if (leaders.length === 0) elect(group, hub ?? views[round % views.length]!.id);
+    // Each stands twice, as random timeouts let it sooner or later: at first a candidate may only learn that its term is behind.
+    else if (leaders.length === 0) elect(group, hub ?? views[(round >> 1) % views.length]!.id);
     for (const { id: on } of leaders) {
       // Snapshots that got no answer are given up.
       for (const { id: to } of round % 4 === 3 ? views : []) group.give(on, { do: 'lose-link', on, to });

@@ -52,7 +52,7 @@ export class History {
       bothMajorities(before, view, views) ??
       removedStayOut(before, view) ??
       this.#freshReads(effect) ??
-      brokenMemberRule(input, before, effect) ??
+      brokenMemberRule(input, before, effect, this.#setup.older.includes(view.id)) ??
       effect.broken
     );
   }

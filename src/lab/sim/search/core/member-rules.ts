@@ -6,14 +6,16 @@ import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
 import type { Effect, Input, View } from './member.ts';
 
-export function brokenMemberRule(input: Input, before: View, effect: Effect): Broken | undefined {
+/** `isOlder`: the member runs the last release, whose lost writes the manual excuses (docs/repair.md). */
+export function brokenMemberRule(input: Input, before: View, effect: Effect, isOlder: boolean): Broken | undefined {
   const { view } = effect;
   return (
     soundDisk(view) ??
     durableVote(view) ??
     durableAnswers(effect) ??
     truePersistedIndex(before, view) ??
-    justifiedCut(input, before, view)
+    justifiedCut(input, before, view) ??
+    (isOlder ? undefined : allVotersHeard(input, before, view))
   );
 }
 
@@ -67,4 +69,17 @@ function justifiedCut(input: Input, before: View, { id, log, term, votedFor }: V
     };
   if (term > before.term || votedFor === id) return undefined;
   return { rule: 'Cut entries', message: `${id} cuts entries on which a leader of its term ${term} may count` };
+}
+
+/** A committed entry of a lost write is whole on one other voter, which may be one that only the others know of. */
+function allVotersHeard(input: Input, { doubt: was, log }: View, { id, doubt }: View): Broken | undefined {
+  if (was === undefined || input.do !== 'receive' || log.length >= was.index) return undefined;
+  const { from, message } = input.letter;
+  if (message.type !== 'voteReply' || (doubt?.index === was.index && doubt.term === was.term)) return undefined;
+  const unheard = message.voters?.find((voter) => voter !== id && voter !== from && !was.answered.includes(voter));
+  if (unheard === undefined) return undefined;
+  return {
+    rule: 'Doubt',
+    message: `${id} takes entry ${was.index} for uncommitted without an answer of ${unheard}, whom ${from} names as a voter`,
+  };
 }

@@ -130,7 +130,7 @@ const THEMES: readonly Theme[] = [
     effort: 0.4,
   },
   { ...LOST_WRITE, chances: { ...LOST_WRITE.chances, proposals: 1 } },
-  { ...LOST_WRITE, chances: { ...LOST_WRITE.chances, changes: 1 }, learners: [1, 1, 2] },
+  { ...LOST_WRITE, chances: { ...LOST_WRITE.chances, changes: 1, 'torn writes': 0.6 }, learners: [1, 1, 2] },
   { ...LOST_WRITE, chances: { 'a lost write': 1, proposals: 1, 'no pre-vote': 1 }, voters: [5], effort: 0.3 },
   {
     chances: {
