@@ -160,7 +160,8 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
       [FORM_ANNOTATION]: form,
       ...(last === undefined ? {} : { [CHANGES_ANNOTATION]: last.id }),
     };
-    return { step: { type: 'apply', key, copy: { ...copy, metadata: { ...copy.metadata, annotations } }, takesOver } };
+    const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
+    return { step: { type: 'apply', key, copy: wanted, takesOver, over: takesOver ? undefined : object } };
   } catch (error) {
     if (isFault(error) && error.code === 'FEDERATION_OVERRIDE') return refusal(error.message);
     throw error;

@@ -49,8 +49,8 @@ function comparable(object: KubeObject): object {
 export const FORM_ANNOTATION = 'kontiki/form';
 
 export type Step =
-  /** Make or change a copy. `takesOver`: an object of this cluster that was there before. */
-  | { type: 'apply'; key: ObjectKey; copy: KubeObject; takesOver: boolean }
+  /** Make or change a copy. `takesOver`: an object of this cluster that was there before. `over`: the copy as the plan saw it. */
+  | { type: 'apply'; key: ObjectKey; copy: KubeObject; takesOver: boolean; over?: KubeObject | undefined }
   | { type: 'delete'; key: ObjectKey; copy: KubeObject }
   /** The copy becomes an ordinary object of this cluster. */
   | { type: 'release'; key: ObjectKey; copy: KubeObject }

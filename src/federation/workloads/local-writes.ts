@@ -16,6 +16,9 @@ import { hasOwnObjects, type LocalWriter, openNamespace } from './default-access
 import { ADDED_ANNOTATION, editOf, excessOf, FORM_ANNOTATION, type Step } from './edits.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
+/** A write of a copy is repeated this often while others write its status or annotations. */
+const TRIES_MAX = 8;
+
 /** Returns the written copy. Throws what the API says. An object that is gone already is no failure. */
 export async function performStep(
   writer: LocalWriter,
@@ -40,7 +43,12 @@ export async function performStep(
       { ...place, term, fieldManager: MANAGER },
     );
   try {
-    if (step.type === 'apply') return await applyCopy(writer, resource, step.copy);
+    if (step.type === 'apply') {
+      if (step.over === undefined) return await applyCopy(writer, resource, step.copy);
+      return await unlessEdited(client, resource, { seen: step.over, body: step.copy }, (body) =>
+        applyCopy(writer, resource, body),
+      );
+    }
     if (step.type === 'delete') {
       // With a Namespace goes all that is in it, also what this cluster has there by itself.
       if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
@@ -75,6 +83,31 @@ export async function performStep(
   return undefined;
 }
 
+/**
+ * Writes a copy unless a user has changed it since it was `seen`: the write would take that change back until the next round, and start a
+ * rollout of the old version. Undefined: it was changed or deleted, which wakes the next round.
+ */
+async function unlessEdited(
+  client: Client,
+  resource: ResourceRef,
+  { seen, body }: { seen: KubeObject; body: KubeObject },
+  write: (body: KubeObject) => Promise<KubeObject>,
+): Promise<KubeObject | undefined> {
+  const { name = '', namespace, uid, annotations } = seen.metadata ?? {};
+  let { resourceVersion = '' } = seen.metadata ?? {};
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await write({ ...body, metadata: { ...body.metadata, resourceVersion } });
+    } catch (error) {
+      if (!isApiError(error, 'Conflict') || tries === TRIES_MAX) throw error;
+    }
+    const now = (await found(client, resource, name, namespace))?.metadata;
+    if (now?.uid !== uid || now?.annotations?.[CHANGES_ANNOTATION] !== annotations?.[CHANGES_ANNOTATION])
+      return undefined;
+    resourceVersion = now?.resourceVersion ?? '';
+  }
+}
+
 async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeObject): Promise<KubeObject> {
   const { client, term, federation } = writer;
   const open = async (name: string): Promise<void> => {
@@ -85,7 +118,7 @@ async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeO
   const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
   const apply = async (): Promise<KubeObject> =>
     await client.patch(resource, name, { type: 'apply', body: copy }, options);
-  if (copy.kind === 'Namespace' && !(await isThere(client, name))) {
+  if (copy.kind === 'Namespace' && (await found(client, NAMESPACES, name)) === undefined) {
     const written = await apply();
     await open(name);
     return written;
@@ -101,12 +134,16 @@ async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeO
   }
 }
 
-async function isThere(client: Client, namespace: string): Promise<boolean> {
+async function found(
+  client: Client,
+  resource: ResourceRef,
+  name: string,
+  namespace?: string,
+): Promise<KubeObject | undefined> {
   try {
-    await client.get(NAMESPACES, namespace);
-    return true;
+    return await client.get(resource, name, namespace === undefined ? {} : { namespace });
   } catch (error) {
-    if (isApiError(error, 'NotFound')) return false;
+    if (isApiError(error, 'NotFound')) return undefined;
     throw error;
   }
 }
@@ -127,7 +164,9 @@ export async function makeExact(
   let stored = written;
   const excess = excessOf(kind, form, written);
   try {
-    if (excess !== undefined) stored = await change(excess);
+    const exact = excess && (await unlessEdited(client, kind, { seen: written, body: excess }, change));
+    if (excess !== undefined && exact === undefined) return written;
+    stored = exact ?? written;
   } catch (error) {
     // Some fields never change.
     if (!isApiError(error, 'Invalid')) throw error;

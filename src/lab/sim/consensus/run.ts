@@ -294,6 +294,13 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
         !network.isCut(id, leader.id) &&
         !isLost(group.nodes.get(id)?.fatals ?? []),
     );
+    // A leader whose state is corrupt has no snapshot to give, and only a member outside of the core could replace that state.
+    const lacksSnapshot = (id: NodeId): boolean =>
+      (group.nodes.get(id)?.raft?.log.lastIndex ?? Infinity) < raft.log.firstIndex - 1;
+    const isCorrupt =
+      leader.id === group.knobs.forgetful &&
+      alarmsOf(group, leader.id).some((alarm) => alarm.startsWith('STATE_DIVERGED'));
+    if (isCorrupt && !hasQuorum(raft.configuration, (id) => reached.includes(id) && !lacksSnapshot(id))) return true;
     if (raft.commitIndex < wanted) return false;
     return reached.every((id) => (group.nodes.get(id)?.process?.replica?.raft.commitIndex ?? 0) >= wanted);
   };

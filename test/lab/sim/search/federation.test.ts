@@ -37,9 +37,9 @@ test.serial('the search finds a planted mistake of the volume protocol, and its 
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
-  test.serial(`a change is lost with the mistake ${mutation}`, async (t) => {
+  test.serial(`a change is undone with the mistake ${mutation}`, async (t) => {
     const { broken } = await replay(await WORLDS['federation']!.load({ mutation }), cases[mutation]!);
-    t.is(broken?.rule, 'no change is lost');
+    t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
   });
 }
 

@@ -1,5 +1,6 @@
 /** Checks liveness in the world `core`: when nothing fails any more, a leader is elected and every member learns all that it commits. */
 import { membersOf } from '#src/consensus/raft/configuration.ts';
+import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { deliveryOf, type Letter } from '../mail.ts';
 import type { Broken } from '../world.ts';
@@ -40,10 +41,28 @@ export function heal(group: Group, wanted: Healing): Broken | undefined {
   const { views } = group;
   // A member that knows of lost entries votes only for a log that surely has them. There may be none (docs/repair.md).
   if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return undefined;
+  if (waitsOutDoubt(views)) return undefined;
   return {
     rule: 'Liveness',
     message: `after ${ROUNDS_MAX} rounds no leader has brought all members to its commit index`,
   };
+}
+
+/**
+ * Only former voters have the end of a write that is in doubt. They never stand and never report a shorter log, so the doubt lasts until
+ * its time is over (docs/repair.md), which it never is here.
+ */
+function waitsOutDoubt(views: readonly View[]): boolean {
+  return views.some(({ doubt }) => {
+    if (doubt === undefined) return false;
+    const holders = views.filter(
+      ({ log }) =>
+        !endsBefore(doubt, { lastLogIndex: log.length, lastLogTerm: Number.parseInt(log.at(-1) ?? '0', 10) }),
+    );
+    const votes = ({ id, configuration }: View): boolean =>
+      [...configuration.voters, ...configuration.votersOutgoing].includes(id);
+    return holders.length > 0 && !holders.some(votes);
+  });
 }
 
 /** A leader of the last release repeats its probe of a member that has lost entries, without a pause, until its next heartbeat. */

@@ -20,12 +20,13 @@ export class FieldHistory {
     this.#writes = [{ value, site: '', past: new Set() }];
   }
 
-  /** Several writes may have this value. Only what all of them imply is certain. */
-  shown(site: string, value: string): void {
+  /** Several writes may have this value. Only what all of them imply is certain. False: the cluster has seen each of them replaced. */
+  shown(site: string, value: string): boolean {
     const seen = this.#seenBy(site);
     const possible = this.#writes.filter((one) => one.value === value && !isReplaced(one, seen));
     const isImplied = (write: Write): boolean => possible.every((one) => one === write || one.past.has(write));
     if (possible.length > 0) for (const write of this.#writes) if (isImplied(write)) seen.add(write);
+    return possible.length > 0;
   }
 
   written(site: string, value: string): void {

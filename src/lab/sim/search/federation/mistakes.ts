@@ -36,18 +36,25 @@ const MISTAKES = {
   },
   /** A record is written although somebody else has written it since it was read. */
   'record-overwritten': { proposed: (transaction) => ({ ...transaction, conditions: [] }) },
-  /** A copy forgets all its notes when it is written, also one that came a moment ago. */
+  /** A copy is written although a user has changed it since the write was planned. */
+  'copy-overwritten': {
+    patched: (body) => (body.kind === undefined ? body : withMetadata(body, { resourceVersion: null })),
+  },
+  /** Such a copy also forgets all its notes, with the one that came a moment ago. */
   'fresh-note-cleared': {
     patched: (body) =>
       body.kind === undefined
         ? body
-        : (applyMergePatch(body, { metadata: { annotations: { [CHANGES_ANNOTATION]: '[]' } } }) as KubeObject),
+        : withMetadata(body, { resourceVersion: null, annotations: { [CHANGES_ANNOTATION]: '[]' } }),
   },
 } satisfies Record<string, Mistake>;
 
 export type FederationMutation = keyof typeof MISTAKES;
 export const FEDERATION_MUTATIONS = Object.keys(MISTAKES) as readonly FederationMutation[];
 export const mistakeOf = (mutation: FederationMutation | undefined): Mistake => (mutation && MISTAKES[mutation]) ?? {};
+
+const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
+  applyMergePatch(body, { metadata }) as KubeObject;
 
 /** Both set the same fields. */
 function isAlike(a: object, b: object): boolean {

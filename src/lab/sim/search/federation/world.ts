@@ -1,7 +1,8 @@
 /**
  * The world `federation`: people change one object in three clusters, while leaders die between two writes, writes of the shared state get
  * no answer or arrive late, and copies of that state lag. Every change that was acknowledged must be in force everywhere in the end, unless
- * a later or simultaneous one has replaced it. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
+ * a later or simultaneous one has replaced it, and no cluster may show a replaced
+ * value again. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
  * Read next: site.ts (the real code and where it is stopped), field-history.ts (the verdict), mistakes.ts.
  */
 import { changesOf } from '#src/api/copy-changes.ts';
@@ -316,7 +317,14 @@ class FederationRun implements Run<FederationStep> {
     for (const site of this.#sites) {
       const shown = this.#shown(site);
       if (shown === undefined) continue;
-      for (const [name, history] of this.#histories) history.shown(site.name, this.#field(name).read(shown));
+      for (const [name, history] of this.#histories) {
+        const value = this.#field(name).read(shown);
+        if (!history.shown(site.name, value))
+          this.broken ??= {
+            rule: 'no change is taken back',
+            message: `${name} is ${value} again in ${site.name}, which had shown its replacement`,
+          };
+      }
     }
   }
 
