@@ -1,7 +1,9 @@
 /** The real store and API server in virtual time, without consensus, disks or nodes: a run costs milliseconds. */
 import type { KubeObject } from '#src/api/object.ts';
 import { pause } from '#src/base/loop.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';

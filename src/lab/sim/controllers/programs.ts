@@ -3,7 +3,9 @@ import { CONTROLLER_NAMES, type ControllersSetup, createControllers } from '#act
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { Clock, Log, Random } from '#src/base/ports/clock.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Random } from '#src/base/ports/random.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createInformer, type Informer } from '#src/client/informer.ts';
