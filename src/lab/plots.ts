@@ -17,14 +17,18 @@ const BOTTOM = 40;
 const TOP = 12;
 const RIGHT = 16;
 const ROW = 20;
+const CAPTION_ROW = 16;
+/** The length of a line in the legend: enough for the longest pattern of dashes to repeat. */
+const SAMPLE = 42;
 /** Colours that colour-blind people can distinguish (Okabe and Ito); the dashes of the lines differ, too. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#808080'] as const;
-const DASHES = [[], [6, 3], [2, 3], [8, 3, 2, 3]] as const;
+/** One more than there are colours, so that 56 lines differ, and any eight in a row differ in black and white. */
+const DASHES = [[], [8, 4], [2, 3], [10, 3, 2, 3], [4, 7], [16, 4], [8, 3, 2, 3, 2, 3], [2, 8]] as const;
 const POINTS_MAX = 400;
 const TICKS = 5;
 
 export const colourOf = (at: number): Ink => COLOURS[at % COLOURS.length] ?? '#808080';
-const dashOf = (at: number): readonly number[] => DASHES[Math.floor(at / COLOURS.length) % DASHES.length] ?? [];
+export const dashOf = (at: number): readonly number[] => DASHES[at % DASHES.length] ?? [];
 
 /** A cumulative distribution: for each value the part of all values that are at most as large. */
 export function distribution(name: string, values: readonly number[]): Series {
@@ -77,7 +81,7 @@ export function lines(
         return bars.length === 0 ? [] : [{ type: 'dot', at: [x1, placeY(b)], ink }, ...bar];
       }),
     ]),
-    { type: 'text', at: [(WIDTH + LEFT) / 2, HEIGHT - 4], text: x, anchor: 'middle' },
+    { type: 'text', at: [(WIDTH + LEFT) / 2, HEIGHT - 4], text: isLog ? `${x}, log scale` : x, anchor: 'middle' },
     { type: 'text', at: [14, HEIGHT / 2], text: y, anchor: 'middle', isUpwards: true },
   ];
   const legend = legendOf(series.map(({ name }) => name));
@@ -109,13 +113,13 @@ function barOf([x1, y1]: Point, [x2, y2]: Point, ink: Ink): Shape[] {
 function legendOf(names: readonly string[]): { height: number; shapes: Shape[] } {
   let [x, y] = [LEFT, HEIGHT + 14];
   const shapes = names.flatMap((name, i): Shape[] => {
-    const width = 34 + roomFor(name) + 18;
+    const width = SAMPLE + 8 + roomFor(name) + 18;
     if (x > LEFT && x + width > WIDTH) [x, y] = [LEFT, y + ROW];
     const start = x;
     x += width;
     return [
-      { type: 'line', from: [start, y - 4], to: [start + 26, y - 4], ink: colourOf(i), width: 2, dash: dashOf(i) },
-      { type: 'text', at: [start + 34, y], text: name, anchor: 'start' },
+      { type: 'line', from: [start, y - 4], to: [start + SAMPLE, y - 4], ink: colourOf(i), width: 2, dash: dashOf(i) },
+      { type: 'text', at: [start + SAMPLE + 8, y], text: name, anchor: 'start' },
     ];
   });
   return { height: y + 8 - HEIGHT, shapes };
@@ -143,6 +147,24 @@ export function means(rows: readonly { name: string; interval: Interval }[], x: 
     { type: 'text', at: [(WIDTH + left) / 2, bottom + 34], text: x, anchor: 'middle' },
   ];
   return { width: WIDTH, height: bottom + 40, label: x, shapes };
+}
+
+/** The drawing with a caption below it, for a file that is seen without its report. */
+export function captioned(drawing: Drawing, caption: string): Drawing {
+  const rows: string[] = [];
+  for (const word of caption.split(' ')) {
+    const longer = `${rows.at(-1)} ${word}`;
+    if (rows.length > 0 && roomFor(longer) <= drawing.width - 2 * RIGHT) rows[rows.length - 1] = longer;
+    else rows.push(word);
+  }
+  const texts = rows.map((text, i): Shape => ({
+    type: 'text',
+    at: [RIGHT, drawing.height + ROW + i * CAPTION_ROW],
+    text,
+    anchor: 'start',
+  }));
+  const height = drawing.height + TOP + rows.length * CAPTION_ROW;
+  return { ...drawing, height, label: caption, shapes: [...drawing.shapes, ...texts] };
 }
 
 const least = (values: readonly number[]): number => values.reduce((a, b) => Math.min(a, b), Infinity);

@@ -1,7 +1,7 @@
 /** Writes the results of an experiment as one HTML page that needs no network and no script. Pure. */
 import { type Drawing, escape, svgOf } from './drawing.ts';
 import { MEASURES } from './measures.ts';
-import { distribution, heatMap, lines, means, type Series } from './plots.ts';
+import { captioned, distribution, heatMap, lines, means, type Series } from './plots.ts';
 import { differenceRows, expectedText, isAsExpected, leaderRows, originLines, rowsOf, verdictLines } from './text.ts';
 import { verdictOn, intervalOf, measuresOf, outcomesOf, summaryOf, valuesOf, type Results } from './results.ts';
 import type { Variant } from './experiment.ts';
@@ -74,34 +74,39 @@ interface Figure {
 const MEASURES_MAX = 4;
 const SLOTS = 200;
 
-/** The figures of a result: for the report, and as files for a paper. Pure. */
+/** The figures of a result. Pure. */
 export function figuresOf(results: Results): Figure[] {
   const names = results.experiment.variants
     .filter(({ name }) => verdictOn(results, name) === undefined)
     .map(({ name }) => name);
   const measures = measuresOf(results).slice(0, MEASURES_MAX);
   const figures = measures.flatMap((measure) => {
-    const { unit = '', meaning = '' } = MEASURES[measure] ?? {};
+    const { unit = '', meaning, better } = MEASURES[measure] ?? {};
+    const what =
+      meaning === undefined ? '' : `Measured: ${meaning}. ${better === 'more' ? 'Higher' : 'Lower'} is better. `;
+    const meansText = `${what}Dots are means, and bars their 95 % confidence intervals.`;
     const label = unit === '' ? measure : `${measure} (${unit})`;
     const rows = names.map((name) => ({ name, interval: intervalOf(outcomesOf(results, name), measure) }));
     const series = names.map((name) => distribution(name, valuesOf(outcomesOf(results, name), measure)));
     const isMany = series.some(({ points }) => points.length > 1);
-    const spread = isMany ? lines(series, { x: label, y: 'part of all', log: true, yMax: 1 }) : undefined;
+    const spread = isMany
+      ? lines(series, { x: label, y: 'fraction of values at or below', log: true, yMax: 1 })
+      : undefined;
     const curves = curvesOf(results, measure, label);
     const grid = curves === undefined ? gridOf(results, measure) : undefined;
     return [
-      { name: `${measure}-curve`, title: measure, text: `${meaning}; means with 95 % intervals`, drawing: curves },
-      { name: `${measure}-grid`, title: `Mean ${measure}`, text: meaning, drawing: grid },
+      { name: `${measure}-curve`, title: `Mean ${measure}`, text: meansText, drawing: curves },
+      { name: `${measure}-grid`, title: `Mean ${measure}`, text: `${what}Darker cells are higher.`, drawing: grid },
       {
         name: measure,
-        title: measure,
-        text: `${meaning}; means with 95 % intervals`,
+        title: `Mean ${measure}`,
+        text: meansText,
         drawing: curves === undefined ? means(rows, label) : undefined,
       },
       {
         name: `${measure}-distribution`,
-        title: `${measure}, all values`,
-        text: 'the part of all values that are at most so large',
+        title: `Cumulative distribution of ${measure}`,
+        text: `${what}Each line has all values of one variant.`,
         drawing: spread,
       },
     ];
@@ -109,6 +114,16 @@ export function figuresOf(results: Results): Figure[] {
   return [...figures, timeLine(results, names)].flatMap(({ drawing, ...figure }) =>
     drawing === undefined ? [] : [{ ...figure, drawing }],
   );
+}
+
+/** The figures as files for a paper: each names its experiment and says what it shows. Pure. */
+export function figureFilesOf(results: Results): Pick<Figure, 'name' | 'drawing'>[] {
+  const { name: experiment, seeds } = results.experiment;
+  const source = `Experiment ${experiment}, ${seeds.count} ${seeds.count === 1 ? 'seed' : 'seeds'}.`;
+  return figuresOf(results).map(({ name, title, text, drawing }) => ({
+    name,
+    drawing: captioned(drawing, `${title}. ${text} ${source}`),
+  }));
 }
 
 /** The number in a varied value: `50ms`, `0.1`, `130 %`. Times are in ms. */
@@ -204,11 +219,11 @@ function timeLine(
   const isEmpty = series.every(({ points }) => points.every(([, part]) => part === 0));
   const [title, what] =
     tier === 'consensus' ? ['Without a leader', 'nobody led'] : ['With too few Pods', 'Pods were missing'];
-  const axes = { x: 'seconds since the load began', y: 'part of all runs' };
+  const axes = { x: 'seconds since the load began', y: 'fraction of runs' };
   return {
     name: 'over-time',
     title,
-    text: `the part of all runs in which ${what}, over the time of a run`,
+    text: `The fraction of each variant's runs in which ${what} at that moment.`,
     drawing: isEmpty ? undefined : lines(series, axes),
   };
 }

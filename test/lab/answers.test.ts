@@ -6,7 +6,7 @@ import { Campaign } from '#src/lab/campaign.ts';
 import { merged } from '#src/lab/merge.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { reignsIn, type Account, type Reigns, type RoleNote } from '#src/lab/account.ts';
-import { figuresOf, reportOf } from '#src/lab/report.ts';
+import { figureFilesOf, figuresOf, reportOf } from '#src/lab/report.ts';
 import { judge, pairedDifference, tell, verdictOf, type Results } from '#src/lab/results.ts';
 import { grouped95, interval95, quantile, student975 } from '#src/lab/statistics.ts';
 import { starterFile } from '#src/lab/starter.ts';
@@ -216,6 +216,24 @@ test('a field that varies in numbers is drawn as a curve with intervals, as SVG 
   );
   t.is(pdf.indexOf('xref\n'), Number(/startxref\n(\d+)/.exec(pdf)?.[1]));
   t.is(Number(/\/Length (\d+)/.exec(pdf)?.[1]), /stream\n([^]*?)\nendstream/.exec(pdf)?.[1]?.length ?? 0);
+});
+
+test('the file of a figure says what it shows, and its lines differ without colour', (t) => {
+  const results = resultsOf(experimentOf('vary: { electionMs: [2, 3, 4, 5, 6, 7, 8, 9] }\nmeasures: [failoverMs]'));
+  const files = figureFilesOf(results);
+  t.deepEqual(
+    files.map(({ name }) => name),
+    ['failoverMs-curve', 'failoverMs-distribution', 'over-time'],
+  );
+  for (const { drawing } of files.slice(0, 2)) {
+    const texts = drawing.shapes.flatMap((shape) => (shape.type === 'text' ? [shape.text] : [])).join(' ');
+    t.regex(
+      texts,
+      /failoverMs\. Measured: from the moment a leader is lost.* Lower is better\..* Experiment test, \d+ seeds\./,
+    );
+  }
+  const dashes = files[1]?.drawing.shapes.flatMap((shape) => (shape.type === 'path' ? [shape.dash.join()] : []));
+  t.is(new Set(dashes).size, 8);
 });
 
 const note = (atMs: number, member: string, role: string, term: number): RoleNote => ({ atMs, member, role, term });

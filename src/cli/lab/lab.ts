@@ -10,7 +10,7 @@ import { pdfOf, svgOf } from '#src/lab/drawing.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { merged } from '#src/lab/merge.ts';
 import { verdictOn, type Results } from '#src/lab/results.ts';
-import { reportOf, figuresOf } from '#src/lab/report.ts';
+import { figureFilesOf, reportOf } from '#src/lab/report.ts';
 import {
   csvOf,
   differenceRows,
@@ -263,7 +263,7 @@ async function figureFolder(flags: Flags): Promise<string | undefined> {
 
 async function writeFigures(results: Results, folder: string | undefined): Promise<void> {
   if (folder === undefined) return;
-  const figures = figuresOf(results);
+  const figures = figureFilesOf(results);
   for (const { name, drawing } of figures) {
     await (await outputTo(join(folder, `${name}.svg`))).write(`${svgOf(drawing, { isAlone: true })}\n`);
     await (await outputTo(join(folder, `${name}.pdf`))).write(pdfOf(drawing));

@@ -1,14 +1,20 @@
 /** Cumulative distributions of one measure, a line for each variant. */
 import type { JSX } from 'preact';
-import { distribution, colourOf } from '#src/lab/plots.ts';
+import { colourOf, dashOf, distribution } from '#src/lab/plots.ts';
 import { tell } from '#src/lab/results.ts';
 
-export { colourOf };
-
 const SIZE = { width: 420, height: 190, left: 38, bottom: 24, top: 8, right: 12 };
-const DASHES = ['', '6 3', '2 3', '8 3 2 3'];
 const PARTS = [0, 0.5, 0.9, 1];
 const TICKS = 4;
+
+/** A piece of a variant's line, for the legend. */
+export function LineSample({ at }: { at: number }): JSX.Element {
+  return (
+    <svg width="42" height="8" aria-hidden="true">
+      <line x2="42" y1="4" y2="4" stroke={colourOf(at)} stroke-width="2" stroke-dasharray={dashOf(at).join(' ')} />
+    </svg>
+  );
+}
 
 export function Distribution(props: {
   variants: readonly { name: string; values: readonly number[] }[];
@@ -59,7 +65,7 @@ export function Distribution(props: {
           fill="none"
           stroke={colourOf(at)}
           stroke-width="2"
-          stroke-dasharray={DASHES[at % DASHES.length]}
+          stroke-dasharray={dashOf(at).join(' ')}
           points={points.map(([value, part]) => `${x(value).toFixed(1)},${y(part).toFixed(1)}`).join(' ')}
         />
       ))}

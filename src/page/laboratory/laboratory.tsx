@@ -10,7 +10,7 @@ import { Code } from '../object/why.tsx';
 import { openTexts, type Opened, type ResultsShown } from './opened.ts';
 import { MEASURES } from '#src/lab/measures.ts';
 import { State } from '../parts/state.tsx';
-import { colourOf, Distribution } from './distribution.tsx';
+import { Distribution, LineSample } from './distribution.tsx';
 import { Table } from '../parts/table.tsx';
 import { CUT_SHORT, tellRow, tellState, type Row, type RunTrace } from '#src/lab/trace.ts';
 import { firstStep, statesAt, stepBy, walkOf, type Walk } from './walk.ts';
@@ -123,10 +123,7 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
         <p class="row">
           {names.map((name, at) => (
             <span key={name}>
-              <svg class="swatch" viewBox="0 0 20 4" aria-hidden="true">
-                <rect width="20" height="4" fill={colourOf(at)} />
-              </svg>{' '}
-              {name}
+              <LineSample at={at} /> {name}
             </span>
           ))}
         </p>
