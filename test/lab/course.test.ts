@@ -9,6 +9,7 @@ import { labCommand } from '#src/cli/lab/lab.ts';
 import { LETTERS, programOf, PROGRAMS, withMistakes } from '#src/cli/lab/programs.ts';
 import { experimentIn } from '#src/cli/lab/file.ts';
 import { playedBy } from '#src/lab/campaign.ts';
+import { isLong } from './sim/seeds.ts';
 
 function folder(t: { teardown: (act: () => void) => void }): string {
   const path = mkdtempSync(join(tmpdir(), 'kt-course-'));
@@ -58,6 +59,20 @@ test.serial('a protocol that decides nothing fails the first trial, and is told 
   t.regex(findings[0]?.text ?? '', /^While nothing fails: no write was acknowledged/);
   t.deepEqual([findings.length, findings.filter(({ passed }) => passed).length], [5, 0]);
 });
+
+// The starter of `raft` is judged above. That of `elections` takes 28 runs.
+for (const name of ['programs', ...(isLong ? ['elections'] : [])])
+  test.serial(`the starter of ${name} earns no points`, async (t) => {
+    const exercise = EXERCISES.find((one) => one.name === name)!;
+    const path = join(folder(t), exercise.file);
+    writeFileSync(path, exercise.starter(1)[exercise.file] ?? '');
+    const findings = await exercise.judge(path, 1);
+    t.true(findings.length >= 3);
+    t.deepEqual(
+      findings.filter(({ passed }) => passed),
+      [],
+    );
+  });
 
 test.serial('an archive plays elsewhere, and a run that differs is told', async (t) => {
   const path = folder(t);

@@ -40,6 +40,7 @@ who waits briefly unseats leaders that are merely slow. Change the rule in elect
   1. a correct group stays correct,
   2. a new leader is there sooner than with the given rules,
   3. no leader is replaced while all members run, though links are slow for a while.
+The given rules meet 1 and 3 already, so those earn points only together with 2.
 The delays and the faults are drawn from a seed that you do not know.`,
   starter: () => ({
     'elections.ts': `/** Each rule is a function of the member that asks. All of them, with today's: src/consensus/raft/rules.ts. */
@@ -71,6 +72,13 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
     const [own, given] = ['yours', 'given'].map((name) => tell(intervalOf(outcomesOf(lossy, name), 'failoverMs').mean));
     const isSooner =
       verdictOf(pairedDifference(lossy, { first: 'given', second: 'yours', measure: 'failoverMs' })) === 'less';
+    const times = `A new leader is there after ${own} ms on average, with the given rules after ${given} ms`;
+    if (!isSooner)
+      return [
+        { passed: false, text: `${times}: that is not sooner, or not clearly.` },
+        { passed: false, text: 'Your group stays correct, which counts once a new leader is there sooner.' },
+        { passed: false, text: 'Slow links are tried once a new leader is there sooner.' },
+      ];
     const calm = await played(
       `${world}\nfaults: [{ every: 3s, slow-link: any, by: ${20 * delayMs}ms, for: 1s }]\nduration: 20s\nseeds: { first: ${seed}, count: 6 }\nsafety: { seeds: 0 }`,
     );
@@ -79,10 +87,7 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
     const isCalm = elected('yours') <= elected('given');
     return [
       { passed: true, text: 'Your group stays correct under random faults.' },
-      {
-        passed: isSooner,
-        text: `A new leader is there after ${own} ms on average, with the given rules after ${given} ms${isSooner ? '.' : ': that is not sooner, or not clearly.'}`,
-      },
+      { passed: true, text: `${times}.` },
       {
         passed: isCalm,
         text: isCalm

@@ -10,6 +10,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { shown } from '#src/base/shape.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
+import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
 import { exportOf } from '#src/host/rules-module.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
@@ -44,12 +45,16 @@ export function coreChoice(given: string): CoreChoice {
 
 // ── programs ────────────────────────────────────────────────────────────────────────────────────
 
-/** A program that is silent for longer than this hangs. */
+/** A program that is silent for longer than this hangs. Time in which it waits for a processor does not count. */
 const ANSWER_MS = 10_000;
+/** Most answers come long before the first look at the program's processor time. */
+const LOOK_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
 /** Each look costs as much as the first nap, and a program that starts needs hundreds of those. */
 const NAP_MS_MAX = 1;
+/** After a look the program is known to be slow. Short naps would add up to the processor time after which a worker counts as hung. */
+const SLOW_NAP_MS = 10;
 /** Of what a program has said on its way out. */
 const LAST_WORDS = 300;
 const WORDS_MAX = 1024 * 1024;
@@ -170,9 +175,12 @@ class Line {
   }
 
   ask(question: string): string {
-    const untilMs = performance.now() + ANSWER_MS;
+    const wait = {
+      clock: new UnloadedClock(() => this.#pids, LOOK_MS + SLOW_NAP_MS),
+      lookAtMs: performance.now() + LOOK_MS,
+    };
     let waiting = Buffer.from(`${question}\n`);
-    while (waiting.length > 0) waiting = waiting.subarray(this.#try(untilMs, () => writeSync(this.#to, waiting)));
+    while (waiting.length > 0) waiting = waiting.subarray(this.#try(wait, () => writeSync(this.#to, waiting)));
     for (;;) {
       const end = this.#rest.indexOf('\n');
       if (end >= 0) {
@@ -180,7 +188,7 @@ class Line {
         this.#rest = this.#rest.slice(end + 1);
         return line;
       }
-      const length = this.#try(untilMs, () => readSync(this.#from, this.#buffer));
+      const length = this.#try(wait, () => readSync(this.#from, this.#buffer));
       if (length === 0) this.#fail('has ended');
       this.#rest += this.#buffer.toString('utf8', 0, length);
       if (this.#rest.length > LINE_BYTES_MAX) this.#fail('writes a line without an end');
@@ -195,14 +203,22 @@ class Line {
     closeSync(this.#words);
   }
 
-  #try(untilMs: number, act: () => number): number {
-    for (let napMs = NAP_MS; ; napMs = Math.min(NAP_MS_MAX, napMs * 1.2)) {
+  get #pids(): number[] {
+    return this.#process.pid === undefined ? [] : [this.#process.pid];
+  }
+
+  #try(wait: { clock: UnloadedClock; lookAtMs: number }, act: () => number): number {
+    for (let napMs = NAP_MS, napMsMax = NAP_MS_MAX; ; napMs = Math.min(napMsMax, napMs * 1.2)) {
       try {
         return act();
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
       }
-      if (performance.now() > untilMs) this.#fail(`gave no answer in ${ANSWER_MS / 1000} s`);
+      if (performance.now() > wait.lookAtMs) {
+        if (wait.clock.read() > ANSWER_MS) this.#fail(`gave no answer in ${ANSWER_MS / 1000} s`);
+        wait.lookAtMs = performance.now() + LOOK_MS;
+        napMsMax = SLOW_NAP_MS;
+      }
       Atomics.wait(nap, 0, 0, napMs);
     }
   }

@@ -7,6 +7,9 @@ import type { SeedOutcome } from './totals.ts';
 
 /** Events between two looks at the real world (signals, output). */
 const stepsPerTurn = 20_000;
+/** A core that is a program makes events slow, most of all on a busy machine, and a worker must still give its signs of life. */
+const turnMsMax = 500;
+const stepsPerLook = 256;
 
 /**
  * `process._tickCallback`, which Node keeps for embedders, runs all waiting microtasks at once when it is called outside of one.
@@ -32,7 +35,11 @@ export function createSimHost(): SimHost & { close(): void } {
       new Promise((resolve, reject) => {
         const turn = (): void => {
           try {
-            for (let i = 0; i < stepsPerTurn; i += 1) if (!step()) return resolve();
+            const endMs = performance.now() + turnMsMax;
+            for (let i = 1; i <= stepsPerTurn; i += 1) {
+              if (!step()) return resolve();
+              if (i % stepsPerLook === 0 && performance.now() > endMs) break;
+            }
             setImmediate(turn);
           } catch (error) {
             reject(error instanceof Error ? error : new Error(String(error)));
