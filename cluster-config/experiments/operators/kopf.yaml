@@ -1,0 +1,21 @@
+# An operator written with kopf (pip install kopf), correct and with one planted mistake for each kind of fault.
+name: kopf
+question: Does each kind of fault find the mistake that was planted for it?
+controller: { run: [kopf, run, --standalone, --all-namespaces, kopf_operator.py] }
+setup: [crd.yaml]
+story:
+  - apply: database.yaml
+  - delete: Database/shop
+  - { wait: Database/shop, until: deleted }
+  - apply: database.yaml
+invariants: invariants.ts
+# kopf retries a request after 1 s, and waits up to 5 s for the event of its own patch.
+patience: 7s
+variants:
+  correct: {}
+  checks-only-secret: { env: { MISTAKE: checks-only-secret }, faults: [crash], expect: [crash] }
+  gives-up: { env: { MISTAKE: gives-up }, faults: [lost-answer], expect: [lost-answer] }
+  trusts-cache: { env: { MISTAKE: trusts-cache }, faults: [stale-state], expect: [stale-state] }
+  no-finalizer: { env: { MISTAKE: no-finalizer }, faults: [missed-state], expect: [missed-state] }
+  overwrites-secret: { env: { MISTAKE: overwrites-secret }, faults: [leader-change], expect: [leader-change] }
+  generates-name: { env: { MISTAKE: generates-name }, faults: [second-instance], expect: [second-instance] }
