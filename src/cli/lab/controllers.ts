@@ -23,6 +23,7 @@ import { withTurns } from '../sim/event-loop.ts';
 import { type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
 import { fileBeside, namedText } from './file.ts';
 import { findingIn, type FindingFile, writeFindings } from './finding-files.ts';
+import { realTarget } from './real-controller/real-controller.ts';
 
 /** Flags of `lab run` that mean nothing here. */
 const OTHER_FLAGS = ['workers', 'precision', 'csv', 'samples', 'figures', 'html'];
@@ -147,17 +148,26 @@ async function withTargets<T>(
   const { references, runsMax, quietMs, patienceMs } = experiment;
   const common = { references, runsMax, quietMs, patienceMs, excuse: excusesOf(experiment.ignore) };
   const invariants = await invariantsOf(experiment.invariants);
+  let real: ReturnType<typeof realTarget> | undefined;
   const targetOf = async ({ controller }: Variant): Promise<Target> => {
     if (controller.type === 'builtIn') return simulator(controller.name, signal);
     if (controller.type === 'module')
       return simulator(ownController(await moduleOf(controller.path), controller.env), signal);
-    throw new UsageError(`a controller with '${controller.type}' cannot be played yet`);
+    const data = resolve(textFlag(flags, 'data', ''));
+    const port = integerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
+    const note = (text: string): void => void (flags.values['quiet'] === true || console.error(text));
+    return (real ??= realTarget(experiment, { data, port, note, signal }));
   };
-  return await play(async (variant, seed) => ({
+  const trialOf = async (variant: Variant, seed: number): Promise<Trial> => ({
     ...{ ...common, invariants, variant, seed, story: storyOf(experiment, variant) },
     target: await targetOf(variant),
     ...(flags.values['quiet'] === true ? {} : { onRun: progressOf(variant.name) }),
-  }));
+  });
+  try {
+    return await play(trialOf);
+  } finally {
+    await real?.close();
+  }
 }
 
 function simulator(subject: Parameters<typeof simulatedTarget>[0]['subject'], signal: AbortSignal): Target {

@@ -27,6 +27,7 @@ const HAND_OVER_MS_MAX = 60_000;
 const SAID_MAX = 10_000;
 /** The name of the file `OWNER` while the experiment is being ended. */
 const ENDING = `${OWNER}-ends`;
+const CONFIG = `${OWNER}.yaml`;
 
 /** The faults that real processes can be given. */
 export const LOCAL_FAULTS: readonly FaultKind[] = [
@@ -64,7 +65,7 @@ export class LocalCluster {
   #isAbandoned = false;
   #ended: Promise<boolean> | undefined;
 
-  constructor(data: string, { settings, rules }: Variant) {
+  constructor(data: string, { settings, rules }: Pick<Variant, 'settings' | 'rules'>) {
     this.layout = layoutOf(data);
     const tried: Tried = { settings, rules };
     this.#tried = JSON.stringify(tried);
@@ -75,14 +76,14 @@ export class LocalCluster {
     return readShape(this.layout);
   }
 
-  /** Faults: LAB_FOREIGN_DATA when the directory does not belong to an experiment. */
-  async up({ nodes, port }: { nodes: number; port: number }): Promise<void> {
+  /** `config` is as in `kontiki up --config`. Faults: LAB_FOREIGN_DATA when the directory does not belong to an experiment. */
+  async up({ nodes, port, config = {} }: { nodes: number; port: number; config?: object }): Promise<void> {
     await stopExperiment(this.layout.directory);
     await this.#unlessAbandoned();
-    this.#preparing = this.#prepare();
+    this.#preparing = this.#prepare({ runtime: 'process', ...config });
     await this.#preparing;
     await this.#unlessAbandoned();
-    const shape = ['--nodes', `${nodes}`, '--port', `${port}`, '--runtime', 'process'];
+    const shape = ['--nodes', `${nodes}`, '--port', `${port}`, '--config', join(this.layout.directory, CONFIG)];
     const { child, done } = begin(['up', '--detach', ...shape, '--data', this.layout.directory], {
       env: this.#environment,
       timeout: UP_MS_MAX,
@@ -91,11 +92,12 @@ export class LocalCluster {
     await done;
   }
 
-  async #prepare(): Promise<void> {
+  async #prepare(config: object): Promise<void> {
     const { directory } = this.layout;
     await makeClusterDirectory(directory);
     // The owner is written first, so that the files of a failed start can be removed.
     await writeClusterFile(join(directory, OWNER), `made by kontiki lab, which removes it\n${this.#tried}\n`);
+    await writeClusterFile(join(directory, CONFIG), JSON.stringify(config));
   }
 
   async leader(): Promise<string | undefined> {

@@ -54,7 +54,8 @@ export class UnloadedClock {
       if (stat === undefined) continue;
       found.push({ ...stat, pid });
       if (searches && stat.threads > 1) this.#children.set(pid, otherThreadsOf(pid).flatMap(childrenOf));
-      for (const child of [...childrenOf(`/proc/${pid}/task/${pid}`), ...(this.#children.get(pid) ?? [])]) pids.add(child);
+      for (const child of [...childrenOf(`/proc/${pid}/task/${pid}`), ...(this.#children.get(pid) ?? [])])
+        pids.add(child);
     }
     return found;
   }

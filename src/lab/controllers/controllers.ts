@@ -118,7 +118,8 @@ function play(trial: Trial, index: number, faulted?: RunSetup['faulted']): Promi
   const { quietMs = target.defaults.quietMs } = trial;
   const { patienceMs = Math.max(target.defaults.patienceMs, 2 * quietMs) } = trial;
   const calmMs = target.isDeterministic ? Math.min(quietMs, SIMULATED_CALM_MS) : quietMs;
-  const setup = { story, invariants, quietMs, patienceMs, calmMs, keepsPace: target.isDeterministic };
+  const { isDeterministic } = target;
+  const setup = { story, invariants, quietMs, patienceMs, calmMs, keepsPace: isDeterministic, isDeterministic };
   return target.withStage({ variant, seed: trial.seed * 100 + index }, (stage) =>
     new Run(stage, faulted === undefined ? setup : { ...setup, faulted }).play(),
   );

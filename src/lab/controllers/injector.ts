@@ -10,6 +10,7 @@ import type { AnswerFate, Change, Gate, Instance, Stage, WriteAnswer, WriteReque
 export interface InjectorSetup {
   stage: Stage;
   cluster: ObservedCluster;
+  isDeterministic: boolean;
   /** Absent in a run without faults. */
   planned?: { fault: PlannedFault; names: Names } | undefined;
   /** Waits until the controller has done all that it does in its present view. */
@@ -175,8 +176,10 @@ export class Injector {
     const [goesOn, arrived] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     if (kind === 'leader-change') old.state = 'frozen';
     this.#inBackground(async () => {
+      if (kind === 'leader-change') await old.instance?.loseLeadership?.();
       await this.#startInstance();
-      if (kind === 'leader-change') await this.#setup.calm();
+      // A real process would still be starting when the write arrives, and the two would never overlap.
+      if (kind === 'leader-change' || !this.#setup.isDeterministic) await this.#setup.calm();
       goesOn.resolve();
       // A write whose connection has broken meanwhile never arrives.
       const calm = this.#setup.calm();

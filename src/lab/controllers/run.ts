@@ -41,6 +41,7 @@ export interface RunSetup {
   calmMs: number;
   /** No step is shorter than without faults, so that timers of the controller fire in the same steps. */
   keepsPace: boolean;
+  isDeterministic: boolean;
   /** Absent in a run without faults. `names` are those with which the fault was planned. */
   faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse };
 }
@@ -69,13 +70,14 @@ export class Run {
   #stepBeganMs = 0;
 
   constructor(stage: Stage, setup: RunSetup) {
-    const { calmMs, patienceMs, faulted } = setup;
+    const { calmMs, patienceMs, faulted, isDeterministic } = setup;
     this.#setup = setup;
     this.#stage = stage;
     this.#cluster = new ObservedCluster(stage);
     this.#injector = new Injector({
       ...{ stage, cluster: this.#cluster, failed: this.#failure.reject },
       planned: faulted,
+      isDeterministic,
       calm: () => this.#cluster.quiet(calmMs, patienceMs),
     });
   }

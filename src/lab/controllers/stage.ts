@@ -34,6 +34,8 @@ export interface Stage {
 export interface Instance {
   /** Like SIGKILL. */
   kill(): Promise<void>;
+  /** Frees the Leases that it holds, as if they had expired. */
+  loseLeadership?(): Promise<void>;
 }
 
 export interface Api {

@@ -1,0 +1,95 @@
+/** Connections to the API server of an experiment's cluster: the administrator's, and those that carry a Pod's own token. */
+import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import { Agent, request } from 'node:https';
+import { json } from 'node:stream/consumers';
+import { createSecureContext } from 'node:tls';
+import type { KubeObject } from '#src/api/object.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Api } from '#src/lab/controllers/stage.ts';
+
+export interface Asked {
+  method: string;
+  path: string;
+  headers?: OutgoingHttpHeaders;
+  body?: Buffer | string | undefined;
+  signal?: AbortSignal;
+}
+
+export interface WatchEvent {
+  type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
+  object: KubeObject;
+}
+
+export interface ObjectList {
+  apiVersion: string;
+  kind: string;
+  metadata: { resourceVersion: string };
+  items: KubeObject[];
+}
+
+export class ApiConnection implements Api {
+  readonly #port: number;
+  readonly #agent: Agent;
+
+  /** Without a certificate, each request has to bring its own credentials. */
+  constructor(port: number, tls: { authorityPem: string; certificatePem?: string; privateKeyPem?: string }) {
+    const secureContext = createSecureContext({
+      ca: tls.authorityPem,
+      cert: tls.certificatePem,
+      key: tls.privateKeyPem,
+    });
+    this.#port = port;
+    // Idle connections are dropped before the server does so, or a request could meet one that is closing.
+    this.#agent = new Agent({ keepAlive: true, timeout: 20_000, secureContext });
+  }
+
+  begin({ method, path, headers, body, signal }: Asked): ClientRequest {
+    const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
+    const to = { host: '127.0.0.1', port: this.#port, agent: this.#agent };
+    return request({ ...to, method, path, headers: { ...headers, ...length }, signal }).end(body);
+  }
+
+  /** Faults: LAB_CLUSTER. */
+  open(asked: Asked): Promise<IncomingMessage> {
+    return new Promise((resolve, reject) => {
+      this.begin(asked)
+        .on('response', resolve)
+        .on('error', (error) => {
+          const message = `the experiment's cluster does not answer ${asked.method} ${asked.path}: ${messageOf(error)}`;
+          reject(new Fault('LAB_CLUSTER', message, 'later', error));
+        });
+    });
+  }
+
+  async send(method: string, path: string, body?: unknown, type = 'application/json'): ReturnType<Api['send']> {
+    const headers = { accept: 'application/json', 'content-type': type };
+    const answer = await this.open({ method, path, headers, body: body === undefined ? body : JSON.stringify(body) });
+    return { code: answer.statusCode ?? 0, body: await json(answer) };
+  }
+
+  /** Like `send`, for a request that must succeed. Faults: LAB_CLUSTER. */
+  async require<T>(...asked: Parameters<Api['send']>): Promise<T> {
+    const { code, body } = await this.send(...asked);
+    if (code < 300) return body as T;
+    const message = `the experiment's cluster refuses ${asked[0]} ${asked[1]}: ${(body as { message?: string }).message}`;
+    throw new Fault('LAB_CLUSTER', message, 'never');
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+/** The lines of a watch. */
+export async function* linesOf(answer: IncomingMessage): AsyncGenerator<string> {
+  let rest = '';
+  for await (const text of answer.setEncoding('utf8') as AsyncIterable<string>) {
+    const lines = (rest + text).split('\n');
+    rest = lines.pop() ?? '';
+    yield* lines.filter((line) => line !== '');
+  }
+}
+
+/** The items of a list of built-in objects lack their type. */
+export const itemsOf = ({ apiVersion, kind, items }: ObjectList): KubeObject[] =>
+  items.map((item) => ({ apiVersion, kind: kind.replace(/List$/, ''), ...item }));

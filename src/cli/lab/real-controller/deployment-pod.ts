@@ -1,0 +1,127 @@
+/**
+ * An instance of a controller that is a Deployment: one Pod from its template, on the real node. The Pod keeps its ServiceAccount,
+ * so its roles are tested too; only the address and the authority of the API are those of its proxy.
+ */
+import { appendFileSync } from 'node:fs';
+import { text } from 'node:stream/consumers';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
+import type { ApiConnection } from './api-connection.ts';
+import type { Program } from './instances.ts';
+import { NODE } from './reusable-cluster.ts';
+
+/** Marks the Pods of instances, which are not part of the verdict. */
+export const INSTANCE_LABEL = 'kontiki.io/lab-instance';
+const AUTHORITY = 'kontiki.io/lab-authority';
+const VOLUME = 'lab-api-access';
+const ACCESS_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
+const LAST_LINES = 10;
+
+interface Container {
+  name: string;
+  env?: { name: string }[];
+  volumeMounts?: { name: string; mountPath: string; readOnly?: boolean }[];
+}
+
+interface Template {
+  metadata?: { labels?: object; annotations?: object };
+  spec: { containers: Container[]; initContainers?: Container[]; volumes?: object[] };
+}
+
+interface PodStatus {
+  message?: string;
+  containerStatuses?: { restartCount: number; state?: { waiting?: { reason?: string; message?: string } } }[];
+}
+
+export interface PodSetup {
+  controller: Extract<ControllerSpec, { type: 'deployment' }>;
+  deployment: KubeObject;
+  access: { host: string; port: number; authorityPem: string };
+  /** Differs from that of every other instance. */
+  number: number;
+  admin: ApiConnection;
+  objects: ReadonlyMap<string, KubeObject>;
+  /** The Pod's output is appended to this file when it ends. */
+  log: string;
+}
+
+export class DeploymentPod implements Program {
+  readonly #setup: PodSetup;
+  readonly #pods: string;
+  readonly #name: string;
+  readonly #template: Template;
+
+  constructor(setup: PodSetup) {
+    this.#setup = setup;
+    this.#pods = `/api/v1/namespaces/${setup.controller.namespace}/pods`;
+    this.#name = `${setup.controller.name}-${setup.number}`;
+    this.#template = (setup.deployment as unknown as { spec: { template: Template } }).spec.template;
+  }
+
+  get exits(): number {
+    return Math.max(0, ...(this.#status.containerStatuses ?? []).map(({ restartCount }) => restartCount));
+  }
+
+  get #status(): PodStatus {
+    return (this.#setup.objects.get(`${this.#pods}/${this.#name}`) as { status?: PodStatus } | undefined)?.status ?? {};
+  }
+
+  /** Faults: LAB_CLUSTER when the Pod is refused. */
+  async start(): Promise<void> {
+    const { controller, access, number, admin } = this.#setup;
+    const { metadata, spec } = this.#template;
+    const env = { ...controller.env, KUBERNETES_SERVICE_HOST: access.host, KUBERNETES_SERVICE_PORT: `${access.port}` };
+    const redirected = (container: Container): Container => ({
+      ...container,
+      env: [
+        ...(container.env ?? []).filter(({ name }) => !(name in env)),
+        ...Object.entries(env).map(([name, value]) => ({ name, value })),
+      ],
+      volumeMounts: [
+        ...(container.volumeMounts ?? []).filter(({ mountPath }) => mountPath !== ACCESS_PATH),
+        ...[{ name: VOLUME, mountPath: ACCESS_PATH, readOnly: true }],
+      ],
+    });
+    const items = [
+      { path: 'ca.crt', fieldRef: { fieldPath: `metadata.annotations['${AUTHORITY}']` } },
+      { path: 'namespace', fieldRef: { fieldPath: 'metadata.namespace' } },
+    ];
+    const sources = [{ serviceAccountToken: { path: 'token' } }, { downwardAPI: { items } }];
+    await admin.require('POST', this.#pods, {
+      metadata: {
+        name: this.#name,
+        labels: { ...metadata?.labels, [INSTANCE_LABEL]: `${number}` },
+        annotations: { ...metadata?.annotations, [AUTHORITY]: access.authorityPem },
+      },
+      spec: {
+        ...spec,
+        nodeName: NODE,
+        containers: spec.containers.map(redirected),
+        initContainers: spec.initContainers?.map(redirected),
+        volumes: [...(spec.volumes ?? []), { name: VOLUME, projected: { sources } }],
+      },
+    });
+  }
+
+  async lastWords(): Promise<string> {
+    const { message, containerStatuses = [] } = this.#status;
+    const waiting = containerStatuses.map(({ state }) => Object.values(state?.waiting ?? {}).join(': '));
+    const lines = (await this.#output()).trimEnd().split('\n').slice(-LAST_LINES);
+    return [message, ...waiting, ...lines].filter(Boolean).join('\n');
+  }
+
+  async kill(): Promise<void> {
+    appendFileSync(this.#setup.log, `--- Pod ${this.#name}\n${await this.#output()}`);
+    await this.#setup.admin.send('DELETE', `${this.#pods}/${this.#name}`, { gracePeriodSeconds: 0 });
+  }
+
+  async #output(): Promise<string> {
+    const outputs = this.#template.spec.containers.map(async ({ name }) => {
+      const path = `${this.#pods}/${this.#name}/log?container=${name}&tailLines=10000`;
+      const answer = await this.#setup.admin.open({ method: 'GET', path });
+      const said = await text(answer);
+      return answer.statusCode === 200 ? said : '';
+    });
+    return (await Promise.all(outputs)).join('');
+  }
+}

@@ -1,0 +1,160 @@
+/** The instances of the controller in one run: each is a program behind a proxy of its own. */
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import type { KubeObject } from '#src/api/object.ts';
+import { Fault } from '#src/base/fault.ts';
+import { createCrypto } from '#src/drivers/crypto/crypto.ts';
+import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
+import type { Gate, Instance, Time } from '#src/lab/controllers/stage.ts';
+import { Command } from './command.ts';
+import { DeploymentPod, INSTANCE_LABEL } from './deployment-pod.ts';
+import { ApiProxy } from './proxy.ts';
+import type { Connected } from './reusable-cluster.ts';
+
+const LOOPBACK = '127.0.0.1';
+const POLL_MS = 20;
+/** The first start may have to pull an image, or to compile. */
+const START_MS_MAX = 180_000;
+const EXITS_MAX = 2;
+
+/** What runs an instance. It starts the program again when that exits by itself. */
+export interface Program {
+  /** How often it has exited by itself. */
+  readonly exits: number;
+  start(): Promise<void>;
+  /** The end of its output, for an error message. */
+  lastWords(): Promise<string>;
+  kill(): Promise<void>;
+}
+
+export interface ProxyCertificate {
+  authorityPem: string;
+  cert: string;
+  key: string;
+}
+
+export async function proxyCertificate(nodeAddress: string): Promise<ProxyCertificate> {
+  const crypto = createCrypto();
+  const authority = await crypto.createAuthority({ commonName: 'kontiki-lab', validityDays: 30 });
+  const { publicKeyPem, privateKeyPem: key } = await crypto.generateKeyPair();
+  const cert = await crypto.issueCertificate(authority, {
+    ...{ publicKeyPem, commonName: 'kontiki-lab-proxy', validityDays: 30 },
+    ipAddresses: [...new Set([LOOPBACK, nodeAddress])],
+    usages: ['server'],
+  });
+  return { authorityPem: authority.certificatePem, cert, key };
+}
+
+export interface InstancesSetup {
+  controller: ControllerSpec;
+  /** The manifests of the experiment's `setup`. */
+  manifests: readonly KubeObject[];
+  cluster: Connected;
+  certificate: ProxyCertificate;
+  time: Time;
+  pids: Set<number>;
+  /** The cluster's directory, which gets the kubeconfigs. */
+  data: string;
+  log: string;
+}
+
+/** Instances so far. A Pod's name is not used twice, since the container of a killed one takes a moment to end. */
+let count = 0;
+
+export class Instances {
+  readonly #setup: InstancesSetup;
+  readonly #running = new Set<Instance>();
+  #isOver = false;
+
+  constructor(setup: InstancesSetup) {
+    this.#setup = setup;
+  }
+
+  /** Faults: LAB_CONTROLLER when the instance makes no request. */
+  async start(gate: Gate): Promise<Instance> {
+    const { controller, cluster, certificate, time } = this.#setup;
+    const token = randomUUID();
+    const proxy = new ApiProxy({
+      gate: withoutOwnPods(gate),
+      tls: certificate,
+      ...(controller.type === 'run'
+        ? { host: LOOPBACK, upstream: cluster.admin, token }
+        : { host: cluster.nodeAddress, upstream: cluster.anonymous }),
+    });
+    const port = await proxy.listen();
+    if (this.#isOver) {
+      proxy.close();
+      throw new Fault('LAB_CONTROLLER', 'the run is over', 'never');
+    }
+    const program = this.#programOf({ port, token });
+    const started = program.start();
+    // Its Leases would expire after a quarter of a minute, and each run would wait for that.
+    const loseLeadership = async (): Promise<void> => {
+      const paths = [...proxy.leases];
+      proxy.leases.clear();
+      for (const path of paths) await cluster.admin.send('DELETE', path);
+    };
+    let killed: Promise<void> | undefined;
+    const kill = async (): Promise<void> => {
+      proxy.close();
+      await started.catch(() => undefined); // The caller of `start` gets this error.
+      await program.kill();
+      await loseLeadership();
+    };
+    const instance = { loseLeadership, kill: () => (killed ??= kill()) };
+    this.#running.add(instance);
+    await started;
+    for (const endMs = time.nowMs() + START_MS_MAX; !proxy.hasBegun; await time.sleep(POLL_MS)) {
+      if (program.exits < EXITS_MAX && time.nowMs() < endMs) continue;
+      const what = program.exits < EXITS_MAX ? `ran for ${START_MS_MAX / 1000} s` : `exited ${EXITS_MAX} times`;
+      const where = controller.type === 'run' ? 'the kubeconfig in $KUBECONFIG' : 'its in-cluster configuration';
+      const message = `the controller ${what} without a request for an object; it has to use ${where}. Its last output:`;
+      throw new Fault('LAB_CONTROLLER', `${message}\n${await program.lastWords()}`, 'never');
+    }
+    return instance;
+  }
+
+  /** Kills them all, also those that are starting. */
+  async end(): Promise<void> {
+    this.#isOver = true;
+    // A request that fails here means that the cluster is gone, which the next run reports.
+    await Promise.allSettled([...this.#running].map((instance) => instance.kill()));
+  }
+
+  #programOf({ port, token }: { port: number; token: string }): Program {
+    const { controller, manifests, cluster, certificate, pids, data, log } = this.#setup;
+    const { authorityPem } = certificate;
+    const number = (count += 1);
+    if (controller.type === 'run') {
+      const access = { server: `https://${LOOPBACK}:${port}`, authorityPem, token };
+      return new Command({ controller, access, kubeconfig: join(data, `.kubeconfig-${number}`), log, pids });
+    }
+    if (controller.type !== 'deployment') throw new Error(`a controller of the type ${controller.type} is no process`);
+    const deployment = manifests.find(
+      ({ kind, metadata: { name, namespace = 'default' } = {} }) =>
+        kind === 'Deployment' && name === controller.name && namespace === controller.namespace,
+    )!;
+    const access = { host: cluster.nodeAddress, port, authorityPem };
+    return new DeploymentPod({
+      controller,
+      deployment,
+      access,
+      number,
+      log,
+      admin: cluster.admin,
+      objects: cluster.all.objects,
+    });
+  }
+}
+
+export const isOwnPod = ({ metadata }: KubeObject): boolean => metadata?.labels?.[INSTANCE_LABEL] !== undefined;
+
+/** The events of the instances' own Pods are no places for faults. */
+function withoutOwnPods(gate: Gate): Gate {
+  return {
+    write: (request) => gate.write(request),
+    read: () => gate.read(),
+    listAt: (resource) => gate.listAt(resource),
+    event: (resource, change) => gate.event(resource, change && isOwnPod(change.object) ? undefined : change),
+  };
+}

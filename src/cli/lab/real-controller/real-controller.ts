@@ -1,0 +1,123 @@
+/**
+ * The target for a controller that is a real process, unchanged and in any language: a command with a kubeconfig, or a Deployment.
+ * Owns: a cluster of one node, the controller's processes, and the file with their output.
+ * Read next: src/lab/controllers/stage.ts (what a target does), proxy.ts (where faults happen), instances.ts, stage-time.ts.
+ */
+import { setMaxListeners } from 'node:events';
+import { rmSync } from 'node:fs';
+import { relative } from 'node:path';
+import type { KubeObject } from '#src/api/object.ts';
+import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
+import type { Change, Stage, Target } from '#src/lab/controllers/stage.ts';
+import { Instances, isOwnPod, type ProxyCertificate, proxyCertificate } from './instances.ts';
+import { contentOf, NODE, ReusableCluster } from './reusable-cluster.ts';
+import { StageTime } from './stage-time.ts';
+
+export interface RealTargetOptions {
+  /** The cluster's directory, as an absolute path. */
+  data: string;
+  port: number;
+  note: (text: string) => void;
+  signal: AbortSignal;
+}
+
+/** The cluster starts with the first run. `close` leaves no process, whenever it is called. */
+export function realTarget(
+  experiment: ControllerExperiment,
+  options: RealTargetOptions,
+): Target & { close(): Promise<void> } {
+  const { data, port, note } = options;
+  const over = new AbortController();
+  const signal = anyOf(options.signal, over.signal);
+  const time = new StageTime();
+  const cluster = new ReusableCluster({
+    experiment,
+    data,
+    port,
+    time,
+    signal,
+    note,
+    failed: (error) => over.abort(error),
+  });
+  const log = `${data}.log`;
+  let certificate: ProxyCertificate | undefined;
+  return {
+    isDeterministic: false,
+    defaults: { quietMs: 300, patienceMs: 10_000 },
+    async withStage({ variant: { controller } }, play) {
+      if (certificate === undefined)
+        note(`a cluster starts; the controller's output of the last run is in ${relative('.', log)}`);
+      const connected = await unlessAborted(cluster.clean(), signal);
+      certificate ??= await proxyCertificate(connected.nodeAddress);
+      rmSync(log, { force: true });
+      const ended = new AbortController();
+      const running = anyOf(signal, ended.signal);
+      const instances = new Instances({
+        ...{ controller, manifests: experiment.setup, cluster: connected, certificate, data, log },
+        ...{ time: time.until(running), pids: time.pids },
+      });
+      const { admin, all } = connected;
+      const stage: Stage = {
+        time: time.until(running),
+        api: {
+          // Work of a run that is over must not reach into the next one.
+          send: async (...request) => (running.throwIfAborted(), await admin.send(...request)),
+        },
+        async follow(listener) {
+          const report = ofTheStory(listener, controller.type === 'deployment' ? controller : undefined);
+          for (const object of all.objects.values()) report({ type: 'ADDED', object });
+          all.listeners.add(report);
+        },
+        start: (gate) => instances.start(gate),
+      };
+      try {
+        return await unlessAborted(play(stage), signal);
+      } finally {
+        all.listeners.clear();
+        ended.abort();
+        await instances.end();
+      }
+    },
+    async close() {
+      over.abort();
+      time.close();
+      await cluster.close();
+    },
+  };
+}
+
+/** Leaves out what depends on the machine or on the number of instances: the real node's status, and the controller's own Pods. */
+function ofTheStory(listener: (change: Change) => void, own?: { namespace: string; name: string }): typeof listener {
+  let node = '';
+  const ownPod = own && new RegExp(`"targetRef":{[^}]*"name":"${RegExp.escape(own.name)}-\\d+"`);
+  const hidden = new Set<string | undefined>();
+  return ({ type, object }) => {
+    const isEndpoints = object.kind === 'Endpoints' || object.kind === 'EndpointSlice';
+    if (isOwnPod(object)) return;
+    if (isEndpoints && object.metadata?.namespace === own?.namespace && ownPod?.test(JSON.stringify(object)))
+      hidden.add(object.metadata?.uid);
+    if (hidden.has(object.metadata?.uid)) return;
+    if (object.kind !== 'Node' || object.metadata?.name !== NODE) return listener({ type, object });
+    if (node !== contentOf(object)) listener({ type, object: { ...object, status: undefined } as KubeObject });
+    node = contentOf(object);
+  };
+}
+
+function anyOf(...signals: AbortSignal[]): AbortSignal {
+  const signal = AbortSignal.any(signals);
+  // Each sleeper listens.
+  setMaxListeners(0, signal);
+  return signal;
+}
+
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error);
+    signal.addEventListener('abort', abort);
+    if (signal.aborted) abort();
+    work
+      .then(resolve, reject)
+      .finally(() => signal.removeEventListener('abort', abort))
+      .catch(reject);
+  });
+}

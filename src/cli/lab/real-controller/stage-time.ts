@@ -1,0 +1,44 @@
+/**
+ * The time of an experiment on real processes. It stands still while the controller, the node or this process waits for a
+ * processor or a disk, so a busy machine makes a run longer and not different.
+ */
+import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
+import type { Time } from '#src/lab/controllers/stage.ts';
+
+const TICK_MS = 50;
+
+export class StageTime {
+  /** The processes that are waited for, with their descendants. */
+  readonly pids = new Set<number>();
+  readonly #clock = new UnloadedClock(() => this.pids, TICK_MS);
+  readonly #sleepers = new Set<{ untilMs: number; wake: () => void }>();
+  // The sample follows the input that has arrived: a request that is passed on makes the node busy.
+  readonly #ticks = setInterval(() => setImmediate(() => this.#tick()), TICK_MS);
+  #nowMs = 0;
+
+  /** Its `sleep` rejects with the signal's reason. */
+  until(signal: AbortSignal): Time {
+    return { nowMs: () => this.#nowMs, sleep: (ms) => this.#sleep(ms, signal) };
+  }
+
+  close(): void {
+    clearInterval(this.#ticks);
+  }
+
+  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const sleeper = { untilMs: this.#nowMs + ms, wake: () => resolve() };
+    this.#sleepers.add(sleeper);
+    signal.addEventListener('abort', sleeper.wake);
+    await promise;
+    signal.removeEventListener('abort', sleeper.wake);
+    this.#sleepers.delete(sleeper);
+    signal.throwIfAborted();
+  }
+
+  #tick(): void {
+    this.#nowMs = this.#clock.read();
+    for (const { untilMs, wake } of this.#sleepers) if (untilMs <= this.#nowMs) wake();
+  }
+}

@@ -1,0 +1,160 @@
+/** Experiments on operators that are real processes: their mistakes are found, and no process is left, however a run ends. */
+import { existsSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import type { Verdict } from '#src/lab/controllers/controllers.ts';
+import { background, createLab, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
+import { needs } from '#test/support/needs.ts';
+import { isLong } from './sim/seeds.ts';
+
+const EXAMPLES = join(PROJECT, 'cluster-config/experiments/operators');
+const PYTHON = join(PROJECT, '.cache/clients/python');
+const OPERATOR = [process.execPath, join(EXAMPLES, 'operator.ts')];
+const SHORT = {
+  controller: { run: OPERATOR },
+  setup: [join(EXAMPLES, 'crd.yaml')],
+  story: [{ apply: join(EXAMPLES, 'database.yaml') }],
+  references: 2,
+  patience: '1s',
+};
+
+interface Place {
+  lab: Lab;
+  directory: string;
+  /** Writes an experiment, and returns its path. */
+  file: (experiment: object) => string;
+  command: (path: string) => string[];
+}
+
+async function placeOf(t: ExecutionContext): Promise<Place> {
+  const PATH = [join(PYTHON, 'bin'), dirname(process.execPath), process.env['PATH']].join(':');
+  const lab = await createLab({ runtime: 'process', env: { PATH, DOCKER_HOST: `unix://${EXAMPLES}/no-engine.sock` } });
+  t.teardown(() => lab.close());
+  const directory = dirname(lab.data);
+  const flags = ['--data', lab.data, '--port', `${lab.port}`, '--findings', directory];
+  return {
+    ...{ lab, directory, command: (path) => ['lab', 'run', path, ...flags] },
+    file(experiment) {
+      writeFileSync(join(directory, 'experiment.yaml'), JSON.stringify(experiment));
+      return join(directory, 'experiment.yaml');
+    },
+  };
+}
+
+/** The experiment has to end as it expects. */
+async function verdictsOf(t: ExecutionContext, { lab, directory, command }: Place, path: string): Promise<Verdict[]> {
+  const json = join(directory, 'results.json');
+  const { code, stdout, stderr } = await lab.tool(...command(path), '--json', json);
+  t.is(code, 0, stdout + stderr);
+  t.false(existsSync(lab.data));
+  t.deepEqual(processesOf(directory), []);
+  const { results } = JSON.parse(readFileSync(json, 'utf8')) as { results: { verdict: Verdict }[] };
+  return results.map(({ verdict }) => verdict);
+}
+
+/** Nodes name the directory in their command, and controllers run in it. */
+const processesOf = (directory: string): string[] =>
+  readdirSync('/proc').flatMap((pid) => {
+    try {
+      const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8');
+      return command.includes(directory) || readlinkSync(`/proc/${pid}/cwd`) === directory ? [command] : [];
+    } catch {
+      return []; // It has ended, or is no process.
+    }
+  });
+
+/** Starts an experiment whose controller has a child, and which never ends. */
+async function endless({ lab, directory, file, command }: Place): Promise<ReturnType<typeof background>> {
+  const controller = { run: ['sh', '-c', 'sleep 3600 & exec "$@"', 'sh', ...OPERATOR] };
+  const path = file({ ...SHORT, controller, story: [{ sleep: '1h' }] });
+  const run = background(lab, process.execPath, MAIN, ...command(path));
+  await eventually('the controller', 60_000, async () => processesOf(directory).some((one) => one.startsWith('sleep')));
+  return run;
+}
+
+test.serial('a crash between two writes is found, and only there', async (t) => {
+  const place = await placeOf(t);
+  const controller = { run: OPERATOR, env: { MISTAKE: 'checks-only-secret' } };
+  const [verdict] = await verdictsOf(
+    t,
+    place,
+    place.file({ ...SHORT, controller, faults: ['crash'], expect: ['crash'] }),
+  );
+  t.is(verdict?.played.length, 4);
+  t.deepEqual(
+    verdict?.findings.map(({ fault }) => fault?.what),
+    ['create secrets shop', 'create configmaps shop'],
+  );
+  t.like(
+    verdict?.findings[0]?.differences.find(({ field }) => field === 'count'),
+    { object: 'ConfigMap/shop', found: '0' },
+  );
+});
+
+test.serial('Ctrl-C leaves neither the cluster nor the controller nor its children', async (t) => {
+  const place = await placeOf(t);
+  const run = await endless(place);
+  t.is(await run.end('SIGINT'), 130, run.output());
+  t.false(existsSync(place.lab.data));
+  t.deepEqual(processesOf(place.directory), []);
+});
+
+if (isLong) {
+  test.serial('a killed experiment takes its controller with it, and lab stop ends its cluster', async (t) => {
+    const place = await placeOf(t);
+    await (await endless(place)).end('SIGKILL');
+    await place.lab.kontiki('lab', 'stop');
+    t.deepEqual(processesOf(place.directory), []);
+  });
+
+  test.serial('a controller that cannot start is reported with its output', async (t) => {
+    const { lab, file, command } = await placeOf(t);
+    const { code, stderr } = await lab.tool(...command(file({ ...SHORT, controller: { run: ['no-such-operator'] } })));
+    t.is(code, 1);
+    t.regex(stderr, /the controller exited 2 times without a request[^]*no-such-operator.*not found/);
+  });
+
+  test.serial('a Deployment is tested with its own roles, beside real Pods', async (t) => {
+    const place = await placeOf(t);
+    const rbac = 'rbac.authorization.k8s.io';
+    const metadata = { name: 'operator' };
+    const pod = { serviceAccountName: 'operator', containers: [{ name: 'main', image: 'none', command: OPERATOR }] };
+    const labels = { app: 'operator' };
+    const rules = [{ apiGroups: ['', 'example.com'], resources: ['*'], verbs: ['*'] }];
+    const binding = { roleRef: { kind: 'Role', ...metadata }, subjects: [{ kind: 'ServiceAccount', ...metadata }] };
+    const web = { containers: [{ name: 'web', image: 'kontiki/demo' }] };
+    const path = place.file({
+      ...{ ...SHORT, pods: 'real', patience: '3s', faults: ['crash'], expect: ['crash'] },
+      controller: { deployment: 'default/operator', env: { MISTAKE: 'checks-only-secret' } },
+      setup: [
+        ...SHORT.setup,
+        { apiVersion: 'v1', kind: 'ServiceAccount', metadata },
+        { apiVersion: `${rbac}/v1`, kind: 'Role', metadata, rules },
+        { apiVersion: `${rbac}/v1`, kind: 'RoleBinding', metadata, ...binding },
+        {
+          ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata },
+          spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } },
+        },
+      ],
+      story: [
+        ...SHORT.story,
+        { apply: { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: web } },
+        { wait: 'Pod/web', until: { status: { phase: 'Running' } } },
+      ],
+    });
+    const [verdict] = await verdictsOf(t, place, path);
+    t.deepEqual([verdict?.played.length, verdict?.findings.length], [4, 2]);
+  });
+
+  const example = (name: string) => async (t: ExecutionContext) => {
+    t.timeout(3_600_000);
+    const verdicts = await verdictsOf(t, await placeOf(t), join(EXAMPLES, name));
+    t.is(verdicts.length, 7);
+    t.true((verdicts[0]?.played.length ?? 0) >= 20);
+  };
+  test.serial('the TypeScript operator: each mistake is found, and nothing else', example('typescript.yaml'));
+  needs("kopf, which 'test/compat/clients/prepare python' brings", existsSync(`${PYTHON}.ready`), { serial: true })(
+    'the kopf operator: each mistake is found, and nothing else',
+    example('kopf.yaml'),
+  );
+}
