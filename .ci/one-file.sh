@@ -18,7 +18,7 @@ if [ ! -x "$home/bin/node" ]; then
   # A shell that a signal ends does without the line above.
   trap 'exit 130' HUP INT TERM
   sed '1,/^#### the program ####$/d' "$0" | tar -xzf - -C "$new" ||
-    { echo "kontiki: could not unpack the program to $programs: the file is not whole, or the disk is full" >&2; exit 1; }
+    { echo "kontiki: could not unpack the program to $programs: the file is incomplete, or the disk is full" >&2; exit 1; }
   chmod 755 "$new"
   # The archive dates all folders alike, and the oldest are removed below.
   touch "$new"

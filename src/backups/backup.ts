@@ -91,7 +91,7 @@ export async function sendBackup(
       const stalled = new Promise<true>((resolve) => (timer = clock.after(BACKUP_STALL_MS, () => resolve(true))));
       const isStalled = await Promise.race([response.drained(), stalled]);
       timer?.cancel();
-      if (isStalled === true) return abort(`the client took nothing of its backup for ${BACKUP_STALL_MS} ms`);
+      if (isStalled === true) return abort(`the client read nothing of its backup for ${BACKUP_STALL_MS} ms`);
     }
   } catch (error) {
     // A value that is not what was written: without its end the file is refused when it is read.
@@ -126,18 +126,18 @@ export async function headerOf(source: BackupSource): Promise<{ header: BackupHe
 /** Reads it all once. Faults: BACKUP_BROKEN says what is wrong with the file. */
 export async function openBackup(source: BackupSource): Promise<OpenBackup> {
   const begun = await headerOf(source);
-  if (begun === undefined) throw broken('it does not begin like a snapshot of Kontiki');
+  if (begun === undefined) throw broken('it is not a Kontiki snapshot');
   const { header, lineEnd } = begun;
   if (header.version !== 1 && header.version !== 2)
-    throw broken(`it has version ${String(header.version)}, this program reads versions 1 and 2; use a newer program`);
+    throw broken(`it has version ${String(header.version)}, this release reads versions 1 and 2; use a newer release`);
   const end = source.size - TRAILER_BYTES;
   if (end <= lineEnd) throw broken(`it ends after ${source.size} bytes, in the middle of its header`);
   const hash = createSha256();
   for (let at = 0; at < end; at += READ_BYTES) hash.update(await source.read(at, Math.min(READ_BYTES, end - at)));
   const wanted = new TextDecoder().decode(await source.read(end, TRAILER_BYTES)).trim();
   if (!/^[0-9a-f]{64}$/.test(wanted))
-    throw broken(`it is cut off: its ${source.size} bytes do not end with a checksum`);
-  if (wanted !== toHex(hash.digest())) throw broken('its bytes do not fit its checksum');
+    throw broken(`it is truncated: its ${source.size} bytes do not end with a checksum`);
+  if (wanted !== toHex(hash.digest())) throw broken('its checksum does not match');
   return {
     header,
     async *body() {

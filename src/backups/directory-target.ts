@@ -47,7 +47,7 @@ export function directoryTarget(disk: Disk, path: string): BackupTarget {
         await file.sync();
         const written = await file.read(0, bytes.length);
         if (Buffer.compare(written, bytes) !== 0)
-          throw new Fault('BACKUP_BROKEN', `${path}/${name} has other bytes than were written`, 'later');
+          throw new Fault('BACKUP_BROKEN', `${path}/${name} differs from what was written`, 'later');
       } finally {
         await file.close();
       }

@@ -29,7 +29,7 @@ export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: strin
     items: left.filter((item) => !isClaim(item) || claims.has(item.object.metadata.name ?? '')),
     notes: silent
       .filter((item) => reachesOut(podOf(item)))
-      .map(({ title }) => `${title} is left out: it uses its machine, or storage that is no claim`),
+      .map(({ title }) => `${title} is left out: it uses the host, or storage other than claims`),
   };
 }
 

@@ -61,7 +61,7 @@ export function planClaim(
 ): ClaimPlan {
   const claim = wanted.object.metadata.name ?? '';
   const then = facts.backup.volumes.get(wanted.volumeName ?? '');
-  if (present !== undefined && facts.keepsVolumes) return { type: 'keep', why: 'as you have asked' };
+  if (present !== undefined && facts.keepsVolumes) return { type: 'keep', why: 'as requested' };
   const filled = facts.isUndo ? 'its volume is gone' : fillOf(wanted, { then, present }, facts);
   if (typeof filled !== 'string') return { type: 'fill', item: naming(wanted, filled.to.id), step: filled };
   const why = filled;

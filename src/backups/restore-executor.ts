@@ -114,7 +114,7 @@ class Executor {
       case 'dropUnused':
         return await this.#drop(step.volume, step.id);
       case 'fill':
-        say(`fills the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
+        say(`filling the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
         this.#filled.push(step);
         // First, so that nodes of a cluster without volumes start to carry them, and that the next restore finds the volume.
         await client.create(PERSISTENT_VOLUMES, step.volume);
@@ -125,7 +125,7 @@ class Executor {
         return (this.#filled = []);
       case 'save':
         await this.#of.save(step, client);
-        say(`has saved the present state as number ${step.number}`);
+        say(`has saved the current state as number ${step.number}`);
         return (this.#filled = []);
       case 'retain':
         return await this.#editVolume(step.volume, (volume) => {
@@ -146,7 +146,7 @@ class Executor {
       case 'stopPods':
         return await this.#stopPods(step.claims);
       case 'awaitGone':
-        return await this.#until('what was deleted is still there', () => this.#left(step.targets));
+        return await this.#until('deleted objects still exist', () => this.#left(step.targets));
       case 'reserve':
         return await this.#editVolume(step.volume, (volume) => {
           const { claimRef } = volume.spec!;
@@ -338,7 +338,7 @@ class Executor {
       if (kind.resource !== 'services' || !/allocated/.test(messageOf(error)) || spec?.ports === undefined) throw error;
       const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
       await client.create(kind, free, { namespace });
-      say(`${title} gets another node port: its own is taken`);
+      say(`${title} gets a new node port: the old one is in use`);
     }
   }
 
@@ -351,7 +351,7 @@ class Executor {
         throw new Error(`a controller has created it meanwhile with the volume ${volumeName}, not ${wanted}`);
       return owned(updated(kind, object, live), await this.#ownersOf(item));
     });
-    if (written === undefined) throw new Error('somebody has deleted it meanwhile');
+    if (written === undefined) throw new Error('it was deleted meanwhile');
   }
 
   async #own(item: Item): Promise<void> {

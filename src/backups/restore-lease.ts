@@ -113,6 +113,6 @@ async function awaitFree({ client, clock, namespace, isForget, say }: Request): 
 const running = (namespace: string): Fault =>
   new Fault(
     'RESTORE_RUNNING',
-    `another restore, --undo or --forget of ${namespace} is running; wait for its end`,
+    `another restore, --undo or --forget of ${namespace} is running; wait for it to finish`,
     'later',
   );

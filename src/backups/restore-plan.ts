@@ -360,7 +360,7 @@ function snapshotNotes({ backup, live = [], isQuiet }: RestoreFacts): string[] {
   return [
     ...lacking(then, now).map((name) => `VolumeSnapshot ${name} is not restored: a backup has no content of snapshots`),
     ...lacking(now, then).map(
-      (name) => `VolumeSnapshot ${name} is younger, and stays: its deletion could not be undone`,
+      (name) => `VolumeSnapshot ${name} is newer than the backup, and stays: its deletion could not be undone`,
     ),
   ];
 }

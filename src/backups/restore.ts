@@ -160,7 +160,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
     const notes = (undo?.notes ?? []).map((text): Step => ({ type: 'note', text }));
     // An undo is always possible: it may be the way out of the restore that reached the limit.
     if (undo === undefined && facts.savedCount >= SAVED_MAX && steps.some(({ type }) => type === 'save')) {
-      const message = `${to} has ${facts.savedCount} saved states, which is the most`;
+      const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
       throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
     }
     return [...notes, ...steps];
@@ -212,7 +212,7 @@ async function observe(
   const { client, backup, to, keepsNew = false, keepsVolumes = false, isQuiet = false } = options;
   const existing = await found(client.get<Namespace>(NAMESPACES, to));
   if (existing?.metadata.deletionTimestamp !== undefined)
-    throw new Fault('RESTORE_ENDING', `the namespace ${to} is just being deleted; try again when it is gone`, 'later');
+    throw new Fault('RESTORE_ENDING', `the namespace ${to} is being deleted; try again when it is gone`, 'later');
   if (existing !== undefined && isQuiet)
     throw new Fault('RESTORE_ENDING', `a rehearsal needs a new namespace, and ${to} exists`, 'later');
   const live = existing && (await objectsIn(client, to));

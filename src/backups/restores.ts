@@ -123,7 +123,7 @@ export function createRestores(options: {
     const settings = await readSettings(client, 'backups');
     if (settings !== undefined) return checkBackupSettings(options.parse(settings.text) ?? {});
     const remedy = 'name the file or the folder with --from';
-    throw new Fault('RESTORE_NO_PLACE', `this cluster has no schedule of backups: ${remedy}`, 'never');
+    throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
   }
 
   /** The node that reaches the own backups; undefined: any does. */
@@ -164,7 +164,7 @@ export function createRestores(options: {
         const { keyId, clusterKey } = (await headerOf(await target.open(name)))?.header ?? {};
         if (ids.has(keyId ?? (clusterKey === undefined ? '' : backupKeyId(clusterKey)))) return name;
       }
-      const message = `the key opens none of the newest backups of ${newest.length} clusters in ${target.place}`;
+      const message = `the key decrypts none of the newest backups of ${newest.length} clusters in ${target.place}`;
       throw new Fault('BACKUP_KEY', `${message}: name another key, or an older file with --backup`, 'never');
     }
     const own = newest.find((name) => takenAt(clusterId, name) !== undefined);
@@ -180,8 +180,8 @@ export function createRestores(options: {
     if (found !== undefined) return found;
     const message =
       given.length === 0
-        ? `the backup is of the cluster ${from}, and this one does not have its key: name the file with --key`
-        : `the backup is of the cluster ${from}, and the file that --key names has another key`;
+        ? `the backup is from the cluster ${from}, and this one does not have its key: name the file with --key`
+        : `the backup is from the cluster ${from}, and the file that --key names has another key`;
     throw new Fault('BACKUP_KEY', `${message}; 'kontiki secrets key FILE' writes it there`, 'never');
   }
 
@@ -222,11 +222,7 @@ export function createRestores(options: {
   function heldAs(id: string): Held {
     const found = held.get(id);
     if (found !== undefined) return found;
-    throw new Fault(
-      'RESTORE_UNKNOWN',
-      'this plan is not known any more: the node has started anew; plan it again',
-      'never',
-    );
+    throw new Fault('RESTORE_UNKNOWN', 'this plan is no longer known: the node has restarted; plan it again', 'never');
   }
 
   function run(id: string): Progress {
@@ -333,7 +329,7 @@ function checked(given: unknown): RestoreRequest {
     if (value === 'kube-system')
       throw new Fault(
         'CLUSTER_REQUEST',
-        "kube-system belongs to its cluster: 'kontiki snapshot restore' brings back all",
+        "kube-system cannot be restored alone: 'kontiki snapshot restore' restores the whole cluster",
         'never',
       );
   }

@@ -68,7 +68,7 @@ export async function listSaved(client: Client, namespace: string): Promise<Save
     const state = JSON.parse(new TextDecoder().decode(bytesIn(secret))) as SavedState;
     if (state.version === 1) return state;
     const message = `the Secret ${SETTINGS_NAMESPACE}/${secret.metadata.name} has version ${String(state.version)}`;
-    throw new Fault('RESTORE_SAVED', `${message}; use a newer program`, 'never');
+    throw new Fault('RESTORE_SAVED', `${message}; use a newer release`, 'never');
   });
   return states.toSorted((a, b) => a.number - b.number);
 }
@@ -106,7 +106,11 @@ export async function writeSaved(
     const message = `the objects of ${namespace} have ${bytes.length} bytes, and at most ${PARTS_MAX * PART_BYTES} can be saved`;
     throw new Fault('RESTORE_SAVED', `${message}: restore beside it with --as, or delete the namespace first`, 'never');
   }
-  const taken = new Fault('RESTORE_SAVED', `another restore of ${namespace} has just begun; wait for its end`, 'later');
+  const taken = new Fault(
+    'RESTORE_SAVED',
+    `another restore of ${namespace} has just begun; wait for it to finish`,
+    'later',
+  );
   if ((await found(client.get(SECRETS, nameOf(namespace, state.number), HERE))) !== undefined) throw taken;
   for (let part = 0; part < parts; part += 1) {
     const secret = secretOf(

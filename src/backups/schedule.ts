@@ -126,14 +126,16 @@ export function createBackupSchedule(options: {
   ): Promise<Kept & { node: string }> {
     const { self } = membership.status();
     const member = settings.node === undefined ? self : presentMember(membership.status(), settings.node);
-    if (member === undefined) throw new Error(`'node' is '${settings.node}', which is no member of this cluster`);
+    if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a member of this cluster`);
     const request: WriteRequest = { settings, credentials: await credentialsOf(client, settings), ...known };
     try {
       const kept = (await wire.request(member, WRITE_METHOD, request, { timeoutMs: WRITE_MS })) as Kept;
       return { ...kept, node: nodeOf(member) };
     } catch (error) {
       if (!isFault(error, 'WIRE_NO_METHOD')) throw error;
-      throw new Error(`${member} has an older program, or no copy of the state: name another node`, { cause: error });
+      throw new Error(`${member} runs an older release, or has no copy of the state: name another node`, {
+        cause: error,
+      });
     }
   }
 
@@ -202,14 +204,14 @@ export function createBackupSchedule(options: {
     isRehearsing = false;
     const rehearsal = rehearsalOf({ rehearsedAt: timeOf(clock.wallMs()), ...found });
     await amend(now, (before) => ({ ...before, ...rehearsal })).catch((error: unknown) =>
-      log.debug('what was tried out is not recorded', { error: messageOf(error) }),
+      log.debug('failed to record the result of a rehearsal', { error: messageOf(error) }),
     );
   }
 
   async function tried(namespace: string, member: string): Promise<BackupRecord> {
     const answer = await wire.request(member, REHEARSAL_METHOD, namespace, { timeoutMs: REHEARSAL_MS });
     const { isGood, ms, why = '' } = answer as Rehearsal;
-    log.info('a backup was tried out', { namespace, isGood, ms, why });
+    log.info('a backup was rehearsed', { namespace, isGood, ms, why });
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: why.slice(0, ERROR_LENGTH_MAX) };
   }
@@ -266,7 +268,7 @@ export function createBackupSchedule(options: {
       reportLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
       reportNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
     } catch (error) {
-      if (term === now) log.debug('the schedule of backups was not read', { error: messageOf(error) }, NOT_SCHEDULED);
+      if (term === now) log.debug('failed to read the backup schedule', { error: messageOf(error) }, NOT_SCHEDULED);
     }
   }
 

@@ -120,7 +120,7 @@ function wrongSchedule(value: unknown): string | undefined {
   if (typeof value !== 'string') return 'it is missing';
   try {
     const next = nextCronTime(parseCron(value), 0);
-    return next === undefined ? 'no such day ever comes' : undefined;
+    return next === undefined ? 'that date never occurs' : undefined;
   } catch (error) {
     return messageOf(error);
   }

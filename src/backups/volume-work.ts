@@ -111,11 +111,7 @@ export function createVolumeWork(options: {
 
   function able(): VolumeContent {
     if (content !== undefined) return content;
-    throw new Fault(
-      'BACKUP_NO_VOLUMES',
-      `${wire.self} cannot carry replicated volumes: name another node`,
-      'elsewhere',
-    );
+    throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
   }
 
   /** An upload that was broken off is finished first: then little is left, however slow the way is. */

@@ -421,11 +421,11 @@ function headerIn(bytes: Uint8Array, name: string): IndexHeader {
     const header = JSON.parse(new TextDecoder().decode(bytes.subarray(0, bytes.indexOf(10)))) as IndexHeader;
     if (header.format === 'kontiki-volume' && header.version === 1) return header;
     if (header.format === 'kontiki-volume')
-      throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer program`, 'never');
+      throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer release`, 'never');
   } catch (error) {
     if (error instanceof Fault) throw error;
   }
-  throw new Fault('BACKUP_BROKEN', `${name} does not begin like the index of a volume`, 'never');
+  throw new Fault('BACKUP_BROKEN', `${name} is not a volume index`, 'never');
 }
 
 const INDEX = '.index';

@@ -57,7 +57,7 @@ export function serveBackups(options: {
     const { isOnDataDisk, unmounted } = await placeOf(directory);
     const missing = unmounted ?? (isOnDataDisk && wasApart === true ? directory : undefined);
     if (missing === undefined) return isOnDataDisk;
-    const message = `nothing is mounted at ${missing} on ${nodeOf(wire.self)}: the backup would lie on the disk of the data`;
+    const message = `nothing is mounted at ${missing} on ${nodeOf(wire.self)}: the backup would be on the same disk as the data`;
     throw new Fault(
       'BACKUP_NOT_MOUNTED',
       `${message}; mount it ('mount ${missing}'), or name another directory`,

@@ -52,7 +52,7 @@ const PATTERNS = {
   name: /no such host|server misbehaving|failure in name resolution|lookup \S+( on \S+)?: /i,
   /** Nothing answers at the registry's address. */
   network:
-    /dial tcp|connection refused|connection reset|i\/o timeout|Client\.Timeout|deadline exceeded|network is unreachable|no route to host|handshake timeout|does not answer|nothing was heard|proxyconnect/i,
+    /dial tcp|connection refused|connection reset|i\/o timeout|Client\.Timeout|deadline exceeded|network is unreachable|no route to host|handshake timeout|does not answer|nothing was heard|no data was received|proxyconnect/i,
   /** The registry answers, and its certificate is not trusted. */
   trust: /x509:|certificate|HTTP response to HTTPS client/i,
   login: /unauthorized|authentication required|no basic auth credentials|denied|forbidden/i,

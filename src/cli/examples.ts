@@ -37,7 +37,7 @@ n3 is ready (pid 30473)   2.3 s`,
     about: 'For maintenance, when `kontiki status` says that the cluster survives a loss.',
     text: `
 $ kontiki stop n3
-n3 stopped; its containers go on`,
+n3 stopped; its containers keep running`,
   },
   status: {
     about:
@@ -59,7 +59,7 @@ n3     follower   yes     30473   https://127.0.0.1:6446   530      530       0
 $ kontiki doctor --quiet
 b
   ! disk-sync   a synced write takes 61.0 ms, the slowest of 24 took 180.2 ms; the election timeout is 300 ms
-                while this node leads, every write to the cluster waits for this; a lost leader is noticed later
+                while this node leads, every write to the cluster waits for this disk; failover is slower
                 → put the data directory on a faster disk (SSD), and see which program writes to this one ('iotop -o'); …
 
 0 errors, 1 warning`,
@@ -83,7 +83,7 @@ n2     ✔      ✔            ✔            ✔           ✔     ✔        �
     text: `
 $ kontiki report
 kontiki-report-20261221T090000Z.tar.gz: 17 files, 21 KiB
-Keys and tokens are removed. It names your machines, addresses and objects: read it before you pass it on.`,
+Keys and tokens are removed. It names your machines, addresses and objects: read it before you share it.`,
   },
   member: {
     about:
@@ -95,21 +95,21 @@ n1     voter    alive          127.0.0.1:7444   0     130 ms
 n3     voter    alive          127.0.0.1:7446   0     150 ms
 n2     leader   alive          127.0.0.1:7445   0     0 ms
 $ kontiki member demote n3
-n3 stands by until 'kontiki member promote n3'
+n3 is a standby until 'kontiki member promote n3'
 $ kontiki member promote n3
 n3 votes now
 $ kontiki member remove n3 --force
-n3 is no member any more; its node may join anew as n3, and keep its volumes ('kontiki join --anew')`,
+n3 was removed; its node can rejoin as n3, and keep its volumes ('kontiki join --anew')`,
   },
   role: {
     about: 'See [the role of a machine](../operations.md#change-the-role-of-a-machine).',
     text: `
 $ kontiki role agent
   …
-  c is an agent now; its containers went on
+  c is an agent now; its containers kept running
 $ kontiki role server kontiki1.f43b2bc5d4c4….93ee7edf16ac…@192.0.2.1:6443
   …
-  c is a server now; its containers went on`,
+  c is a server now; its containers kept running`,
   },
   'transfer-leader': {
     about: 'Without NAME, the most up-to-date voter takes over. A leader does this automatically on a clean shutdown.',
@@ -121,7 +121,7 @@ n1 leads now`,
     about: 'It rises automatically. See [downgrades](../repair.md#go-back).',
     text: `
 $ kontiki cluster-version
-NAME   COMMAND VERSION   PROGRAM KNOWS
+NAME   COMMAND VERSION   SUPPORTED
 n1     3                 1 to 3
 n2     3                 1 to 3`,
   },
@@ -143,11 +143,11 @@ kontiki join kontiki1.f43b2bc5d4c4….cf540a01ee9b…@192.0.2.2:6443`,
 $ kontiki token create --once --role agent > token
 on the other machine: kontiki join TOKEN@192.0.2.1:6443 --agent
 $ kontiki token list
-ID         MADE                   GOOD UNTIL             FOR                   ROLE
-41e8c2d0   -                      for ever               any number of nodes   server or agent
+ID         CREATED                EXPIRES                FOR                   ROLE
+41e8c2d0   -                      never                  any number of nodes   server or agent
 9b1d73aa   2026-12-21T09:00:00Z   2026-12-22T09:00:00Z   one node: b           agent
 $ kontiki token withdraw 41e8c2d0
-41e8c2d0 lets nobody join any more; members stay`,
+41e8c2d0 is withdrawn; existing members stay`,
   },
   federation: {
     about: 'See [federation](../federation.md).',
@@ -169,13 +169,13 @@ $ kontiki federation accepts
 ACCEPTED             NAMESPACE   FROM
 ordinary workloads   pay         all
 $ kontiki federation refuse --namespace pay
-it is accepted no more
+it is no longer accepted
 $ kontiki federation remove berlin
-berlin is no cluster of the federation any more
+berlin was removed from the federation
 $ kontiki federation leave
 amsterdam has left the federation world
 $ kontiki federation witness federation1.df3c8eaf….93ee7edf…@192.0.2.1:6443 --data /var/lib/kontiki-witness
-witness is a witness of the federation world; Ctrl+C ends it`,
+witness is a witness of the federation world; press Ctrl-C to stop it`,
   },
   'join-token': {
     about:
@@ -197,27 +197,27 @@ kind: Config
       'See [encrypted Secrets](../operations.md#encrypted-secrets). Resources are named as for kubectl. `purge` removes history, logs and snapshots with old versions from all nodes now. `remove` deletes an object that cannot be read, so that it can be created again.',
     text: `
 $ kontiki secrets status
-all objects are as wanted
+all objects are up to date
 key 7d7f31e0, made 2026-12-21
 
 RESOURCE   ENCRYPTED   OBJECTS   TO REWRITE
 secrets    yes         12        0
 $ kontiki secrets rotate
-there is a new key, and all objects are written anew; 'kontiki secrets status' shows how far it is
+there is a new key, and all objects are being rewritten; 'kontiki secrets status' shows how far it is
 $ kontiki secrets purge
-each node removes its older logs and snapshots; watches may have to begin again; …
+each node removes its older logs and snapshots; watches may have to restart; …
 $ kontiki secrets include widgets.example.com
 example.com/widgets: objects are encrypted from now on; …
 $ kontiki secrets exclude widgets.example.com
-example.com/widgets: objects are stored in clear from now on; …
+example.com/widgets: objects are stored unencrypted from now on; …
 $ kontiki secrets off
-all objects are written in clear; …
+all objects are being rewritten unencrypted; …
 $ kontiki secrets on
-Secrets are encrypted from now on, and those that are there are written anew; …
+Secrets are encrypted from now on, and existing ones are being rewritten; …
 $ kontiki secrets remove secrets/default/db
 secrets/default/db is deleted; create it again with the content that it should have
 $ kontiki secrets key cluster.key
-cluster.key opens every backup of this cluster; keep it apart from them`,
+cluster.key decrypts every backup of this cluster; store it separately`,
   },
   access: {
     about: 'NAME is the user in the API and in its audit log. See [users and permissions](../access.md).',
@@ -225,27 +225,27 @@ cluster.key opens every backup of this cluster; keep it apart from them`,
 $ kontiki access create jane --namespace team --role edit > jane.kubeconfig
 'kontiki access withdraw 97f0c1de' ends it
 $ kontiki access list
-ID         NAME               KEPT BY   MADE         GOOD UNTIL   LAST USED    MAY
+ID         NAME               NODE      CREATED      EXPIRES      LAST USED    ACCESS
 048211d9   kubernetes-admin   n1        2026-12-21   2036-12-18   2026-12-21   everything
 97f0c1de   jane               -         2026-12-21   2027-12-21   -            edit in team
 $ kontiki access withdraw jane
-97f0c1de (jane) opens nothing any more`,
+97f0c1de (jane) is revoked`,
   },
   certs: {
     about:
       "ROOT is one of `--all`, or `clusterKey`: the cluster's own key, which `--all` leaves out ([what replacing them means](../operations.md#certificates-and-kubeconfigs)).",
     text: `
 $ kontiki certs status
-ROOT             FOR                         NAME                     ENDS         RENEWS       STATE
+ROOT             FOR                         NAME                     EXPIRES      RENEWS       STATE
 peer             links between nodes         kontiki-peer-ca          2036-12-18   2033-08-19   in use
 …
 clusterKey 47644c134ad16f64, made 2026-12-21, 0 days ago
 
-NODE   FOR                   NAME             SIGNED BY            ENDS                RENEWS
+NODE   FOR                   NAME             SIGNED BY            EXPIRES             RENEWS
 n1     links between nodes   n1               kontiki-peer-ca      2027-01-20 11:31Z   2027-01-08 19:04Z
 …
 $ kontiki certs rotate client
-client: kontiki-client-ca-2 signs now. The former one is trusted until 'kontiki certs rotate client --finish'; it is needed by
+client: kontiki-client-ca-2 signs now. The old root is trusted until 'kontiki certs rotate client --finish'; it is needed by
     kubeconfig 3a6c2553 (anna)
 $ kontiki certs rotate clusterKey
 clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'kontiki secrets key FILE' writes it`,
@@ -255,15 +255,15 @@ clusterKey: replaced by 421cf5d69a3aeb21. Backups from now on need this key: 'ko
     text: `
 $ kontiki snapshot save backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
-cluster c2b21d60-a4ce-4238-bfa1-842183a52a15 (voters n1, n3, n2), taken by n1 at 2026-12-21T06:03:29Z; sound
-backup.key opens it: keep it in another place, for a restore needs both, and a thief too
+cluster c2b21d60-a4ce-4238-bfa1-842183a52a15 (voters n1, n3, n2), taken by n1 at 2026-12-21T06:03:29Z; verified
+backup.key decrypts it: store it separately; a restore needs both files
 $ kontiki snapshot verify backup
 backup: 622455 bytes, 197 keys at revision 526 (index 383, term 4)
 …
 $ kontiki snapshot rehearse backup
   ✔ all objects can be read and are valid: 213 objects
   …
-PASS: the state opens in 0.2 s, and all Pods are ready 7.4 s after the start, plus the time for images
+PASS: the state loads in 0.2 s, and all Pods are ready 7.4 s after the start, plus the time for images
 $ kontiki snapshot restore backup --to NEWDIR --name r1
 NEWDIR: node r1 of a new cluster 26a959e7-7dbd-4a85-b752-c081e60c49b8, with the state of c2b21d60-a4ce-4238-bfa1-842183a52a15
 start it with: kontiki up --data NEWDIR
@@ -286,7 +286,7 @@ backup: the last good one is 1s old, /mnt/backups/kontiki-650a23bb-20261222T1015
       'See [restore a namespace](../operations.md#restore-a-namespace). Without a terminal it changes nothing unless you give `--yes`. The exit code is 0 when everything is restored and all Pods are ready.',
     text: `
 $ kontiki restore shop
-shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); in place of what is there
+shop, as it was at 2026-12-22T03:00:05Z (kontiki-650a23bb-20261222T030005Z.backup); replaces the current contents
 
 changed
   Deployment web
@@ -297,12 +297,12 @@ data-db-0   11.2 MiB   as it was at 2026-12-22T03:00:04Z
 
 stopped meanwhile: StatefulSet db
 
-saved first, as state 1: the objects, and the present volumes of data-db-0
+saved first, as state 1: the objects, and the current volumes of data-db-0
 
-change the namespace shop so? [y/N] y
+apply these changes to the namespace shop? [y/N] y
   …
 shop is restored, and its Pods are ready, after 14.2 s
-'kontiki restore shop --undo' goes back; 'kontiki restore shop --forget' frees what was saved`,
+'kontiki restore shop --undo' reverts this; 'kontiki restore shop --forget' deletes the saved state`,
   },
   recover: {
     about:
@@ -322,12 +322,12 @@ $ kontiki wal verify .kontiki/n3
 SEGMENT                    BYTES      UP TO INDEX
 segment-0000000000000001   16777216   418
 …
-sound: 343 batches, the last ends at offset 802304
+intact: 343 batches, the last ends at offset 802304
 $ kontiki wal dump .kontiki/n3 --limit 2
 1  term 1  configuration  87 bytes
     voters n1
 2  term 2  noop  0 bytes
-416 more; go on with --from 3`,
+416 more; continue with --from 3`,
   },
   actors: {
     about: 'See the [state charts](lifecycles.md). To find the cause of a problem, start with `why`.',
@@ -359,9 +359,9 @@ $ kontiki changes --since 3h
             spec.replicas: 2 → 3
             spec.template.spec.containers[web].image: web:1.4 → web:1.5
 13:57:40  Secret shop/db
-            data.password has another value
+            data.password has a new value
 12:31:05  ConfigMap shop/old-notes is gone
-14 other objects followed, or only their state differs: --all`,
+14 other objects changed through controllers or only in status; show them with --all`,
   },
   'can-i': {
     about:
@@ -370,9 +370,9 @@ $ kontiki changes --since 3h
 $ kontiki can-i delete pods --as jane --why
 no
   no role that "jane" has allows delete pods in default
-  a role that exists has it, with other rights:
+  an existing role grants it, with other permissions:
   kubectl create rolebinding jane-delete-pods --clusterrole=edit --user=jane --namespace=default
-  these give exactly that:
+  to grant exactly this permission:
   kubectl create role jane-delete-pods --verb=delete --resource=pods --namespace=default
   kubectl create rolebinding jane-delete-pods --role=jane-delete-pods --user=jane --namespace=default`,
   },
@@ -424,7 +424,7 @@ n2 leads term 6 after 1.31 s
     about: 'For a supervisor such as [systemd](../operations.md#with-systemd).',
     text: `
 $ kontiki server --data /var/lib/kontiki --name a --host 192.0.2.1
-06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.1.0
+06:07:31.006 INFO  node: started node=a cluster=26a959e7-7dbd-4a85-b752-c081e60c49b8 version=0.2.0
 …`,
   },
   agent: {
@@ -447,7 +447,7 @@ kontiki ingress: nodes start this command themselves, when there is an Ingress f
   'federation-relay': {
     text: `
 $ kontiki federation-relay
-kontiki federation-relay: nodes start this command themselves, when its cluster belongs to a federation`,
+kontiki federation-relay: nodes start this command themselves, when their cluster belongs to a federation`,
   },
   logs: {
     about: 'Restarts and Events are shown between the lines ([more](../metrics.md#logs-and-traces)).',
@@ -467,7 +467,7 @@ kontiki telemetry: nodes start this command themselves`,
       'It reports all mistakes, each with its line. Run it before you restart a node with new [settings](../settings.md).',
     text: `
 $ kontiki config check .kontiki/n1.yaml
-.kontiki/n1.yaml is in order`,
+.kontiki/n1.yaml is valid`,
   },
   sim: {
     about: 'See [the simulator](../developers/simulator.md).',
@@ -522,14 +522,14 @@ to 0.3.0+1f0c2aa, in this order:
 3   a      leader   0.2.0+94ec2c3
 …
 $ kontiki upgrade kontiki-linux-x64
-  ✔ 0.3.0+1f0c2aa is whole and runs here; the node has 0.2.0+94ec2c3
-  ✔ a hands its leadership over: b leads now
-  ✔ the node is ready with 0.3.0+1f0c2aa after 4.1 s; the program before it is kept until the next upgrade
-  ✔ the cluster is healthy: go on with the next machine`,
+  ✔ 0.3.0+1f0c2aa is intact and runs here; the node has 0.2.0+94ec2c3
+  ✔ a hands over leadership: b leads now
+  ✔ the node is ready with 0.3.0+1f0c2aa after 4.1 s; the previous release is kept until the next upgrade
+  ✔ the cluster is healthy: continue with the next machine`,
   },
   completion: {
     about:
-      'The Debian package has installed it for all three shells. Elsewhere `source <(kontiki completion bash)` in `~/.bashrc` does it, the same with `zsh` in `~/.zshrc` after `compinit`, and for fish the file `~/.config/fish/completions/kontiki.fish`.',
+      'The Debian package installs it for all three shells. Otherwise add `source <(kontiki completion bash)` to `~/.bashrc`, or the same with `zsh` to `~/.zshrc` after `compinit`; for fish, save it as `~/.config/fish/completions/kontiki.fish`.',
     text: `
 $ kontiki completion bash
 # Completion of kontiki for bash, made by 'kontiki completion bash'.

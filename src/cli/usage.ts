@@ -64,7 +64,8 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
     const given = parsed.positionals;
     refuseDoubtful(parsed.tokens);
     if (given.length < least) throw new UsageError(`${least === 1 ? 'one name' : `${least} names`} must be given`);
-    if (given.length > most) throw new UsageError(`too many names: '${given.slice(most).join(' ')}' is not expected`);
+    if (given.length > most)
+      throw new UsageError(`too many arguments: '${given.slice(most).join(' ')}' is not expected`);
     return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table };
   } catch (error) {
     // Node's own message ends with advice that does not fit here, about names that begin with a dash.
@@ -76,7 +77,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
 export function taskOf<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
   const task = tasks.find((one) => one === given);
   if (task !== undefined) return task;
-  const why = given === undefined ? 'a task is missing' : `'${given}' is not a task`;
+  const why = given === undefined ? 'a subcommand is missing' : `'${given}' is not a subcommand`;
   throw new UsageError(`${why}; it must be ${tasks.length === 1 ? '' : 'one of '}${tasks.join(', ')}`);
 }
 

@@ -127,7 +127,7 @@ export function createAccess(options: {
     const known = accessIn(await confirm());
     const expired = [...known].filter(([, { expiresMs = Infinity }]) => expiresMs <= nowMs).map(([one]) => one);
     if (known.size - expired.length >= ACCESS_MAX) {
-      const message = `the cluster has ${ACCESS_MAX} kubeconfigs already; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
+      const message = `the cluster already has ${ACCESS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
       throw new Fault('CLUSTER_ACCESS', message, 'never');
     }
     const forgotten = expired.flatMap((one) => [removal(ACCESS + one), removal(WITHDRAWN + one)]);

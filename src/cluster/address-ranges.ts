@@ -9,7 +9,7 @@ export interface Range {
 export function parseIp(text: string): number {
   const parts = text.split('.').map(Number);
   if (parts.length !== 4 || parts.some((part) => !Number.isInteger(part) || part < 0 || part > 255)) {
-    throw new Fault('CLUSTER_RANGE', `'${text}' is no IPv4 address`, 'never');
+    throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 address`, 'never');
   }
   return parts.reduce((value, part) => value * 256 + part, 0);
 }
@@ -23,7 +23,7 @@ export function parseRange(text: string): Range {
   const [ip = '', bitsText = ''] = text.split('/');
   const bits = Number(bitsText);
   if (!Number.isInteger(bits) || bits < 0 || bits > 32 || bitsText === '')
-    throw new Fault('CLUSTER_RANGE', `'${text}' is no IPv4 range such as 10.64.0.0/16`, 'never');
+    throw new Fault('CLUSTER_RANGE', `'${text}' is not an IPv4 range such as 10.64.0.0/16`, 'never');
   const size = 2 ** (32 - bits);
   return { base: Math.floor(parseIp(ip) / size) * size, bits };
 }

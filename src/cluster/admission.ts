@@ -54,7 +54,7 @@ async function tryAdmit(
     if (known.incarnation === incarnation) throw otherRole(name, known);
     throw new Fault(
       'CLUSTER_NAME_TAKEN',
-      `the name '${name}' belongs to another data directory (incarnation ${known.incarnation}), whose node does not answer now. If that is this node, and its disk is lost, end its old membership first ('kontiki member remove ${name}'); if it is another one that is only switched off, give this one a name of its own (--name)`,
+      `the name '${name}' belongs to another data directory (incarnation ${known.incarnation}), whose node does not answer now. If that is this node, and its disk is lost, end its old membership first ('kontiki member remove ${name}'); if it is another one that is only switched off, give this one a different name (--name)`,
       'never',
     );
   }
@@ -91,7 +91,7 @@ async function tryAdmit(
 function otherRole(name: string, { role }: NodeRecord): Fault {
   return new Fault(
     'CLUSTER_NAME_TAKEN',
-    `'${name}' was let in as ${role === 'agent' ? 'an agent' : 'a server'}; 'kontiki role ${role === 'agent' ? 'server' : 'agent'}' on its machine changes that`,
+    `'${name}' joined as ${role === 'agent' ? 'an agent' : 'a server'}; 'kontiki role ${role === 'agent' ? 'server' : 'agent'}' on its machine changes that`,
     'never',
   );
 }
@@ -106,7 +106,7 @@ export function checkStart(
   if (known.incarnation !== incarnation) {
     throw new Fault(
       'CLUSTER_NAME_TAKEN',
-      `the cluster knows node '${name}' by another data directory than this one; it was removed, or it joined anew elsewhere`,
+      `the cluster knows node '${name}' by another data directory than this one; it was removed, or it rejoined from elsewhere`,
       'never',
     );
   }

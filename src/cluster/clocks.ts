@@ -15,7 +15,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-const REMEDY = "set both by the network time (NTP): 'timedatectl' shows whether a machine does";
+const REMEDY = "synchronize both clocks with NTP: 'timedatectl' shows whether a machine is synchronized";
 
 /** `10 min ahead of`, `45 s behind` */
 export function apartText(aheadMs: number): string {

@@ -254,7 +254,7 @@ async function endFormer(records: Records, { nodeName, former }: JoinRequest): P
 function nameInUse(name: string, address = 'an address that is not known'): Fault {
   return new Fault(
     'CLUSTER_NAME_TAKEN',
-    `another node of the name '${name}' runs, and answers at ${address}; give this one a name of its own (--name)`,
+    `another node of the name '${name}' runs, and answers at ${address}; give this one a different name (--name)`,
     'never',
   );
 }
@@ -286,7 +286,7 @@ export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): st
   if (found !== undefined || keys.trust.ended?.includes(hash) !== true) return found ?? current;
   throw new Fault(
     'CLUSTER_TOKEN_ENDED',
-    "the join token is older than the cluster's present serving authority; 'kontiki token create' on a node of the cluster makes another",
+    "the join token is older than the cluster's current serving CA; 'kontiki token create' on a node of the cluster creates a new one",
     'never',
   );
 }

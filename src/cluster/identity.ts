@@ -76,7 +76,7 @@ const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
 /** The advice never says to remove the directory, because it may be the last copy of the data. */
 const ANEW =
-  "while other nodes have a leader, end its membership (kontiki member remove) and let it join anew ('kontiki join --anew' keeps its volumes)";
+  "while other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps its volumes)";
 
 export async function readText(disk: Disk, path: string): Promise<string | undefined> {
   if (!(await disk.exists(path))) return undefined;
@@ -97,7 +97,7 @@ function parse<T>(path: string, text: string): T {
   } catch (error) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      `${path} in the data directory is no JSON; restore it from a copy of the directory, or, ${ANEW}`,
+      `${path} in the data directory is not valid JSON; restore it from a copy of the directory, or, ${ANEW}`,
       'never',
       error,
     );
@@ -162,7 +162,7 @@ export async function countBoot(disk: Disk, run: string): Promise<Start> {
   if (!Number.isSafeInteger(before) || before < 0) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      `${BOOTS} in the data directory holds ${JSON.stringify(text)} and not a number of starts; ${ANEW}; otherwise 'kontiki recover DIR' begins anew with all that it holds`,
+      `${BOOTS} in the data directory holds ${JSON.stringify(text)} and not a number of starts; ${ANEW}; otherwise 'kontiki recover DIR' creates a new cluster from its data`,
       'never',
     );
   }
@@ -203,7 +203,7 @@ export async function checkUsable(disk: Disk): Promise<void> {
   if (await disk.exists(REBUILDING)) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
-      "a recovery or restore of this data directory did not come to its end; begin it again from the copy that was made before it ('.before-recover-'), or from the backup in an empty directory",
+      "a recovery or restore of this data directory was interrupted; repeat it from the copy that was made before it ('.before-recover-'), or from the backup in an empty directory",
       'never',
     );
   }

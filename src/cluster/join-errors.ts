@@ -14,10 +14,10 @@ const PEER_PORT = /certificate required/i;
 /** Explanations for the error codes of the system and of TLS. */
 const CAUSES: readonly [RegExp, string][] = [
   [/^ECONNREFUSED$/, 'nothing listens there; is that node running, and is the port that of its API?'],
-  [/^(ENOTFOUND|EAI_AGAIN)$/, 'no name server knows this name; correct it, or give the address'],
-  [/^(EHOSTUNREACH|ENETUNREACH|ETIMEDOUT)$/, 'no way leads there; look at the address, the network and firewalls'],
+  [/^(ENOTFOUND|EAI_AGAIN)$/, 'the name does not resolve; correct it, or give the address'],
+  [/^(EHOSTUNREACH|ENETUNREACH|ETIMEDOUT)$/, 'there is no route to it; check the address, the network and firewalls'],
   [/^EPROTO$/, `what listens there does not speak TLS; ${GIVE}`],
-  [/^ECONNRESET$/, 'the connection was cut; the node is just stopping, or something else listens there'],
+  [/^ECONNRESET$/, 'the connection was reset; the node is stopping, or something else listens there'],
 ];
 
 /** The fault for a failed request. Errors that may end by themselves are marked for a retry. */

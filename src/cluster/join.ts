@@ -110,7 +110,7 @@ export function checkNodeName(name: unknown): string {
   if (typeof name !== 'string' || !NAME.test(name)) {
     throw new Fault(
       'CLUSTER_NODE_NAME',
-      `node name ${printable(name)} is no DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
+      `node name ${printable(name)} is not a DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
       'never',
     );
   }
@@ -238,7 +238,7 @@ export async function askWithToken(
   try {
     return JSON.parse(new TextDecoder().decode(answer.body)) as unknown;
   } catch (error) {
-    const message = `${server} answered the join with something that is no JSON: ${messageOf(error)}`;
+    const message = `${server} answered the join with invalid JSON: ${messageOf(error)}`;
     throw new Fault('CLUSTER_JOIN_REFUSED', message, 'never', error);
   }
 }
@@ -263,7 +263,7 @@ async function authorityOf(asking: Asking, authorityHash: string): Promise<strin
   if (hashOf(crypto, authorityPem) !== authorityHash) {
     throw new Fault(
       'CLUSTER_TOKEN',
-      `${server} shows another authority than the token promises: a wrong address, a token of another cluster, or someone in between`,
+      `${server} presents a CA that does not match the token: a wrong address, a token of another cluster, or an intercepted connection`,
       'never',
     );
   }

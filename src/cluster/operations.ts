@@ -34,11 +34,11 @@ export function parseMemberRequest(body: unknown): MemberRequest {
   }
   const isNameless = given.name === '' && given.action !== 'transfer';
   if (typeof given.name !== 'string' || given.name.length > NAME_MAX || isNameless)
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${printable(given.name)} is no member's name`, 'never');
+    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${printable(given.name)} is not a member name`, 'never');
   if (given.action === 'command-version' && !/^[1-9]\d{0,5}$/.test(given.name))
     throw new Fault(
       'CLUSTER_MEMBER_REQUEST',
-      `command version ${printable(given.name)} is no positive whole number`,
+      `command version ${printable(given.name)} is not a positive integer`,
       'never',
     );
   if (given.force !== undefined && typeof given.force !== 'boolean')
@@ -95,7 +95,7 @@ export async function operate(
       // Held before the change, so that the cluster does not promote the member again in between.
       await records.hold(name, true);
       await membership.demote(name, reason);
-      return await done(`${name} stands by until 'kontiki member promote ${name}'`);
+      return await done(`${name} is a standby until 'kontiki member promote ${name}'`);
     case 'remove':
       if (status.voters.includes(name)) requireOthers(status, name);
       if (force !== true) {
@@ -118,13 +118,13 @@ export async function operate(
 function stillThere(name: string): Fault {
   const node = nodeOf(name);
   return refused(
-    `${name} runs and answers. Removed, it hears nothing from the cluster any more, and can only join anew. ` +
-      `If that is meant: 'kubectl drain ${node} --ignore-daemonsets' moves its Pods, then add --force to this command`,
+    `${name} runs and answers. Once removed, it is disconnected from the cluster and must rejoin. ` +
+      `To remove it anyway: 'kubectl drain ${node} --ignore-daemonsets' moves its Pods, then add --force to this command`,
   );
 }
 
 function removed(name: string): string {
-  return `${name} is no member any more; its node may join anew as ${nodeOf(name)}, and keep its volumes ('kontiki join --anew')`;
+  return `${name} was removed; its node can rejoin as ${nodeOf(name)}, and keep its volumes ('kontiki join --anew')`;
 }
 
 async function changeVersion(membership: Membership, status: ReplicaStatus, to: number): Promise<string> {
@@ -132,7 +132,7 @@ async function changeVersion(membership: Membership, status: ReplicaStatus, to: 
   if (to === was) throw refused(`the cluster's command version is ${was} already`);
   await membership.changeCommandVersion(to);
   return to < was
-    ? `the cluster's command version is ${to} now and stays there until the nodes are restarted; an older program may take their place, one node after the other`
+    ? `the cluster's command version is ${to} now and stays there until the nodes are restarted; you can now downgrade them, one at a time`
     : `the cluster's command version is ${to} now`;
 }
 
@@ -141,7 +141,7 @@ async function transfer(membership: Membership, status: ReplicaStatus, name: str
     requireMember(status, name);
     if (name === status.self) throw refused(`${name} leads already`);
     if (!status.voters.includes(name))
-      throw refused(`${name} stands by; only a voter can lead ('kontiki member promote ${name}' first)`);
+      throw refused(`${name} is a standby; only a voter can lead ('kontiki member promote ${name}' first)`);
     const silentMs = status.progress[name]?.lastContactMs ?? Infinity;
     if (silentMs > LIVE_MS) throw refused(`${name} does not answer; leadership stays with ${status.self}`);
   }
@@ -166,7 +166,7 @@ function requireStill({ leaving }: ReplicaStatus, asked: string): void {
 
 function requireMember(status: ReplicaStatus, name: string): void {
   const members = [...status.voters, ...status.learners];
-  if (!isMember(status, name)) throw refused(`'${name}' is no member; the members are ${members.join(', ')}`);
+  if (!isMember(status, name)) throw refused(`'${name}' is not a member; the members are ${members.join(', ')}`);
 }
 
 /** Refuses when the remaining voters could not work without this one. */
@@ -186,7 +186,7 @@ function requireQuorum(status: ReplicaStatus, next: readonly string[]): void {
     );
     if (2 * (group.length - silent.length) <= group.length)
       throw refused(
-        `${silent.length} of the ${group.length} voters that it takes do not answer (${silent.join(', ')}); bring one back first`,
+        `${silent.length} of the ${group.length} required voters do not answer (${silent.join(', ')}); bring one back first`,
       );
   }
 }

@@ -136,8 +136,7 @@ export function createOwnKeyRotation(options: {
         ],
       };
     });
-    if (isDone)
-      log.info("another key of the cluster seals now; 'kontiki secrets key FILE' writes it, for backups", { id });
+    if (isDone) log.info("the cluster key was replaced; 'kontiki secrets key FILE' writes it, for backups", { id });
   }
 
   async function sealedRoots(view: StoreView, next: string, names: readonly TrustName[]): Promise<Operation> {
@@ -154,7 +153,7 @@ export function createOwnKeyRotation(options: {
       await change(async (view) => {
         const record = recordIn(view);
         if (record.next !== undefined)
-          throw new Fault('CLUSTER_ROTATING', 'clusterKey is being replaced already', 'never');
+          throw new Fault('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
         const next = { sinceMs: clock.wallMs(), id: '', members: [], roots: [...roots] };
         return { conditions: [unchanged(view, OWN_KEY)], operations: [putRecord(OWN_KEY, { ...record, next })] };
       });

@@ -122,7 +122,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader }): 
       if (!record)
         throw new Fault(
           'CLUSTER_UNFINISHED',
-          'this cluster was never bootstrapped to its end; start its first node again',
+          'this cluster never finished bootstrapping; start its first node again',
           'later',
         );
       return record;

@@ -56,8 +56,8 @@ export const authorityName = (crypto: Crypto, pem: string): string => crypto.des
 export async function beginRotation(crypto: Crypto, trust: Trust, name: TrustName, nowMs: number): Promise<Trust> {
   const running = trust.rotations?.[name];
   if (running !== undefined) {
-    const former = running.state === 'signing' ? `; end it first: 'kontiki certs rotate ${name} --finish'` : '';
-    throw new Fault('CLUSTER_ROTATING', `${name} is being replaced already${former}`, 'never');
+    const former = running.state === 'signing' ? `; finish it first: 'kontiki certs rotate ${name} --finish'` : '';
+    throw new Fault('CLUSTER_ROTATING', `${name} is already being rotated${former}`, 'never');
   }
   const started = { state: 'spreading', sinceMs: nowMs } as const;
   const rotations =

@@ -209,7 +209,7 @@ export function createRotator(options: {
         if (left.length === 0 || early.length > 0)
           throw new Fault(
             'CLUSTER_ROTATING',
-            `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to end: no former one is trusted`,
+            `nothing of ${(left.length === 0 ? names : early).join(', ')} is left to finish: no old root is trusted`,
             'never',
           );
         client = left.includes('client') ? formerOf(crypto, trust) : '';
@@ -220,7 +220,7 @@ export function createRotator(options: {
           if (ready !== undefined && 'waitsFor' in ready)
             throw new Fault(
               'CLUSTER_ROTATING',
-              `${name}: the former one is still needed by ${ready.waitsFor.join(', ')}; start that node, or remove it`,
+              `${name}: the old root is still needed by ${ready.waitsFor.join(', ')}; start that node, or remove it`,
               'never',
             );
           next = distrustFormer(crypto, next, name);
@@ -238,7 +238,7 @@ const formerOf = (crypto: Crypto, { rotations }: Trust): string =>
 const TOLD = {
   begin: 'a trust root is old, and is being replaced',
   sign: 'the next trust root signs now',
-  distrust: 'the former trust root is not trusted any more',
+  distrust: 'the old trust root is no longer trusted',
 };
 
 function rootView(crypto: Crypto, trust: Trust, name: TrustName, facts: RotationFacts): RootView {

@@ -98,7 +98,7 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();
         const { key, record } = tokenIn(view, hash);
-        if (record === undefined) throw refused('the join token is not one of this cluster, or was withdrawn');
+        if (record === undefined) throw refused('the join token is not from this cluster, or was withdrawn');
         if (hasExpired(record, nowMs)) throw refused(`the join token expired at ${timeOf(record.expiresMs)}`);
         if (key.endsWith(FOR_AGENTS) && role !== 'agent') throw refused('the join token admits agents only (--agent)');
         const usedAs = role ?? 'server';
@@ -132,7 +132,7 @@ function tokenIn(view: StoreView, hash: string): { key: string; record: TokenRec
 }
 
 const refused = (why: string): Fault =>
-  new Fault('CLUSTER_TOKEN', `${why}; 'kontiki token create' on a node of the cluster makes another`, 'never');
+  new Fault('CLUSTER_TOKEN', `${why}; 'kontiki token create' on a node of the cluster creates a new one`, 'never');
 const timeOf = (ms = 0): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 const hasExpired = ({ expiresMs }: TokenRecord, nowMs: number): boolean =>
   expiresMs !== undefined && expiresMs <= nowMs;

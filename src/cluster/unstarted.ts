@@ -51,7 +51,7 @@ export function createUnstartedSweep(options: {
 
   async function look(): Promise<void> {
     for (const id of unstartedIn(membership.status(), (member) => records.localBoots(member))) {
-      const reason = `${id} was let in and did not start within ${UNSTARTED_MS / 60_000} min; removed`;
+      const reason = `${id} joined but did not start within ${UNSTARTED_MS / 60_000} min; removed`;
       try {
         await membership.remove(id, reason);
         log.info(reason);

@@ -90,7 +90,7 @@ export function createOpenId(of: {
     const { authorization_endpoint: authorization, token_endpoint: token } = found;
     for (const [name, value] of Object.entries({ authorization, token }))
       if (typeof value !== 'string' || !value.startsWith('https://'))
-        throw new Error(`its ${name}_endpoint is no https:// address`);
+        throw new Error(`its ${name}_endpoint is not an https:// URL`);
     const now = { authorization_endpoint: authorization as string, token_endpoint: token as string };
     known = { places: now, atMs: clock.monotonicMs() };
     return now;

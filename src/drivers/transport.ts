@@ -240,7 +240,7 @@ function connectFault(address: string, error: NodeJS.ErrnoException): Fault {
   if (code === 'ETIMEDOUT' || error.message.includes('timed out'))
     return new Fault('NETWORK_TIMEOUT', `${address} did not answer in time`, 'later', error);
   if (code.includes('CERT') || code.includes('SSL') || code.includes('TLS') || code.includes('VERIFY')) {
-    const advice = /not yet valid|expired/.test(error.message) ? '; look at the clocks of both machines' : '';
+    const advice = /not yet valid|expired/.test(error.message) ? '; check the clocks of both machines' : '';
     return new Fault(
       'NETWORK_CERTIFICATE',
       `${address} and this node do not trust each other's certificates (${messageOf(error)})${advice}`,

@@ -56,7 +56,7 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
   const known = recordsIn<InviteRecord>(await confirmed(options), INVITES);
   const expired = [...known].filter(([, { expiresMs }]) => expiresMs <= nowMs).map(([hash]) => hash);
   if (known.size - expired.length >= INVITES_MAX) {
-    const message = `${INVITES_MAX} invitations are open already; they end by themselves`;
+    const message = `${INVITES_MAX} invitations are already open; wait until one expires`;
     throw new Fault('FEDERATION_INVITES', message, 'later');
   }
   const secret = createSecret(options.random);
@@ -76,7 +76,7 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
   if (Math.abs(aheadMs) > CLOCKS_APART_MS) {
-    const message = `the clock of ${request.cluster} is ${apartText(aheadMs)} that of ${member.federation.self}; set both by the network time (NTP), then join again`;
+    const message = `the clock of ${request.cluster} is ${apartText(aheadMs)} that of ${member.federation.self}; synchronize both clocks with NTP, then join again`;
     throw new Fault('FEDERATION_CLOCK', message, 'never');
   }
   const { cluster, certificatePem } = request;
@@ -110,13 +110,13 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
 
 function checkInvite(invitation: InviteRecord | undefined, certificatePem: string, nowMs: number): InviteRecord {
   const refuse = (why: string): never => {
-    const message = `${why}; 'kontiki federation invite' on a cluster of the federation makes another`;
+    const message = `${why}; 'kontiki federation invite' on a cluster of the federation creates a new one`;
     throw new Fault('FEDERATION_INVITATION', message, 'never');
   };
-  if (invitation === undefined) return refuse('the invitation is not known here, or has ended');
+  if (invitation === undefined) return refuse('the invitation is unknown or has expired');
   const { expiresMs, usedBy } = invitation;
   if (expiresMs <= nowMs)
-    refuse(`the invitation ended at ${new Date(expiresMs).toISOString().replace(/\.\d+Z$/, 'Z')}`);
+    refuse(`the invitation expired at ${new Date(expiresMs).toISOString().replace(/\.\d+Z$/, 'Z')}`);
   if (usedBy !== undefined && usedBy !== certificatePem)
     refuse('the invitation was for one cluster, and another has joined with it');
   return { expiresMs, usedBy: certificatePem };
@@ -173,11 +173,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
   const record = memberRecords(view).get(cluster);
   if (record === undefined) {
     const known = [...memberRecords(view).keys()].join(', ');
-    throw new Fault(
-      'FEDERATION_UNKNOWN_CLUSTER',
-      `'${cluster}' is no cluster of the federation; it has ${known}`,
-      'never',
-    );
+    throw new Fault('FEDERATION_UNKNOWN_CLUSTER', `'${cluster}' is not in the federation, which has ${known}`, 'never');
   }
   if (record.member === members.status().self) {
     if (memberRecords(view).size === 1) {

@@ -238,7 +238,7 @@ export class Coordinator {
         const cluster = checkName(given['cluster'], 'the cluster');
         if (cluster === this.#member.member?.federation.self) return await this.#leave(given);
         await this.#byLeader('federation/remove', cluster, (member) => this.#removeHere(member, cluster));
-        return { message: `${cluster} is no cluster of the federation any more` };
+        return { message: `${cluster} was removed from the federation` };
       }
       case 'place':
         return await this.#place(given);
@@ -335,7 +335,7 @@ export class Coordinator {
   #requireFree(): void {
     const self = this.#membership();
     if (self === undefined) return;
-    const message = `this cluster belongs to the federation ${self.federationName} already; 'kontiki federation leave' ends that`;
+    const message = `this cluster belongs to the federation ${self.federationName} already; run 'kontiki federation leave' first`;
     throw new Fault('FEDERATION_MEMBER', message, 'never');
   }
 
@@ -433,7 +433,7 @@ export class Coordinator {
 
 const notMember = (): Fault => {
   const message =
-    "this cluster belongs to no federation; 'kontiki federation init' begins one, 'join' takes part in another's";
+    "this cluster belongs to no federation; 'kontiki federation init' creates one, 'join' joins an existing one";
   return new Fault('FEDERATION_NONE', message, 'never');
 };
 

@@ -114,7 +114,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
     if (why === undefined) return;
     if (nowMs() - (said.get(from) ?? -Infinity) > SAY_AGAIN_MS) {
       said.set(from, nowMs());
-      log.warn('a cluster wants to write what is not its own; it is refused', { cluster: from, why });
+      log.warn('refused a write of a cluster to records of another cluster', { cluster: from, why });
     }
     throw new Fault('FEDERATION_NOT_YOURS', `cluster ${from} may not write this: ${why}`, 'never');
   }

@@ -57,7 +57,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   let kept = (await read(disk)) ?? (await join(options));
   const { bond: membership } = kept;
   const removed = (why: string): void => {
-    const message = `${why}; its data directory is of no use any more: a new witness needs an empty one, and an invitation`;
+    const message = `${why}; its data directory can no longer be used: a new witness needs an empty one, and an invitation`;
     onFatal(new Fault('FEDERATION_REMOVED', message, 'never'));
   };
   const links = await connectClusters({

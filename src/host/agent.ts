@@ -54,7 +54,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
       if (text !== written) await writeClusterFile(join(data, AGENT_STATUS), `${text}\n`);
       written = text;
     },
-    failed: (error) => log.warn('the status of this agent is not on disk', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to save the status of this agent', { error: messageOf(error) }),
     log,
     problem: {
       part: 'status-file',

@@ -23,7 +23,7 @@ export function isThere(path: string): boolean {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return false;
     const remedy = 'use the user who started the cluster, or name another directory';
-    throw new Fault('CLI_FORBIDDEN', `${path} may not be looked at: ${messageOf(error)}; ${remedy}`, 'never', error);
+    throw new Fault('CLI_FORBIDDEN', `${path} is not accessible: ${messageOf(error)}; ${remedy}`, 'never', error);
   }
 }
 

@@ -142,7 +142,7 @@ async function run(
   const failed = (why: string): Fault =>
     new Fault(
       'CLI_CREDENTIAL_PROVIDER',
-      `the credential provider ${name} gives no login for ${image}: ${why}`,
+      `the credential provider ${name} returned no credentials for ${image}: ${why}`,
       'later',
     );
   const own = Object.fromEntries((env ?? []).map((variable) => [variable.name, variable.value]));
@@ -162,6 +162,6 @@ async function run(
   try {
     return JSON.parse(output) as Answer;
   } catch (error) {
-    throw failed(`its answer is no JSON (${messageOf(error)})`);
+    throw failed(`its answer is not valid JSON (${messageOf(error)})`);
   }
 }

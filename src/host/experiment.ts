@@ -41,17 +41,17 @@ export async function experimentFor(data: string, log: Log): Promise<ExperimentP
   const given = process.env[EXPERIMENT];
   if (given === undefined) return undefined;
   if (!isTriedIn(join(data, '..'), given)) {
-    const message = `${EXPERIMENT} is set, and ${data} is of no experiment that set it; remove it from the environment`;
+    const message = `${EXPERIMENT} is set, and ${data} does not belong to the experiment that set it; remove it from the environment`;
     throw new Fault('CONFIG_INVALID', message, 'never');
   }
   let tried: Tried;
   try {
     tried = JSON.parse(given) as Tried;
   } catch (error) {
-    const message = `${EXPERIMENT} is no JSON (${messageOf(error)}); only 'kontiki lab' sets it, so remove it`;
+    const message = `${EXPERIMENT} is not valid JSON (${messageOf(error)}); only 'kontiki lab' sets it, so remove it`;
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
-  log.warn('this node belongs to an experiment, and takes faults from it');
+  log.warn('this node belongs to an experiment, and accepts injected faults');
   const leases = new Leases(data);
   return {
     disk: (disk) => withFaultyDisk(disk, leases),

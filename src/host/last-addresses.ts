@@ -26,7 +26,7 @@ export async function noteAddresses(data: string, { api: { host, port }, peer }:
     await writeClusterFile(join(data, PEER_ADDRESS), `${peer.advertise}\n`);
     await writeClusterFile(join(data, API_ADDRESS), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
   } catch (error) {
-    log.warn('the tools will not know the address of this node', { error: messageOf(error) }, NOT_NOTED);
+    log.warn('failed to save the address of this node for commands', { error: messageOf(error) }, NOT_NOTED);
   }
 }
 

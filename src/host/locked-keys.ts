@@ -34,7 +34,7 @@ export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | 
     throw new Fault('KEY_FILE', `the key of this machine cannot be read (${VARIABLE}): ${messageOf(error)}`, 'never');
   }
   if (text.length < KEY_CHARACTERS_MIN) {
-    const remedy = "'head -c 32 /dev/urandom | base64' makes a good one";
+    const remedy = "'head -c 32 /dev/urandom | base64' generates a strong one";
     throw new Fault(
       'KEY_FILE',
       `${path} has less than ${KEY_CHARACTERS_MIN} characters, which can be guessed; ${remedy}`,

@@ -26,9 +26,9 @@ export async function requireOwnAddresses(
       trouble === 'EADDRNOTAVAIL'
         ? ['CLI_ADDRESS', `this machine does not have that address; give --host one that 'ip address' shows`]
         : trouble === 'EADDRINUSE'
-          ? ['CLI_PORT_TAKEN', `another process has it; stop that one, or choose another port with ${flag}`]
+          ? ['CLI_PORT_TAKEN', `another process is using it; stop that one, or choose another port with ${flag}`]
           : trouble === 'EACCES'
-            ? ['CLI_PORT_FORBIDDEN', `it needs privileges; choose a port from 1024 on with ${flag}`]
+            ? ['CLI_PORT_FORBIDDEN', `it needs privileges; choose a port of 1024 or above with ${flag}`]
             : ['CLI_ADDRESS', `nothing can listen there (${trouble})`];
     throw new Fault(code, `this node did not ask to join, since it could not listen on ${where}: ${why}`, 'later');
   }

@@ -14,7 +14,7 @@ export async function rulesFrom(path: string | undefined): Promise<Partial<RaftR
   if (typeof rules !== 'object' || rules === null) refuse("must have its rules as 'export default { … }'");
   const known = Object.keys(TODAYS_RULES);
   for (const [name, rule] of Object.entries(rules as object)) {
-    if (!known.includes(name)) refuse(`has '${name}', which is no rule; there are ${known.join(', ')}`);
+    if (!known.includes(name)) refuse(`has '${name}', which is not a rule; the rules are ${known.join(', ')}`);
     if (typeof rule !== 'function') refuse(`has '${name}' as ${typeof rule}; a rule is a function`);
   }
   return rules as Partial<RaftRules>;

@@ -51,7 +51,7 @@ export async function runToEnd(
   const running: Running = {
     log,
     ...(await make((fault) => {
-      log.error(`this node cannot go on: ${fault.message}`, { code: fault.code });
+      log.error(`this node cannot continue: ${fault.message}`, { code: fault.code });
       finished.resolve(1);
     })),
   };
@@ -59,7 +59,7 @@ export async function runToEnd(
   // After a mistake of ours the state is one that nobody has thought of: stopping is safer than going on.
   process.on('uncaughtException', (error) => {
     if (running.isSpared?.(error)) return;
-    log.error(`a mistake in Kontiki, the node stops: ${error.stack ?? error.message}`);
+    log.error(`internal error, the node stops: ${error.stack ?? error.message}`);
     process.exit(MISTAKE_EXIT_CODE);
   });
   // Not awaited: a node that waits until it may join has to end on a signal, too.
@@ -89,7 +89,7 @@ function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exit
     const usedBefore = process.cpuUsage();
     const step = endingOf({ clock: createClock(), log });
     const giveUp = (): void => {
-      log.error('a part of this node did not stop within its time; the process ends without it');
+      log.error('a part of this node did not stop in time; exiting anyway');
       finish(1);
     };
     let deadline = setTimeout(giveUp, STOP_DEADLINE_MS);

@@ -63,7 +63,7 @@ async function order(unit: Unit, verb: 'stop' | 'restart'): Promise<void> {
   const { why } = await systemctl(unit, STOP_MS, '--no-ask-password', verb);
   if (why === undefined) return;
   const command = `systemctl ${unit.isOfUser ? '--user ' : ''}${verb} ${unit.name}`;
-  throw new Fault('CLI_FORBIDDEN', `systemd looks after this node, and '${command}' failed: ${why}`, 'never');
+  throw new Fault('CLI_FORBIDDEN', `systemd manages this node, and '${command}' failed: ${why}`, 'never');
 }
 
 async function systemctl(

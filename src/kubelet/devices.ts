@@ -172,7 +172,7 @@ async function reservedClaim(client: Client, pod: Pod, key: string | undefined):
     throw new Fault('KUBELET_DEVICES', why, 'later');
   };
   const { namespace = '', uid = '' } = pod.metadata;
-  if (key === undefined) return refuse('a claim is not made from its template yet');
+  if (key === undefined) return refuse('failed to create a claim from its template; retrying');
   const name = key.slice(namespace.length + 1);
   let claim: ResourceClaim;
   try {

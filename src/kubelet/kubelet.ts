@@ -312,7 +312,7 @@ class NodeKubelet implements Kubelet {
     this.#sync
       .start()
       .catch((error: unknown) =>
-        this.#options.log.error('the kubelet could not begin', { error: messageOf(error) }, NOT_STARTED),
+        this.#options.log.error('the kubelet could not start', { error: messageOf(error) }, NOT_STARTED),
       );
   }
 

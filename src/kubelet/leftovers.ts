@@ -76,14 +76,14 @@ export class Leftovers {
     for (const podUid of (await volumes.owners?.()) ?? []) {
       // A Pod may have begun since.
       if (!POD_UID.test(podUid) || inUse.has(podUid) || this.#workers.has(podUid)) continue;
-      log.info('removing the volumes of a pod that is not of this node any more', { pod: podUid });
+      log.info('removing the volumes of a pod that is no longer on this node', { pod: podUid });
       await volumes.remove(podUid);
     }
   }
 
   async #removeSandbox({ id, podUid }: Stranger, seen: RuntimeView): Promise<void> {
     const { runtime, volumes, dataplane, csi, addresses, log } = this.#kubelet;
-    log.info('removing a sandbox whose pod is not of this node any more', { sandbox: id, pod: podUid });
+    log.info('removing a sandbox whose pod is no longer on this node', { sandbox: id, pod: podUid });
     for (const container of seen.containers)
       if (container.sandboxId === id) await runtime.removeContainer(container.id);
     await dataplane.detachPod(podUid);

@@ -136,7 +136,7 @@ const isAsked = ({ port, name }: ServicePort, asked: string | undefined): boolea
 function whyNone({ pods }: FlowFacts, { spec, metadata }: Service, found: number): string {
   if (found > 0) return ': none of its Pods is ready';
   const selector = Object.entries(spec?.selector ?? {});
-  if (selector.length === 0) return ': it has no selector, and nobody made EndpointSlices for it';
+  if (selector.length === 0) return ': it has no selector, and no EndpointSlices';
   const mine = pods.filter(
     (pod) =>
       pod.metadata.namespace === metadata.namespace &&

@@ -186,7 +186,7 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
   const podPorts = createPodPorts();
   const took = options.metrics?.histogram(
     'kubeproxy_sync_proxy_rules_duration_seconds',
-    'How long it took to bring the rules of Services to what is wanted',
+    'How long it took to sync the rules of Services',
     [],
     SYNC_SECONDS,
   );

@@ -14,7 +14,7 @@ import { createOpenSessions } from './open-sessions.ts';
 /** Uses are noted again after this time, and the record is as exact. */
 const USE_NOTE_MS = 86_400_000;
 const MASTERS = 'system:masters';
-const MESSAGE = "this kubeconfig was withdrawn; an administrator makes another with 'kontiki access create NAME'";
+const MESSAGE = "this kubeconfig was withdrawn; an administrator can create another with 'kontiki access create NAME'";
 const HEADERS = { 'content-type': 'application/json' };
 
 const REFUSAL = new TextEncoder().encode(
@@ -71,7 +71,7 @@ export function createAccessGuard(options: {
     seen.set(fingerprint, nowMs);
     access.used(fingerprint, { name, expiresMs }, nowMs).catch((error: unknown) => {
       seen.delete(fingerprint);
-      log.debug('the use of a kubeconfig was not noted', { name, why: messageOf(error) });
+      log.debug('failed to record the use of a kubeconfig', { name, why: messageOf(error) });
     });
   }
 

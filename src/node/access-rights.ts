@@ -50,9 +50,9 @@ export function createAccessRights(client: Client): AccessRights {
       const { role, namespace } = scope;
       const wrong = (message: string): Fault => new Fault('CLUSTER_REQUEST', message, 'never');
       if (namespace !== undefined && !(await isThere(NAMESPACES, namespace)))
-        throw wrong(`there is no namespace '${namespace}'; 'kubectl create namespace ${namespace}' makes it`);
+        throw wrong(`there is no namespace '${namespace}'; 'kubectl create namespace ${namespace}' creates it`);
       if ((await kindOf(scope)) === undefined)
-        throw wrong(`there is no role '${role}'; those of every cluster are view, edit and admin`);
+        throw wrong(`there is no role '${role}'; the standard roles are view, edit and admin`);
     },
     async grant(scope, group) {
       const { role: name, namespace } = scope;

@@ -98,7 +98,11 @@ function readerOf(fail: Fail) {
       if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');
       const unknown = names && Object.keys(value).find((name) => !names.includes(name));
       if (unknown !== undefined)
-        return fail(`${field}.${unknown}`, (value as Fields)[unknown], `left out; known here: ${names?.join(', ')}`);
+        return fail(
+          `${field}.${unknown}`,
+          (value as Fields)[unknown],
+          `left out; known settings here: ${names?.join(', ')}`,
+        );
       return value as Fields;
     },
     text: (value: unknown, field: string, want: string): string =>

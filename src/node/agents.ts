@@ -26,8 +26,8 @@ import { heardNow } from './hearing.ts';
 
 /** Said of an agent that belonged to the cluster before a recovery or a restore. */
 const AWAITED =
-  'it has not come back since this cluster was restored; it does so within a minute when it finds a server where one was before. ' +
-  "If it does not, type on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here)";
+  'it has not reconnected since this cluster was restored; it does so within a minute if a server has a former address. ' +
+  "If it does not, run on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here)";
 /** An agent that was silent for longer reports to another server now: it does so every two seconds. */
 const REPORT_GOOD_MS = 10_000;
 /** How often a server looks which agents there are. */
@@ -121,7 +121,7 @@ export function createAgentDoor(options: {
     try {
       await records.report(name, current);
     } catch (error) {
-      log.debug('the certificate of an agent is noted later', { agent: name, why: messageOf(error) });
+      log.debug('failed to record the certificate of an agent; retrying', { agent: name, why: messageOf(error) });
     } finally {
       noting.delete(member);
     }
@@ -153,7 +153,7 @@ export function createAgentDoor(options: {
     const report = last !== undefined && clock.monotonicMs() - last.atMs < REPORT_GOOD_MS ? last : undefined;
     const isHeard = heard.has(member);
     const version = wire.states().find((peer) => peer.name === member)?.version;
-    const unheard = isAwaited === true ? AWAITED : 'this server does not hear it';
+    const unheard = isAwaited === true ? AWAITED : 'it is not connected to this server';
     const problems = isHeard ? (report?.problems ?? []) : [];
     const unready = isHeard ? report?.unready : unheard;
     return {
@@ -169,7 +169,7 @@ export function createAgentDoor(options: {
 
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
-    failed: (error) => log.warn('the agents cannot be looked up', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to list the agents', { error: messageOf(error) }),
     log,
     problem: {
       part: 'agents',
@@ -206,7 +206,11 @@ const REPORT = {
 function checkedReport(payload: unknown): AgentReport {
   const report = (payload ?? {}) as Partial<AgentReport>;
   if (misfit(payload, REPORT) !== undefined)
-    throw new Fault('AGENT_REPORT', 'the report of an agent is malformed; bring both to one release', 'never');
+    throw new Fault(
+      'AGENT_REPORT',
+      'the report of an agent is malformed; upgrade both nodes to the same release',
+      'never',
+    );
   checkPeerAddress(report.peerAddress);
   return report as AgentReport;
 }

@@ -163,7 +163,7 @@ export function createApiEndpointsKeeper(options: {
       const term = options.term();
       if (term !== undefined) await look(term);
     },
-    failed: (error) => log.debug('the endpoints of the API are looked at again later', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to update the endpoints of the API; retrying', { error: messageOf(error) }),
     log,
     problem: {
       part: 'api-endpoints',

@@ -66,7 +66,7 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
   const { wrong, doubtful } = rangeConflicts(own.identity.ranges, await subnetsOf(ports));
   if (wrong.length > 0) ports.log.problems.failed(RANGE_CONFLICT, wrong.join('; '));
   for (const conflict of [...wrong, ...doubtful])
-    ports.log.warn(`this cluster goes on with its ranges, which only a new one can change: ${conflict}`);
+    ports.log.warn(`this cluster keeps its address ranges, which only a new cluster can change: ${conflict}`);
   return own;
 }
 
@@ -76,13 +76,13 @@ function requireSameRole({ role }: NodeConfig, { role: was }: Identity): void {
   const change = `'kontiki role ${role ?? 'server'}' on this machine changes it`;
   throw new Fault(
     'CONFIG_INVALID',
-    `setting 'role' is '${role ?? 'server'}', and this directory is that of ${was === 'agent' ? 'an agent' : 'a server'}; ${change}`,
+    `setting 'role' is '${role ?? 'server'}', and this directory belongs to ${was === 'agent' ? 'an agent' : 'a server'}; ${change}`,
     'never',
   );
 }
 
 const lonelyAgent = (): Fault =>
-  new Fault('CONFIG_INVALID', "setting 'join' is missing; an agent belongs to a cluster whose servers run", 'never');
+  new Fault('CONFIG_INVALID', "setting 'join' is missing; an agent must join a cluster with running servers", 'never');
 
 const subnetsOf = async ({ dataplane }: Ports): Promise<string[]> => (await dataplane.capabilities()).subnets ?? [];
 
@@ -236,7 +236,7 @@ async function joinAgain(
       await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
   } catch (error) {
-    log.info('this node goes on with what it was told when it was let in', { why: messageOf(error) });
+    log.info('this node resumes its interrupted join', { why: messageOf(error) });
     return { ...known, newCluster: undefined };
   }
 }
@@ -266,7 +266,7 @@ async function join(
         },
       });
       if (answer.role !== config.role)
-        throw new Fault('CLUSTER_JOIN_REFUSED', 'the servers have an older program, which knows no agents', 'never');
+        throw new Fault('CLUSTER_JOIN_REFUSED', 'the servers run an older release without support for agents', 'never');
       const identity: Identity = {
         version: 1,
         clusterId: answer.clusterId,
@@ -292,7 +292,7 @@ async function join(
           error,
         );
       // Logged once as news: an operator who started the node by hand would see nothing for minutes.
-      ports.log[attempt === 1 ? 'info' : 'debug']('cannot join yet, and goes on trying', {
+      ports.log[attempt === 1 ? 'info' : 'debug']('cannot join yet; retrying', {
         server: at.server,
         error: messageOf(error),
       });

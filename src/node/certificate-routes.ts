@@ -85,6 +85,10 @@ function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rot
       'never',
     );
   if (action === 'finish' && roots.includes(OWN_KEY_NAME))
-    throw new Fault('CLUSTER_REQUEST', `${OWN_KEY_NAME} needs no end: the former one seals nothing any more`, 'never');
+    throw new Fault(
+      'CLUSTER_REQUEST',
+      `${OWN_KEY_NAME} needs no --finish: the old key no longer encrypts anything`,
+      'never',
+    );
   return { action, roots: [...new Set(roots as Rotated[])] };
 }

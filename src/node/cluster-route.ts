@@ -22,7 +22,7 @@ export async function jsonOf(request: HttpRequest): Promise<unknown> {
   try {
     return JSON.parse(new TextDecoder().decode(await request.body(BODY)));
   } catch (error) {
-    throw isFault(error) ? error : new Fault('CLUSTER_REQUEST', 'the body of the request is no JSON', 'never', error);
+    throw isFault(error) ? error : new Fault('CLUSTER_REQUEST', 'the request body is not valid JSON', 'never', error);
   }
 }
 

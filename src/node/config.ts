@@ -330,7 +330,7 @@ function labelsOf(input: unknown): Record<string, string> {
   for (const [key, value] of Object.entries(record(input ?? {}, 'labels'))) {
     // The API would refuse the Node object again and again, and the node would never be ready.
     const [wrong] = [...isQualifiedName(key), ...(typeof value === 'string' ? isLabelValue(value) : ['must be text'])];
-    if (wrong !== undefined) fail(`labels.${key}`, value, `a label as Kubernetes has them: ${wrong}`);
+    if (wrong !== undefined) fail(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
     labels[key] = value as string;
   }
   return labels;

@@ -29,7 +29,7 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
     const free = await disk.freeBytes().catch(() => Infinity);
     const now = fullDisk(free);
     if (now !== undefined && alarm === undefined) log.warn(now);
-    if (now === undefined && alarm !== undefined) log.info('the disk of the data has room again');
+    if (now === undefined && alarm !== undefined) log.info('the data disk has free space again');
     alarm = now;
   }
 
@@ -44,6 +44,6 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
 /** The alarm for so much room; undefined: there is enough. */
 export function fullDisk(freeBytes: number): string | undefined {
   if (freeBytes >= NEEDED_BYTES) return undefined;
-  const left = `${Math.floor(freeBytes / MB)} MB are free on the disk of the data`;
-  return `DISK_FULL: ${left}; this node goes on only until its log needs another file, and does not lead while others can: free some space`;
+  const left = `${Math.floor(freeBytes / MB)} MB are free on the data disk`;
+  return `DISK_FULL: ${left}; this node keeps working only until its log needs a new segment, and does not lead while others can: free some space`;
 }

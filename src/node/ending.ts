@@ -32,7 +32,7 @@ export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
     const outcome = await Promise.race([done, late.promise]);
     timer.cancel();
     const tookMs = Math.round(clock.monotonicMs() - beganMs);
-    if (outcome === 'late') log.warn(`could not ${what} in time; this node ends without it`, { tookMs });
-    else log.debug(`the end of this node: ${what}`, { tookMs });
+    if (outcome === 'late') log.warn(`could not ${what} in time; this node stops anyway`, { tookMs });
+    else log.debug(`shutting down: ${what}`, { tookMs });
   };
 }

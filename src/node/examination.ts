@@ -48,13 +48,13 @@ export function createExamination(options: {
 
   function silenceOf(member: string, error: unknown): Finding {
     if (isFault(error, 'WIRE_NO_METHOD'))
-      return { check: 'program', level: 'warning', measured: 'an older program, which does not examine its machine' };
+      return { check: 'program', level: 'warning', measured: 'an older release, which does not examine its machine' };
     return {
       check: 'answers',
       level: 'error',
       measured: `${nodeOf(wire.self)} gets no answer from it: ${messageOf(error)}`,
       effect: 'it does not count as a voter, and its Pods are replaced',
-      remedy: `start it, or see what 'kontiki doctor' says on that machine; if it runs and its ports can be reached, large packets are lost on the way: try 'ping -M do -s 1472 ${hostOf(member)}', and see 'packets to' in docs/operations.md`,
+      remedy: `start it, or see what 'kontiki doctor' says on that machine; if it runs and its ports can be reached, large packets are lost on the way: try 'ping -M do -s 1472 ${hostOf(member)}', and see 'packets to' in docs/reference/checks.md`,
     };
   }
 

@@ -63,7 +63,7 @@ class Age {
     this.#loop = createLoop({
       ...{ clock: options.clock, look: () => this.#look(), pauseMs: LOOK_MS },
       failed: (error) =>
-        options.log.debug('the age of what other clusters have told is not shown yet', { why: messageOf(error) }),
+        options.log.debug('failed to mark the status of other clusters as stale', { why: messageOf(error) }),
       log: options.log,
       problem: {
         part: 'federation',
@@ -116,7 +116,7 @@ class Age {
   ): Promise<void> {
     const others = (binding.status?.conditions ?? []).filter(({ type }) => type !== BINDING_CURRENT);
     const since = sinceMs === undefined ? '' : formatTime(sinceMs);
-    const message = `no majority of the clusters has answered since ${since}: nothing is placed anew, and what other clusters have told is of that time`;
+    const message = `no majority of the clusters has answered since ${since}: no new placements are made, and the status of other clusters dates from then`;
     const condition = {
       type: BINDING_CURRENT,
       status: 'False',

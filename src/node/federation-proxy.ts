@@ -127,11 +127,7 @@ export class FederationProxy implements FarClusters {
     const { route } = parseTarget(url);
     // What this cluster may do elsewhere is not for others.
     if (farClusterOf(route) !== undefined)
-      throw new Fault(
-        'FEDERATION_FORBIDDEN',
-        'a cluster is asked for by its own name, and not through another one',
-        'never',
-      );
+      throw new Fault('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
     const visitors = [anyVisitorOf(federation.name), ...(isAllowed ? [visitorsGroupOf(federation.name), visitor] : [])];
     const may = async (who: Identity, resourceAttributes: object): Promise<boolean> =>
       await isAllowedTo(client, who, resourceAttributes);
@@ -140,7 +136,7 @@ export class FederationProxy implements FarClusters {
     const isKnown =
       !OWN_NAMES.test(user) && (await may(anybody, { verb: 'impersonate', group: '', resource: 'users', name: user }));
     if (!isAllowed && !isKnown) {
-      const message = `${user} may not do this in cluster ${from}, and cluster ${federation.self} does not let that speak for its users; 'kontiki federation accept users --from ${from} --name ${user}' there changes that`;
+      const message = `${user} may not do this in cluster ${from}, and cluster ${federation.self} does not accept its users; 'kontiki federation accept users --from ${from} --name ${user}' there changes that`;
       throw new Fault('FEDERATION_FORBIDDEN', message, 'never');
     }
     // Whom this cluster calls authenticated are its own people.
@@ -157,7 +153,7 @@ export class FederationProxy implements FarClusters {
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
     const reach = await reachOf(client, await podOf(client, namespace, name));
     if (reach === undefined) return identity;
-    throw new Fault('FEDERATION_FORBIDDEN', `visitors get into no Pod like ${name}: ${reach}`, 'never');
+    throw new Fault('FEDERATION_FORBIDDEN', `users of other clusters cannot exec into ${name}: ${reach}`, 'never');
   }
 }
 

@@ -62,7 +62,7 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
     (outlet?.clusters ?? []).map(async (cluster): Promise<FarFlow> => {
       const relays = peers[cluster]?.addresses ?? [];
       const refused = (decides: string): FarFlow => ({ cluster, relays, passes: false, steps: [], decides });
-      if (relays.length === 0) return refused(`no node of cluster ${cluster} takes connections of other clusters`);
+      if (relays.length === 0) return refused(`no node of cluster ${cluster} accepts connections from other clusters`);
       try {
         const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as Verdict;
         return { cluster, relays, ...verdict };

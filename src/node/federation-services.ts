@@ -127,7 +127,7 @@ export class ServicesPart {
     } catch (error) {
       options.ports.log
         .scope('federation')
-        .warn('the marks of the federation are not removed yet', { why: messageOf(error) });
+        .warn('failed to clean up after leaving the federation', { why: messageOf(error) });
     } finally {
       this.#isLeaving = false;
     }

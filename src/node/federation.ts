@@ -127,7 +127,7 @@ export class FederationPart {
       const { kind, serverName, address } = header as RelayHeader;
       const { linkOver } = await import('#src/federation/links/relay.ts');
       if ((await this.#coordinator())?.take(linkOver(stream, address), kind, serverName) === true) return;
-      throw new Fault('FEDERATION_NOT_HERE', 'this node does not speak for its cluster', 'later');
+      throw new Fault('FEDERATION_NOT_HERE', 'this node does not lead its cluster', 'later');
     });
   }
 

@@ -220,7 +220,7 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
     try {
       return checkedReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
     } catch (error) {
-      log.debug('a node does not say what it uses', { node, error: messageOf(error) });
+      log.debug('failed to get the resource usage of a node', { node, error: messageOf(error) });
       return undefined;
     }
   }

@@ -108,7 +108,7 @@ export function createFirstObjects(
     if (!isBootstrapped || !(await isThere(admin, DNS_SERVICE)))
       await createDnsService(admin, { serviceCidr }, { term });
     await claimHealthCheckPorts(admin, { term });
-    if (created > 0) log.info('created the objects a cluster starts with', { created });
+    if (created > 0) log.info('created the default objects', { created });
     if (newCluster) await finishBootstrap(options, newCluster, `${options.apiHost}:${options.apiPort}`);
     isBootstrapped = true;
   }
@@ -121,7 +121,7 @@ export function createFirstObjects(
       if (term !== undefined) await give(term);
       giving.stop();
     },
-    failed: (error) => log.warn('the first objects are not there yet; trying again', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to create the default objects; retrying', { error: messageOf(error) }),
     log,
     problem: {
       part: 'default-objects',
@@ -137,7 +137,7 @@ export function createFirstObjects(
       if (!isBootstrapped) return;
       publish(term).catch((error: unknown) => {
         if (leading() !== term) return;
-        log.warn('the trust roots are not published yet; trying again', { error: messageOf(error) });
+        log.warn('failed to publish the trust roots; retrying', { error: messageOf(error) });
         giving.start();
       });
     },

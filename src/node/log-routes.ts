@@ -159,7 +159,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     if (method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
     const query = logQueryOf(given, clock.wallMs());
     if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)
-      throw new ApiError(429, 'TooManyRequests', 'too many search the logs at the moment; try again');
+      throw new ApiError(429, 'TooManyRequests', 'too many log searches at the moment; try again');
     const count = (step: number): void => {
       if (query.follow) followers += step;
       else searches += step;

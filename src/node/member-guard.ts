@@ -14,7 +14,7 @@ const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
 /** The refusal itself is cut off at the length that a close of a WebSocket has room for. */
 const OLD_COPY_ADVICE =
   "the data directory is an older copy, or its file 'boots' is damaged, and may lack what this node has promised; " +
-  "bring back the newest one, or remove this member and join anew ('kontiki join --anew')";
+  "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
 export interface MemberGuard {
   /** The reason why a process must not come in, as far as this node knows. */
   refusalOf(name: string, process: Caller): string | undefined;
@@ -51,7 +51,9 @@ export function createMemberGuard(options: {
     try {
       await markCopy(disk, why);
     } finally {
-      onFatal(new Fault('CLUSTER_COPY', `this data directory is a copy of one in use, and ends: ${why}`, 'never'));
+      onFatal(
+        new Fault('CLUSTER_COPY', `this data directory is a copy of one in use, so the node stops: ${why}`, 'never'),
+      );
     }
   }
 
@@ -61,11 +63,11 @@ export function createMemberGuard(options: {
     const { replica, records } = cluster;
     const { removed, leaving } = replica.status();
     if (removed.includes(name) && !leaving.includes(name))
-      return `${name} was removed from this cluster; its node may join anew ('kontiki join --anew' keeps its volumes)`;
+      return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
     // A process may have been met and have ended before it could register.
     const recorded = records.localBoots(name);
     if (recorded.isPast)
-      return `${name} was removed from this cluster; its node may join anew ('kontiki join --anew' keeps its volumes)`;
+      return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
     const met = meetings.get(name);
     const seen = met !== undefined && met.boots > recorded.boots ? met : recorded;
     const isSame = process.boots === seen.boots && process.incarnation === seen.run;

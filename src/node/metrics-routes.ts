@@ -60,7 +60,7 @@ export function createMetricsRoutes({
   /** Counts those who ask at the same time. @throws ApiError when there are too many. */
   async function seated<T>(work: () => Promise<T>): Promise<T> {
     if (asked >= ASKED_MAX)
-      throw new ApiError(429, 'TooManyRequests', 'too many ask for metrics at the moment; try again');
+      throw new ApiError(429, 'TooManyRequests', 'too many metrics queries at the moment; try again');
     asked += 1;
     try {
       return await work();
@@ -71,10 +71,14 @@ export function createMetricsRoutes({
 
   /** Takes samples by remote write 1.0. @throws ApiError. */
   async function written({ request }: Call): Promise<Answer> {
-    if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples are sent with POST');
+    if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples must be sent with POST');
     // Senders of newer versions fall back to this one after a 415.
     if ((request.headers['content-type'] ?? '').includes('io.prometheus.write.v2'))
-      throw new ApiError(415, 'UnsupportedMediaType', 'samples are taken by remote write 1.0: application/x-protobuf');
+      throw new ApiError(
+        415,
+        'UnsupportedMediaType',
+        'samples must be sent as remote write 1.0: application/x-protobuf',
+      );
     return await seated(async () => {
       const body = await request.body(WRITTEN);
       const { status, message } = (await telemetry.ask('metrics.write', body, { timeoutMs: WRITTEN.timeoutMs })) as {
@@ -92,7 +96,7 @@ export function createMetricsRoutes({
     if (rest === undefined)
       throw new ApiError(404, 'NotFound', `there is nothing at ${path}; see /prometheus/api/v1/query`);
     if (method !== 'GET' && method !== 'POST')
-      throw new ApiError(405, 'MethodNotAllowed', 'Prometheus’ API is asked with GET or POST');
+      throw new ApiError(405, 'MethodNotAllowed', 'Prometheus’ API accepts only GET and POST');
     return await seated(async () => {
       const form = method === 'POST' ? new TextDecoder().decode(await request.body(BODY)) : '';
       const params = [...query, ...new URLSearchParams(form)];

@@ -6,7 +6,7 @@ import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/htt
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
 import { type Person, sessionIn } from '#src/server/registry/tokens/person.ts';
 
-const WHY = 'the session at the dashboard is over';
+const WHY = 'the dashboard session has ended';
 /** RFC 6455 §7.4.1: the server's rules forbid to go on. */
 const POLICY_VIOLATION = 1008;
 const BEARER = /^bearer +/i;

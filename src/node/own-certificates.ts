@@ -63,7 +63,7 @@ export async function requireValidPeer(options: Own): Promise<void> {
   own.keys.peer = await issuePeer(crypto, trust, memberNameOf(own.identity), lifeDays);
   own.keys.trust = publicTrust(trust);
   await writeKeys(ports.disk, own.keys);
-  ports.log.info('the certificate of this node had expired while it was off; it has made another');
+  ports.log.info('the certificate of this node expired while it was down, and has been renewed');
 }
 
 export interface Facts {

@@ -18,7 +18,7 @@ export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
     const unknown = Object.keys(given).find((name) => !names.includes(name));
     return unknown === undefined
       ? given
-      : fail(`${field}.${unknown}`, given[unknown], `left out; known here: ${names.join(', ')}`);
+      : fail(`${field}.${unknown}`, given[unknown], `left out; known settings here: ${names.join(', ')}`);
   };
   const given = fields(input, 'podSecurity', ['defaults', 'exemptions']);
   const names = MODES.flatMap((mode) => [mode, `${mode}-version`]);

@@ -20,14 +20,14 @@ export function rangeConflicts(
   const [wrong, doubtful]: [string[], string[]] = [[], []];
   if (overlaps(parseRange(pods), parseRange(services)))
     wrong.push(
-      `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that lie apart, ${FREE}`,
+      `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that do not overlap, ${FREE}`,
     );
   for (const [name, range] of Object.entries({ pods, services }))
     for (const subnet of subnets) {
       if (!overlaps(parseRange(range), parseRange(subnet))) continue;
       const isOwn = overlaps(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
       (isOwn ? wrong : doubtful).push(
-        `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose a range that nobody uses`,
+        `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose an unused range`,
       );
     }
   return { wrong, doubtful };

@@ -60,7 +60,7 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
   if (cluster === undefined || sealed === undefined)
     throw new Fault(
       'REBUILD_NO_CLUSTER',
-      'the state holds no cluster: it was taken before its birth had ended',
+      'the state holds no cluster: it was taken before the cluster had finished bootstrapping',
       'never',
     );
   const trust = await openTrust(ports.crypto, unhex(options.clusterKey), unhex(sealed.sealed));
@@ -188,7 +188,7 @@ async function writeLog(
     votersOutgoing: [],
     learners: [],
     addresses: { [nodeName]: peerAddress },
-    reason: 'a new life of the cluster, from what was left of it',
+    reason: 'created a new cluster from the recovered state',
   };
   const { wal } = await openWal({ disk, log, directory: CONSENSUS_DIRECTORY, clusterId, nodeId: nodeName });
   const index = store.appliedIndex + 1;

@@ -63,10 +63,10 @@ export function createRegistration(options: RegistrationOptions): Registration {
       if (!peer.connected || stopped) continue;
       try {
         await wire.request(peer.name, 'cluster.address', options.start.peerAddress, { timeoutMs: ADDRESS_TIMEOUT_MS });
-        log.info('the leader was told the new address of this node', { through: peer.name });
+        log.info('sent the new address of this node to the leader', { through: peer.name });
         return;
       } catch (error) {
-        log.debug('the new address was not passed on', { through: peer.name, why: messageOf(error) });
+        log.debug('failed to send the new address', { through: peer.name, why: messageOf(error) });
       }
     }
   }
@@ -75,7 +75,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
   async function register(): Promise<boolean> {
     const { leader, self, addresses, voters, learners, removed, leaving } = membership.status();
     if (removed.includes(member) && !leaving.includes(member)) {
-      log.error("this node was removed from its cluster; 'kontiki join --anew' takes it in again, with its volumes", {
+      log.error("this node was removed from its cluster; 'kontiki join --anew' rejoins it with its volumes", {
         node: name,
       });
       return true;

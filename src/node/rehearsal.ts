@@ -127,13 +127,13 @@ export async function replaceTrust(options: {
   if (record === undefined)
     throw new Fault(
       'REHEARSAL_KEY',
-      'the state holds no trust roots: it was taken before its birth had ended',
+      'the state holds no trust roots: it was taken before the cluster had finished bootstrapping',
       'never',
     );
   try {
     await openTrust(real, unhex(clusterKey), unhex(record.sealed));
   } catch (error) {
-    throw new Fault('REHEARSAL_KEY', `the trust roots do not open with the key: ${messageOf(error)}`, 'never', error);
+    throw new Fault('REHEARSAL_KEY', `the key does not decrypt the trust roots: ${messageOf(error)}`, 'never', error);
   }
   const sealed = toHex(await sealTrust(simulated, unhex(clusterKey), await createTrust(simulated)));
   const hooks = KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) => objectRange(kind, undefined));

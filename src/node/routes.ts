@@ -153,7 +153,7 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   response.head(200, { 'content-type': 'application/octet-stream' });
   const why = await sendBackup(response, backupChunks(options.store(), facts, rest), clock);
   if (why === undefined) options.backedUp();
-  else log.scope('backup').warn('a backup was not sent whole', { why });
+  else log.scope('backup').warn('failed to send a complete backup', { why });
 }
 
 function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: Keys; records: Records }): Route[] {
@@ -193,7 +193,7 @@ function createReach(options: {
     const isGood =
       typeof secret === 'string' && (await records.tokens.isGood(hashOf(ports.crypto, secret), ports.clock.wallMs()));
     if (!isGood)
-      throw new Fault('CLUSTER_TOKEN', 'the join token is not one of this cluster, or good no more', 'never');
+      throw new Fault('CLUSTER_TOKEN', 'the join token is not from this cluster, or is no longer valid', 'never');
     if (role === 'server' && (await records.tokens.isForAgentsOnly(hashOf(ports.crypto, secret))))
       throw new Fault('CLUSTER_TOKEN', 'the join token admits agents only', 'never');
     if (place === undefined) return {};

@@ -40,7 +40,11 @@ export function createSecretsRoutes(options: {
 function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
   const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
   if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')
-    throw new Fault('CLUSTER_REQUEST', `action must be one of ${ACTIONS.join(', ')}, and name a text`, 'never');
+    throw new Fault(
+      'CLUSTER_REQUEST',
+      `action must be one of ${ACTIONS.join(', ')}, and name must be a string`,
+      'never',
+    );
   if (action === 'remove') return { action, object: name };
   if (action !== 'include' && action !== 'exclude') return { action } as SealingOrder;
   const wanted = name.toLowerCase();
@@ -50,7 +54,7 @@ function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
       [resource, `${resource}.${group}`, singular, ...shortNames].includes(wanted),
     );
   if (kind === undefined) {
-    const message = `'${name.slice(0, 100)}' is no resource of this cluster; name it as for kubectl: secrets, configmaps, widgets.example.com`;
+    const message = `'${name.slice(0, 100)}' is not a resource of this cluster; name it as for kubectl: secrets, configmaps, widgets.example.com`;
     throw new Fault('CLUSTER_REQUEST', message, 'never');
   }
   return { action, resource: kind.storagePrefix.slice(0, -1) };

@@ -129,8 +129,8 @@ function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
 /** After a recovery a server with its old data waits for members that will never answer it. */
 function estrangedFrom(names: readonly string[]): string {
   if (names.length === 0) return '';
-  const cluster = `${listOf(names)} ${names.length === 1 ? 'belongs' : 'belong'} to a cluster that was begun anew`;
-  return `; ${cluster}: 'kontiki join TOKEN@HOST:PORT --anew' takes this node there, with its volumes`;
+  const cluster = `${listOf(names)} ${names.length === 1 ? 'belongs' : 'belong'} to a recovered or restored cluster`;
+  return `; ${cluster}: 'kontiki join TOKEN@HOST:PORT --anew' joins this node to it, with its volumes`;
 }
 
 function clockOf(wire: Wire): Pick<NodeStatus, 'clockAheadMs' | 'clockAlarm'> {
@@ -166,7 +166,7 @@ export function unreadyReason(replica: Membership, wire: Wire): string | undefin
 function survivalOf(members: ReplicaStatus, held: ReadonlySet<string>): string {
   if (members.role === 'leader')
     return survivalNow(members, troublesOf(members, new Map([[members.self, members]])), held);
-  return members.leader === undefined ? 'nobody leads' : `its leader, ${members.leader}, knows what it survives`;
+  return members.leader === undefined ? 'nobody leads' : `its leader, ${members.leader}, reports its fault tolerance`;
 }
 
 /** The API addresses of members only: the address of a removed node is of no use. */

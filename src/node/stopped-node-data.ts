@@ -75,12 +75,12 @@ async function earlierRepair(place: Place, path: string): Promise<Pick<ReadLog, 
     if (!isFault(error, 'WAL_CORRUPT')) throw error;
     return {
       repairTo: Infinity,
-      trouble: 'it was damaged, and the note of how far it had acknowledged is damaged, too',
+      trouble: 'it was damaged, and the record of its last acknowledged entry is damaged too',
     };
   }
   throw new Fault(
     'WAL_REPAIRING',
-    `${path} stopped in the middle of putting a repaired log in place; start the node once, it goes on with it`,
+    `${path} stopped while installing a repaired log; start the node once to finish that`,
     'never',
   );
 }

@@ -222,7 +222,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     if (missing.length === 0 || missing.length < places.length) return;
     for (const claim of claims.list()) {
       if (isBound(claim) || classes.get(undefined, classOf(claim))?.provisioner !== REPLICATED) continue;
-      const message = `no node can carry replicated volumes: ${missing.join('; ')}`;
+      const message = `no node can host replicated volumes: ${missing.join('; ')}`;
       const subject = { ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim' };
       events.record(subject, { type: 'Warning', reason: 'ProvisioningFailed', message });
     }
@@ -285,7 +285,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const { volumeProcess } = options.ports;
   const loop = createLoop({
     ...{ clock, look: mend, pauseMs: MEND_MS },
-    failed: (error) => log.debug('volumes keep their copies for now', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to repair the copies of volumes', { error: messageOf(error) }),
     log,
     problem: {
       part: 'volume-repair',
@@ -344,7 +344,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
       if (lost.length > 0 && !isAccepted)
         throw new Fault(
           'VOLUME_LAST_COPY',
-          `${node} has ${lost.join(', ')}. Move the data first ('kontiki volume move'), or add --leave-volumes if it is lost already or the node will join anew with its disk`,
+          `${node} has ${lost.join(', ')}. Move the data first ('kontiki volume move'), or add --leave-volumes if it is lost already or the node will rejoin with its disk`,
           'never',
         );
       const local = volumes.list().flatMap(({ spec }) => {

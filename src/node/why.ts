@@ -128,7 +128,7 @@ export function createWhy(options: {
   const seated = async (user: string, work: () => Promise<unknown>): Promise<unknown> => {
     const before = running.get(user) ?? 0;
     if (before >= ANSWERS_PER_USER_MAX || all >= ANSWERS_MAX)
-      throw new ApiError(429, 'TooManyRequests', 'too many ask at the moment; try again');
+      throw new ApiError(429, 'TooManyRequests', 'too many requests at the moment; try again');
     running.set(user, before + 1);
     all += 1;
     try {

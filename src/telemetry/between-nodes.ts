@@ -86,7 +86,7 @@ async function askBy(method: string, { peers, clock }: Asking, node: string, ask
     return unpacked(await allOf(stream));
   } catch (error) {
     if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`no such stream method '${method}'`))
-      throw new Fault(KEEPS_NONE, 'its program is older, and keeps no telemetry', 'never', error);
+      throw new Fault(KEEPS_NONE, 'it runs an older release, and keeps no telemetry', 'never', error);
     // People know nodes, and no links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
       throw new Fault(error.code, `it cannot be reached (${messageOf(error.cause ?? error)})`, error.retry, error);

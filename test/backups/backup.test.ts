@@ -47,7 +47,7 @@ test('a client that stops reading its backup is cut off, and the store frees its
   t.is(cut, undefined);
   move(1000);
   await sent;
-  t.regex(cut ?? '', /took nothing/);
+  t.regex(cut ?? '', /read nothing/);
   overwrite();
   t.true(store.historyBytes < 10_000, `${store.historyBytes} bytes`);
 });

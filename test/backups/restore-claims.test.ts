@@ -73,7 +73,7 @@ test('a claim that the preview keeps stays, though its StatefulSet deletes claim
   );
   t.regex(
     words,
-    /^stopped meanwhile: StatefulSet s\n\nsaved first, as state 1: the objects, and the present volumes of data-s-0$/m,
+    /^stopped meanwhile: StatefulSet s\n\nsaved first, as state 1: the objects, and the current volumes of data-s-0$/m,
   );
 });
 

@@ -160,7 +160,7 @@ test('beside the one that is there, it gets ports and rights of its own', async 
   const { plane, source } = await begun(t);
   const { plan, troubles, steps } = await restored(plane, source, { to: 'shop-2' });
   t.deepEqual([shown(plan), troubles], [ALL, []]);
-  t.true(steps.includes('Service chosen gets another node port: its own is taken'), steps.join('; '));
+  t.true(steps.includes('Service chosen gets a new node port: the old one is in use'), steps.join('; '));
   t.like(await get(plane, 'rbac.authorization.k8s.io/v1', 'RoleBinding', 'web', 'shop-2'), {
     subjects: [{ kind: 'ServiceAccount', name: 'web', namespace: 'shop-2' }],
   });

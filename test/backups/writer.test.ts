@@ -36,7 +36,7 @@ async function written(place: { isOnDataDisk: boolean; unmounted?: string }, was
 
 test('a backup is refused where a share should be mounted, or was when the last one was written', async (t) => {
   const message =
-    /^nothing is mounted at \/mnt\/backups on b: the backup would lie on the disk of the data; mount it \('mount \/mnt\/backups'\)/;
+    /^nothing is mounted at \/mnt\/backups on b: the backup would be on the same disk as the data; mount it \('mount \/mnt\/backups'\)/;
   const refused = { code: 'BACKUP_NOT_MOUNTED', message };
   await t.throwsAsync(written({ isOnDataDisk: true, unmounted: '/mnt/backups' }, false), refused);
   await t.throwsAsync(written({ isOnDataDisk: true }, true), refused);
@@ -47,6 +47,6 @@ test('a backup is refused where a share should be mounted, or was when the last 
 test('status tells of backups that are lost with the data', (t) => {
   const good = { triedAt: '2026-01-01T00:00:00Z', goodAt: '2026-01-01T00:00:00Z', place: '/b/x', bytes: 1 };
   const told = (disk: string): string => describeBackups({ ...good, disk }, Date.parse(good.goodAt)).join('\n');
-  t.regex(told('data'), /^BACKUP lies on the disk of the data, and is lost with it/m);
+  t.regex(told('data'), /^BACKUP is on the same disk as the data, and would be lost with it/m);
   t.notRegex(told('other'), /BACKUP/);
 });

@@ -77,12 +77,12 @@ test.serial('help about help is the list of all commands', async (t) => {
 test.serial('what is looked for here and is elsewhere, and a task that there is not', async (t) => {
   const cases: [words: string[], message: RegExp][] = [
     [['drain', 'n1'], /^kontiki: unknown command 'drain'; use 'kubectl drain'\n/],
-    [['backup'], /^kontiki backup: a task is missing; it must be one of list, now\n/],
+    [['backup'], /^kontiki backup: a subcommand is missing; it must be one of list, now\n/],
     [
       ['wal', 'frob'],
-      /^kontiki wal: 'frob' is not a task; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,
+      /^kontiki wal: 'frob' is not a subcommand; it must be one of dump, verify\nusage: npm run -s kontiki -- wal dump/,
     ],
-    [['config'], /^kontiki config: a task is missing; it must be check\n/],
+    [['config'], /^kontiki config: a subcommand is missing; it must be check\n/],
     [['up', '--colour'], /^kontiki up: Unknown option '--colour'\nusage: /],
   ];
   for (const [words, message] of cases) {
@@ -109,7 +109,7 @@ const check = async (t: ExecutionContext, yaml: string, want: { code: number; te
 };
 
 test.serial('a file of settings is in order', (t) =>
-  check(t, 'name: a\napi: { port: 6443 }\npeer: { port: 7443 }\n', { code: 0, text: 'it is in order\n' }),
+  check(t, 'name: a\napi: { port: 6443 }\npeer: { port: 7443 }\n', { code: 0, text: 'it is valid\n' }),
 );
 
 test.serial('all mistakes of a file are told, each with line, field, value and what would be right', (t) =>
@@ -120,7 +120,7 @@ test.serial('all mistakes of a file are told, each with line, field, value and w
       code: 1,
       text: [
         `3: setting 'api.port' is "high"; it must be a whole number from 1 to 65535`,
-        `6: setting 'labels.topology.kubernetes.io/zone' is "a b"; it must be a label as Kubernetes has them: LABEL`,
+        `6: setting 'labels.topology.kubernetes.io/zone' is "a b"; it must be a valid Kubernetes label: LABEL`,
         `7: setting 'join.server' is "x"; it must be https://HOST:PORT of the API of a node that runs`,
         `7: setting 'join.token' is missing; it must be text`,
         '',

@@ -16,7 +16,7 @@ const refusals: [title: string, args: string[], message: RegExp][] = [
   ['an empty value behind =', ['--data='], /^--data is ''/],
   ['an empty name', ['n1', ''], /^a name is empty/],
   ['two values', ['--data', 'a', '--data', 'b'], /^--data is given twice, as 'a' and 'b'; leave one of them out$/],
-  ['too many names', ['n1', 'n2', 'n3'], /^too many names: 'n2 n3' is not expected$/],
+  ['too many names', ['n1', 'n2', 'n3'], /^too many arguments: 'n2 n3' is not expected$/],
 ];
 for (const [title, args, message] of refusals)
   test(`refused: ${title}`, (t) => {

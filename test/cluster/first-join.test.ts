@@ -28,7 +28,7 @@ test('a node that is let in and fails to start is given up after some minutes; t
   await stage.pass(UNSTARTED_MS - 10_000);
   t.not(stage.members, 'n1');
   await stage.until('given up', () => stage.members === 'n1', 60_000);
-  await stage.untilTold(/^n2 was let in and did not start within 10 min; removed$/);
+  await stage.untilTold(/^n2 joined but did not start within 10 min; removed$/);
   cluster.start('n2');
   await stage.until('in', () => stage.members === 'n1 n2.2' && stage.status('n2')?.ready === true, 60_000);
   t.deepEqual(cluster.violations, []);

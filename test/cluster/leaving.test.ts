@@ -44,6 +44,6 @@ test('the link breaks while the other of two voters is being removed: it is not 
   await stage.until('removed', () => stage.members === leader && stage.leader?.replica.leaving.length === 0);
   // The links to it are about to close.
   await stage.pass(1000);
-  t.regex((await stage.ask(leader, 'remove', other)).message, /is no member any more/);
+  t.regex((await stage.ask(leader, 'remove', other)).message, /was removed; its node can rejoin/);
   t.deepEqual(stage.cluster.violations, []);
 });

@@ -77,7 +77,7 @@ test('without a standby nothing is changed, and the leader says why; two of thre
   t.is(stage.members, 'n1 n2 n3');
   const refused = await stage.ask(leader, 'demote', other);
   t.is(refused.status, 400);
-  t.regex(refused.message, /1 of the 2 voters that it takes do not answer/);
+  t.regex(refused.message, /1 of the 2 required voters do not answer/);
   cluster.crash(other, 'power');
   await stage.pass(10_000);
   t.is(stage.status(leader)?.replica.voters.length, 3);

@@ -21,7 +21,7 @@ async function comesBack(t: ExecutionContext, stage: Stage, name: string, member
   const [asked = ''] = cluster.nodes.map((node) => node.name).filter((one) => one !== name);
   const removed = await stage.ask(asked, 'remove', name);
   t.is(removed.status, 200, removed.message);
-  t.regex(removed.message, new RegExp(`its node may join anew as ${name}, and keep its volumes`));
+  t.regex(removed.message, new RegExp(`its node can rejoin as ${name}, and keep its volumes`));
   cluster.start(name);
   await stage.until(`${member} votes`, () => stage.leader?.replica.voters.includes(member) === true);
   await stage.until('ready', () => stage.status(name)?.ready === true);

@@ -44,7 +44,7 @@ test('a token ends with its time, its one use, or its withdrawal', async (t) => 
   );
   t.regex(await refusal(tokens.withdraw('b')), /no join token has the id 'b'/);
   await tokens.withdraw('bbbbbbbb');
-  t.regex(await refusal(tokens.use('bbbbbbbb1', b, 4)), /not one of this cluster, or was withdrawn/);
+  t.regex(await refusal(tokens.use('bbbbbbbb1', b, 4)), /not from this cluster, or was withdrawn/);
 
   // The one that has expired makes room.
   const hashes = Array.from({ length: TOKENS_MAX + 1 }, (_, i) => `c${String(i).padStart(8, '0')}`);

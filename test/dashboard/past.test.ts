@@ -173,10 +173,7 @@ test('people see the past of what they may list at present, and bad questions ar
   t.regex(early.text, /history starts at/);
   const whole = await f.changed({ since: '2001-01-01T00:00:00Z' });
   t.like(whole, { isShort: true, fromMs: whole.sinceMs });
-  t.regex(
-    changesText(whole, true),
-    /ConfigMap default\/notes is new\n(.*\n)*since .*: what was before that is not known$/,
-  );
+  t.regex(changesText(whole, true), /ConfigMap default\/notes is new\n(.*\n)*since .*: the history starts there$/);
   t.notRegex(changesText(await f.changed({ since }), true), /not known/);
 });
 

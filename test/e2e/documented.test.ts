@@ -114,7 +114,9 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       await eventually('npm start', 60_000, async () => start.output().includes('Ctrl-C stops all nodes'));
       for (const line of linesOf('README.md')) await type(t, place, line);
       t.is((await lab.exec('bash', '-c', `cd ${clone} && npm run -s kontiki -- down`)).code, 0);
-      await eventually('npm start ends, too', 20_000, async () => start.output().includes('ended in another terminal'));
+      await eventually('npm start ends, too', 20_000, async () =>
+        start.output().includes('stopped from another terminal'),
+      );
 
       await severalMachines(t, place);
       // In each run test/lab/sim/command.test.ts has the simulator's flags, and test/docs/pages.test.ts those of all pages.
@@ -164,7 +166,7 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
   t.is(refused.code, 1);
   t.regex(
     refused.stderr,
-    /the join token is not one of this cluster, or was withdrawn/,
+    /the join token is not from this cluster, or was withdrawn/,
     'and the next try finds its way free',
   );
   // All addresses are of one machine here, so each node is told its own.

@@ -404,7 +404,7 @@ async function beginsAnew(t: ExecutionContext, machines: Machines): Promise<void
   for (const machine of [one, two, three]) await machine.killNode();
   const recovered = await one.kontiki('recover', one.data, '--yes');
   t.is(recovered.code, 0, recovered.stdout + recovered.stderr);
-  t.regex(recovered.stdout, /agents come back by themselves/);
+  t.regex(recovered.stdout, /agents reconnect/);
   await one.startNode();
   await untilTold(machines, 'the agents', /^m4 +agent +yes[^]*^m5 +agent +yes/m, 180_000);
   t.is(await running(), before, 'its container goes on');

@@ -47,10 +47,10 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
       eventually(`status says ${what.source}`, 10_000, async () => what.test((await lab.kontiki('status')).stdout));
     await says(/3 voters: survives the loss of 1\n.*caught up; 3 voters/s);
 
-    refused(t, await lab.kontiki('member', 'promote', 'n9'), /'n9' is no member; the members are /);
+    refused(t, await lab.kontiki('member', 'promote', 'n9'), /'n9' is not a member; the members are /);
     refused(t, await lab.kontiki('member', 'promote', voter), new RegExp(`${voter} is a voter already`));
     refused(t, await lab.kontiki('member', 'demote', standby), new RegExp(`${standby} stands by already`));
-    refused(t, await lab.kontiki('transfer-leader', standby), /stands by; only a voter can lead/);
+    refused(t, await lab.kontiki('transfer-leader', standby), /is a standby; only a voter can lead/);
     // On a busy machine leadership may have moved by itself; then the first command brings it back.
     const said = await lab.kontiki('transfer-leader', leader);
     refused(t, said.code === 0 ? await lab.kontiki('transfer-leader', leader) : said, /leads already/);
@@ -58,9 +58,9 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     t.is((await lab.kontiki('member', 'frob')).code, 2);
     t.deepEqual(await membersOf(lab), first, 'nothing changed');
 
-    t.regex((await lab.kontiki('cluster-version')).stdout, /^NAME +COMMAND VERSION +PROGRAM KNOWS\nn1 +3 +1 to 3\n/);
+    t.regex((await lab.kontiki('cluster-version')).stdout, /^NAME +COMMAND VERSION +SUPPORTED\nn1 +3 +1 to 3\n/);
     refused(t, await lab.kontiki('cluster-version', '9'), /knows 1 to 3/);
-    refused(t, await lab.kontiki('cluster-version', 'new'), /"new" is no positive whole number/);
+    refused(t, await lab.kontiki('cluster-version', 'new'), /"new" is not a positive integer/);
     refused(t, await lab.kontiki('cluster-version', '3'), /is 3 already/);
     refused(t, await lab.kontiki('cluster-version', '1'), /Secrets are stored encrypted/);
     t.is((await lab.kontiki('secrets', 'off')).code, 0);
@@ -128,10 +128,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     writeFileSync(anna, (await lab.kontiki('access', 'create', 'anna')).stdout);
     const asAnna = (): Promise<Output> => lab.kubectl('--kubeconfig', anna, 'get', 'configmap', 'kept', '-o', 'name');
     t.is((await asAnna()).stdout, 'configmap/kept\n');
-    t.regex(
-      (await lab.kontiki('access', 'withdraw', 'anna')).stdout,
-      /^[0-9a-f]{8} \(anna\) opens nothing any more\n$/,
-    );
+    t.regex((await lab.kontiki('access', 'withdraw', 'anna')).stdout, /^[0-9a-f]{8} \(anna\) is revoked\n$/);
     await eventually('she is refused', 10_000, async () => /was withdrawn/.test((await asAnna()).stderr));
     t.regex((await lab.kontiki('access', 'list')).stdout, / anna +- +\S+ +withdrawn /);
 
@@ -149,7 +146,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
 
     // An older copy of its disk has fewer starts than the cluster has seen.
     t.is((await lab.kontiki('stop', other)).code, 0);
-    refused(t, await lab.tool('recover', data, '--yes'), /this cluster goes on without .*, and n\d leads it/);
+    refused(t, await lab.tool('recover', data, '--yes'), /this cluster is still running without .*, and n\d leads it/);
     rmSync(data, { recursive: true });
     cpSync(copy, data, { recursive: true });
     const stale = await lab.kontiki('start', other);
@@ -171,7 +168,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     );
     t.is((await lab.tool('down', '--data', stray)).code, 0);
     const removed = await lab.kontiki('member', 'remove', other);
-    t.regex(removed.stdout, new RegExp(`its node may join anew as ${other}, and keep its volumes`));
+    t.regex(removed.stdout, new RegExp(`its node can rejoin as ${other}, and keep its volumes`));
     t.is((await membersOf(lab))[other], undefined);
     const back = await lab.kontiki('start', other);
     t.is(back.code, 0, back.stderr);
@@ -207,7 +204,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     t.is((await lab.kontiki('down')).code, 0);
     const again = await lab.up();
     t.is(again.code, 0, again.stderr);
-    t.regex(again.stdout, new RegExp(`! ${leader} +it was removed from the cluster; to take it in again, `));
+    t.regex(again.stdout, new RegExp(`! ${leader} +it was removed from the cluster; to rejoin it with its volumes: `));
     refused(t, await lab.kontiki('start', leader), /was not started: it was removed from the cluster/);
     const kept = await lab.kubectl('get', 'configmap', 'kept', '-o', 'jsonpath={.data.a}');
     t.is(kept.stdout, '1', `all were restarted, and have what was written: ${kept.stderr}`);

@@ -101,7 +101,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       const cut = await typed(
         `head -c 20000000 ${file} > cut && chmod +x cut && ${bare} KONTIKI_PROGRAM=${lab.data}/other ./cut help`,
       );
-      t.regex(cut.stderr, /kontiki: could not unpack the program to .*: the file is not whole, or the disk is full/);
+      t.regex(cut.stderr, /kontiki: could not unpack the program to .*: the file is incomplete, or the disk is full/);
       const image = `kontiki-image-${process.arch}.tar`;
       t.regex((await typed(`tar -tf ${image}`)).stdout, /^oci-layout\nindex\.json\nmanifest\.json$/m);
       if ((await findEngine()).version !== undefined) {

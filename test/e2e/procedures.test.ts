@@ -192,7 +192,7 @@ const PROCEDURES: Procedure[] = [
       const then = site.files;
       await site.write();
       const now = site.files;
-      site.t.regex(await site.kontiki('restore', 'shop', '--yes'), /the present volumes of data-db-0, files-db-0$/m);
+      site.t.regex(await site.kontiki('restore', 'shop', '--yes'), /the current volumes of data-db-0, files-db-0$/m);
       site.files = then;
       await site.compare('the restore');
       await site.kontiki('restore', 'shop', '--undo', '--yes');

@@ -78,7 +78,7 @@ async function startWithoutOne(t: ExecutionContext, lab: Lab): Promise<void> {
   for (let i = 0; i < 2; i += 1) {
     const without = await lab.up();
     t.is(without.code, 0, without.stderr);
-    t.regex(without.stdout, /✔ 2 nodes +n1 n2 .*\n +! n3 +exited while starting.*identity\.json .* is no JSON/);
+    t.regex(without.stdout, /✔ 2 nodes +n1 n2 .*\n +! n3 +exited while starting.*identity\.json .* is not valid JSON/);
     pids.push((await lab.status()).nodes.map(({ pid }) => pid));
   }
   t.deepEqual(pids[1], pids[0]);
@@ -172,13 +172,13 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     // Backups.
     const saved = await lab.kontiki('snapshot', 'save', backup);
     t.is(saved.code, 0, saved.stderr);
-    t.regex(saved.stdout, /keys at revision \d+ .*; sound/s);
+    t.regex(saved.stdout, /keys at revision \d+ .*; verified/s);
     const facts = JSON.parse((await tool('snapshot', 'verify', '--json', backup)).stdout) as Record<string, unknown>;
     t.like(facts, { bytes: statSync(backup).size });
     t.false('clusterKey' in facts);
     for (const file of [backup, `${backup}.key`]) t.is(statSync(file).mode & 0o777, 0o600);
     t.deepEqual(filesWithMarker(lab.data, backup), [], 'Secrets are on no disk and in no backup');
-    refused(t, await lab.kontiki('snapshot', 'save', backup), /exists already/);
+    refused(t, await lab.kontiki('snapshot', 'save', backup), /already exists/);
     refused(
       t,
       await lab.kontiki('snapshot', 'save', `${backup}-none/x`),
@@ -187,16 +187,16 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     const cut = `${backup}-cut`;
     cpSync(backup, cut);
     truncateSync(cut, Math.floor(statSync(backup).size / 2));
-    refused(t, await tool('snapshot', 'verify', cut), /it is cut off/);
+    refused(t, await tool('snapshot', 'verify', cut), /it is truncated/);
     const flipped = readFileSync(backup);
     flipped[flipped.length >> 1] = (flipped[flipped.length >> 1] ?? 0) ^ 1;
     writeFileSync(`${backup}-flipped`, flipped);
-    refused(t, await tool('snapshot', 'verify', `${backup}-flipped`), /do not fit its checksum/);
+    refused(t, await tool('snapshot', 'verify', `${backup}-flipped`), /its checksum does not match/);
     writeFileSync(`${backup}-other`, 'a: 1\n');
     refused(
       t,
       await tool('snapshot', 'verify', `${backup}-other`),
-      /backup-other cannot be used: it does not begin like a snapshot/,
+      /backup-other cannot be used: it is not a Kontiki snapshot/,
     );
 
     // A disk without room (a limit to the size of files looks the same): the cause is named, and nothing is left.
@@ -244,7 +244,7 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     const before = print(join(lab.data, 'n1'));
     const verified = await tool('wal', 'verify', join(lab.data, 'n1'));
     t.is(verified.code, 0, verified.stderr);
-    t.regex(verified.stdout, /sound: \d+ batches/);
+    t.regex(verified.stdout, /intact: \d+ batches/);
     const told = await tool('wal', 'verify', '--json', join(lab.data, 'n1'));
     t.like(JSON.parse(told.stdout), { sound: true, entries: { first: 1 } });
     const dumped = await tool('wal', 'dump', join(lab.data, 'n1'), '--limit', '500');
@@ -253,10 +253,14 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     refused(
       t,
       await tool('recover', join(lab.data, 'n1')),
-      /n[23], n[23] are not here: writes may have been acknowledged.*nothing was changed/s,
+      /n[23], n[23] are not here: acknowledged writes may be missing.*nothing was changed/s,
     );
     const two = [join(lab.data, 'n1'), join(lab.data, 'n2'), `${join(lab.data, 'n2')}/`];
-    refused(t, await tool('recover', ...two, '--yes'), /a quorum of them is here: start them instead.*add --force/s);
+    refused(
+      t,
+      await tool('recover', ...two, '--yes'),
+      /these directories form a quorum: start the nodes instead.*add --force/s,
+    );
     t.is(print(join(lab.data, 'n1')), before, 'looking and refusals change nothing');
     refused(
       t,
@@ -283,7 +287,7 @@ test.serial('backups, a look at the log, and a cluster begun anew from one of th
     const recovered = await tool('recover', join(lab.data, 'n1'), '--yes');
     t.is(recovered.code, 0, recovered.stdout + recovered.stderr);
     t.false((await lab.exec('nft', 'list', 'tables')).stdout.includes(table));
-    t.regex(recovered.stdout, /n[23], n[23] are not here: writes may have been acknowledged/);
+    t.regex(recovered.stdout, /n[23], n[23] are not here: acknowledged writes may be missing/);
     t.true(readdirSync(lab.data).some((name) => name.startsWith('n1.before-recover-')));
     const revisionBefore = Number(/n1 +\d+ +\d+ +\d+ +(\d+)/.exec(recovered.stdout)?.[1]);
     const begun = await lab.kontiki('start', 'n1');

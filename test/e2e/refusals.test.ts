@@ -94,7 +94,7 @@ test.serial('a node that waits to join says so, and ends on a signal', async (t)
       lab,
       ['server', '--name', 'b', ...joining.slice(0, 2), ...tokenFile],
       2,
-      /setting 'join\.tokenFile' is ".*no-token"; it cannot be read: ENOENT.*'npm run -s kontiki -- join-token' prints what belongs there/,
+      /setting 'join\.tokenFile' is ".*no-token"; it cannot be read: ENOENT.*'npm run -s kontiki -- join-token' prints a token for it/,
     );
     t.false(existsSync(lab.data), 'nobody began a cluster');
     const ports = ['--port', String(lab.port + 1)];
@@ -110,7 +110,7 @@ test.serial('a node that waits to join says so, and ends on a signal', async (t)
       ...ports,
       ...joining,
     );
-    await eventually('it waits', 20_000, async () => node.output().includes('cannot join yet, and goes on trying'));
+    await eventually('it waits', 20_000, async () => node.output().includes('cannot join yet; retrying'));
     const processes = (await lab.exec('ps', '-eo', 'args')).stdout;
     t.true(processes.includes('--join-token hidden'), 'everybody can see this');
     t.false(processes.includes(joining[3] ?? ''), 'and not the token');

@@ -46,7 +46,7 @@ export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
   /** The process of the worker that is the `nth` to take connections. */
   const worker = async (nth: number): Promise<number | undefined> => {
     await eventually('a worker takes connections', 60_000, () =>
-      Promise.resolve(server.output().split('a worker of the API takes connections').length > nth),
+      Promise.resolve(server.output().split('an API worker accepts connections').length > nth),
     );
     return processIn(join(data, 'api-worker'));
   };

@@ -35,7 +35,7 @@ test('an invitation is for one cluster and ends', async (t) => {
   const refused = (cluster: string, from = secret, more = {}): Promise<unknown> =>
     settle(world, admit(at, request(from, cluster, clock, more)));
   await t.throwsAsync(refused('c'), { code: 'FEDERATION_INVITATION', message: /another has joined with it/ });
-  await t.throwsAsync(refused('c', 'guessed'), { code: 'FEDERATION_INVITATION', message: /not known here/ });
+  await t.throwsAsync(refused('c', 'guessed'), { code: 'FEDERATION_INVITATION', message: /is unknown or has expired/ });
   const late = await settle(world, invite(at, HOUR_MS));
   const other = { certificatePem: '-----BEGIN CERTIFICATE other' };
   await t.throwsAsync(refused('b', late, other), {

@@ -36,7 +36,9 @@ test('the program of the registry is asked once while its answer lasts, and othe
   t.deepEqual(await logins('r.example.com/other'), login);
   const asked = readFileSync(join(data, 'asked'), 'utf8');
   t.deepEqual(JSON.parse(asked), { kind: 'CredentialProviderRequest', apiVersion, image: 'r.example.com/app:1' });
-  await t.throwsAsync(logins('bad.test/app'), { message: /provider bad gives no login for bad.test\/app: no key/ });
+  await t.throwsAsync(logins('bad.test/app'), {
+    message: /provider bad returned no credentials for bad.test\/app: no key/,
+  });
   t.deepEqual(await logins('nginx'), []);
 });
 

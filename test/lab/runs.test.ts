@@ -191,5 +191,7 @@ faults: [{ every: 1s, isolate: leader, for: 600ms }]
   await traceCommand([results, '--seed', '2', '--json', steps]);
   t.is((JSON.parse(readFileSync(steps, 'utf8')) as RunTrace).title, 'test, v, seed 2');
   writeFileSync(results, '{}');
-  await t.throwsAsync(traceCommand([results]), { message: /^\S+results\.json is no recorded case: it needs 'seed'/ });
+  await t.throwsAsync(traceCommand([results]), {
+    message: /^\S+results\.json is not a recorded case: it needs 'seed'/,
+  });
 });

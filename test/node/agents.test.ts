@@ -212,7 +212,7 @@ test('while no server has a leader, an agent stays with one', async (t) => {
   for (const { name } of stage.cluster.nodes) stage.isolate(name);
   await stage.pass(10_000);
   const told = (): number =>
-    stage.agent.process!.log.lines.filter(({ message }) => message === 'this agent asks another server').length;
+    stage.agent.process!.log.lines.filter(({ message }) => message === 'this agent switched to another server').length;
   const before = told();
   await stage.pass(30_000);
   t.not(stage.asked, undefined);

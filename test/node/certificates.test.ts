@@ -102,7 +102,7 @@ test('a kubeconfig for one namespace may do what its role says there, and nothin
   t.is(await make(`${rbac}/roles`, role), 201);
   const ask = (more: object) => stage.call('n1', 'POST', '/cluster/v1/access', { name: 'jane', ...more });
   for (const [wrong, message] of [
-    [{ role: 'king', namespace: 'team' }, /there is no role 'king'; those of every cluster are view, edit and admin/],
+    [{ role: 'king', namespace: 'team' }, /there is no role 'king'; the standard roles are view, edit and admin/],
     [{ role: 'writer', namespace: 'nowhere' }, /there is no namespace 'nowhere'/],
     [{ namespace: 'team' }, /role is missing/],
   ] as const) {
@@ -158,7 +158,7 @@ test('all roots are replaced while leaders die; kubeconfigs that depend on a for
   const begun = await stage.call(survivor, 'POST', '/cluster/v1/certificates', { action: 'rotate', roots: ROOTS });
   t.is(begun.status, 200, JSON.stringify(begun.body));
   const again = await stage.call(survivor, 'POST', '/cluster/v1/certificates', { action: 'rotate', roots: ['peer'] });
-  t.regex((again.body as { message: string }).message, /peer is being replaced already/);
+  t.regex((again.body as { message: string }).message, /peer is already being rotated/);
   const stateOf = async (): Promise<string> =>
     (await certificatesOf(stage, survivor)).roots.map(({ name, state }) => `${name} ${state}`).join(', ');
 

@@ -24,10 +24,10 @@ test('each step of the end has a bound, and the log says how long it took', asyn
   t.deepEqual(
     log.lines.map(({ level, message, fields }) => [level, message, fields]),
     [
-      ['debug', 'the end of this node: close the DNS', { tookMs: 40 }],
-      ['warn', 'could not close the log in time; this node ends without it', { tookMs: 5000 }],
+      ['debug', 'shutting down: close the DNS', { tookMs: 40 }],
+      ['warn', 'could not close the log in time; this node stops anyway', { tookMs: 5000 }],
       ['warn', 'could not close the links', { error: 'no such link' }],
-      ['debug', 'the end of this node: close the links', { tookMs: 0 }],
+      ['debug', 'shutting down: close the links', { tookMs: 0 }],
     ],
   );
 });

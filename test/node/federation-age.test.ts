@@ -46,7 +46,7 @@ test('without a majority a spread object says since when, and no more when there
   const nobody = async (): Promise<undefined> => await Promise.resolve(undefined);
   const sources = { client: admin, controller: nobody, kubelet: nobody, placement: nobody };
   const { chain } = await run(explain(sources, { type: 'deployment', namespace: NAMESPACE, name: 'web' }));
-  t.regex(chain[0]?.warning ?? '', /nothing is placed anew/);
+  t.regex(chain[0]?.warning ?? '', /no new placements are made/);
 
   confirmedAtMs = undefined;
   await c.pass(10_000);

@@ -108,7 +108,7 @@ test.serial(
     const { survival, nodes } = await overviewOf(stage, full);
     t.is(survival, `3 voters, ${full} has a full disk: survives no further loss until ${full} has room again`);
     const { replica, ready } = nodes.find(({ name }) => name === full)!;
-    t.regex(replica.alarms.join(), /^DISK_FULL: [45] MB are free on the disk of the data; .* free some space$/);
+    t.regex(replica.alarms.join(), /^DISK_FULL: [45] MB are free on the data disk; .* free some space$/);
     t.true(ready, 'it goes on');
     await stage.untilTold(new RegExp(`leads instead of ${full}, whose disk is full$`, 'm'));
     faults.spaceBytes = Infinity;

@@ -79,7 +79,7 @@ test('the key waits for a server that was away for weeks, through changes of the
   const asked = await stage.rotate('n3', 'clusterKey', 'peer');
   t.is(asked.status, 200, JSON.stringify(asked.body));
   const again = await stage.rotate('n3', 'clusterKey');
-  t.regex((again.body as { message: string }).message, /clusterKey is being replaced already/);
+  t.regex((again.body as { message: string }).message, /clusterKey is already being rotated/);
   const isOneLeft = onlyLacks(away);
   await stage.untilKey('n3', isOneLeft);
   t.like((await stage.view('n3')).roots[0], { name: 'peer', state: 'spreading', others: [] }, 'it comes after the key');

@@ -14,7 +14,7 @@ test('what overlaps is told with both settings, their values and what helps', (t
   t.is(wrong.length, 1);
   t.regex(
     wrong[0] ?? '',
-    /'ranges\.pods' \(172\.20\.0\.0\/16\) and 'ranges\.services' \(172\.20\.128\.0\/20\) overlap.*choose two that lie apart/,
+    /'ranges\.pods' \(172\.20\.0\.0\/16\) and 'ranges\.services' \(172\.20\.128\.0\/20\) overlap.*choose two that do not overlap/,
   );
 });
 

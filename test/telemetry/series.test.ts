@@ -399,7 +399,7 @@ for (const [what, damage] of [
     t.is((await read(next, X, fromMs))['a']?.length, 240);
     next.check(fromMs + HOUR_MS);
     t.true(existsSync(`${path}.damaged`));
-    t.true(log.lines.some(({ level, message }) => level === 'error' && message.includes('put aside')));
+    t.true(log.lines.some(({ level, message }) => level === 'error' && message.includes('moved aside')));
     next.close();
     t.is((await read(open(), X, fromMs))['a']?.length, 240);
   });

@@ -114,7 +114,7 @@ const ORDERS: [string, VolumeRecord, CopiesOrder, string[], string[] | RegExp][]
   ['… or where it is wanted', RECORD, { add: 'd' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'd']],
   ['a node has one copy', RECORD, { add: 'b' }, ['a', 'b', 'c'], /b has a copy of it already/],
   ['a node that does not answer gets none', RECORD, { add: 'd' }, ['a', 'b'], /d does not answer/],
-  ['three are the most', three, { add: '' }, ['a', 'b', 'c', 'd'], /has 3 copies, which is the most/],
+  ['three are the most', three, { add: '' }, ['a', 'b', 'c', 'd'], /has 3 copies, which is the limit/],
   ['a copy goes', RECORD, { remove: 'a' }, ['a', 'b'], ['b']],
   [
     'the last whole copy that answers stays',

@@ -35,7 +35,7 @@ export async function testClass(run: Run, test: ClassTest, sites: readonly Site[
   const { storageClass, index, volumes } = test;
   const name = storageClass.metadata.name ?? '';
   const everywhere = (result: Result): Result[] => sites.map(() => result);
-  if (storageClass.provisioner === NO_PROVISIONER) return everywhere(notMeasured('the class makes no volumes'));
+  if (storageClass.provisioner === NO_PROVISIONER) return everywhere(notMeasured('the class provisions no volumes'));
   const free = volumes.find((volume) => classOf(volume) === name && volume.spec?.claimRef === undefined);
   if (free !== undefined)
     return everywhere(notMeasured(`a claim might take your PersistentVolume ${free.metadata.name}`));
@@ -52,7 +52,7 @@ export async function testClass(run: Run, test: ClassTest, sites: readonly Site[
     );
   // The class decides where its volume can be used, and each volume may cost money.
   const { result, node } = await testClaim(run, { name: `claim-${index}`, storageClass, size });
-  const elsewhere = notMeasured(`the class is tried with one claim, whose Pod ran on ${node}`);
+  const elsewhere = notMeasured(`the class is tested with one claim, whose Pod ran on ${node}`);
   return sites.map((site) => (node === undefined || site.node === node ? result : elsewhere));
 }
 
@@ -97,7 +97,7 @@ async function untilUnable(run: Run, node: string | undefined): Promise<Result> 
     const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');
     const nodes = node === undefined ? (await run.api.list('/api/v1/nodes')).length : 1;
     const own = unable.filter((one) => (node === undefined || one.node === node) && LACKING.test(one.missing));
-    if (own.length < nodes) throw new Error('a node can carry replicated volumes');
+    if (own.length < nodes) throw new Error('a node can host replicated volumes');
     return notMeasured(own[0]?.missing ?? '');
   });
 }

@@ -77,7 +77,7 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
     return [];
   } catch (error) {
     const remedy = isDeleted
-      ? 'the cluster goes on removing it'
+      ? 'the cluster is still deleting it'
       : `the next check removes it, or 'kubectl delete namespace ${name}'`;
     return [`the namespace ${name}: ${reasonOf(error)}; ${remedy}`];
   }

@@ -112,7 +112,7 @@ export interface Answer {
 export async function askFrom(run: Run, pod: string, questions: readonly Question[]): Promise<Answer[]> {
   const path = `${pathOf(run, 'pods')}/${pod}:${OPEN_PORT}/proxy/${run.key}`;
   const said = await run.api.text('POST', path, questions).catch((error: unknown) => {
-    throw new Error(`the API does not reach the Pod that asks: ${reasonOf(error)}`, { cause: error });
+    throw new Error(`the API cannot reach the client Pod: ${reasonOf(error)}`, { cause: error });
   });
   return JSON.parse(said) as Answer[];
 }

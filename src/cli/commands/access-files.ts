@@ -7,9 +7,14 @@ type Fields = Record<string, unknown>;
 
 /** What is wrong with the other settings is told later, by those who know them. Faults: CONFIG_INVALID. */
 export function withAccessFiles(settings: unknown): unknown {
-  const caFile = inlined(settings, ['authentication', 'oidc', 'caFile'], 'a PEM file with the authority', (file) => ({
-    authorityPem: readTextFile(file),
-  }));
+  const caFile = inlined(
+    settings,
+    ['authentication', 'oidc', 'caFile'],
+    'a PEM file with the CA certificate',
+    (file) => ({
+      authorityPem: readTextFile(file),
+    }),
+  );
   const secret = inlined(
     caFile,
     ['authentication', 'oidc', 'clientSecretFile'],
@@ -27,7 +32,7 @@ export function withAccessFiles(settings: unknown): unknown {
 
 function reviewServerIn(file: string): object {
   const { server, token, authorityPem, certificatePem, privateKeyPem } = credentialsIn(file);
-  if (!server.startsWith('https://')) throw new Error(`its server ${JSON.stringify(server)} is no https:// address`);
+  if (!server.startsWith('https://')) throw new Error(`its server ${JSON.stringify(server)} is not an https:// URL`);
   const all = { url: server, token, authorityPem, certificatePem, privateKeyPem };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }

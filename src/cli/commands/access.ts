@@ -58,21 +58,21 @@ export async function accessCommand(args: string[]): Promise<number> {
           .map((server) => ({ name: server.name, server: `https://${server.address}` })),
       }),
     );
-    console.error(`'kontiki access withdraw ${made.id}' ends it`);
+    console.error(`'kontiki access withdraw ${made.id}' revokes it`);
     if (scope.role !== undefined) await warnOfProcesses(ask);
   } else if (task === 'list') {
     const { access } = (await ask('GET', PATH)) as { access: AccessView[] };
     if (isJson) console.log(JSON.stringify(access, null, 2));
     else
       console.log(
-        tableOf([['ID', 'NAME', 'KEPT BY', 'MADE', 'GOOD UNTIL', 'LAST USED', 'MAY'], ...access.map(cellsOf)]),
+        tableOf([['ID', 'NAME', 'NODE', 'CREATED', 'EXPIRES', 'LAST USED', 'ACCESS'], ...access.map(cellsOf)]),
       );
   } else {
     const { withdrawn } = (await ask('DELETE', `${PATH}/${encodeURIComponent(name)}`)) as { withdrawn: AccessView[] };
     if (isJson) console.log(JSON.stringify(withdrawn, null, 2));
-    else for (const one of withdrawn) console.log(`${one.id} (${one.name}) opens nothing any more`);
+    else for (const one of withdrawn) console.log(`${one.id} (${one.name}) is revoked`);
     if (!isJson && withdrawn.some(({ node }) => node !== undefined))
-      console.error('a node that kept it in its data directory makes itself another within seconds');
+      console.error('a node that used it as its own kubeconfig creates a new one within seconds');
   }
   return 0;
 }

@@ -17,7 +17,7 @@ export async function saveBackupKey(backup: string, key: string): Promise<string
   if (!isThere(path)) await writeOutput(path, key, { isSecret: true });
   // The key of an earlier backup is the same, also of a cluster from which this one was restored.
   else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
-    const next = "move it away, then 'kontiki secrets key FILE' writes that of this backup";
+    const next = "move it away, then 'kontiki secrets key FILE' writes the key of this backup";
     throw new Fault(
       'CLI_FILE_EXISTS',
       `the backup is saved, but ${path} already exists and holds another key; ${next}`,

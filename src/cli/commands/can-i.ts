@@ -73,7 +73,7 @@ async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], n
     console.error(`the cluster has no resource '${whole}'; the answer is for its name alone`);
   if (subresource !== undefined && kind?.subresources?.some((one) => one.name === subresource) === false)
     console.error(
-      `the answer is for the subresource '${subresource}'; if that is the name of an object, write it apart: ${verb} ${whole} ${subresource}`,
+      `the answer is for the subresource '${subresource}'; if that is the name of an object, give it as a separate argument: ${verb} ${whole} ${subresource}`,
     );
   const isEverywhere = kind === undefined ? WORDS.has(typed) : !kind.namespaced;
   // A Namespace is in itself: a binding there may give the right to see it.

@@ -52,7 +52,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   const chosen = lookedAt(view, roots);
   const left = chosen.filter(({ state }) => state !== 'stable');
   if (isJson) console.log(JSON.stringify(view, null, 2));
-  else if (action === 'finish') console.log(`only the present ones are trusted now: ${roots.join(', ')}`);
+  else if (action === 'finish') console.log(`only the current roots are trusted now: ${roots.join(', ')}`);
   else for (const one of chosen) console.log('roots' in one ? outcomeOfKey(one) : outcomeOf(one));
   return left.some(({ state }) => state === 'spreading') ? 1 : 0;
 }
@@ -68,7 +68,7 @@ function rootsOf({ values, positionals }: Flags): Rotated[] {
     throw new UsageError(`${OWN_KEY_NAME} needs no --finish: the old key no longer encrypts anything`);
   const isAll = values['all'] === true;
   if (isAll && positionals.some((name) => name !== OWN_KEY_NAME))
-    throw new UsageError(`give either names or --all; only ${OWN_KEY_NAME} goes with it`);
+    throw new UsageError(`give either names or --all; only ${OWN_KEY_NAME} can be combined with --all`);
   if (!isAll && positionals.length === 0)
     throw new UsageError(`name trust roots (${TRUST_NAMES.join(', ')}) or ${OWN_KEY_NAME}, or add --all`);
   return [...(positionals as Rotated[]), ...(isAll ? TRUST_NAMES : [])];
@@ -103,15 +103,15 @@ const lookedAt = ({ clusterKey, roots }: CertificatesView, names: readonly Rotat
 
 function outcomeOfKey({ name, id, state, waitsFor }: OwnKeyView & { name: string }): string {
   const later = `it waits for ${waitsFor.join(', ') || 'the leader'}`;
-  if (state === 'spreading') return `${name}: not replaced yet, and goes on by itself; ${later}`;
+  if (state === 'spreading') return `${name}: the rotation continues in the background; ${later}`;
   return `${name}: replaced by ${id}. Backups from now on need this key: 'kontiki secrets key FILE' writes it`;
 }
 
 function outcomeOf({ name, subject, state, waitsFor }: RootView): string {
   if (state === 'stable') return `${name}: replaced by ${subject}`;
   const needed = waitsFor.map((one) => `\n    ${one}`).join('');
-  if (state === 'spreading') return `${name}: not replaced yet, and goes on by itself; it waits for${needed}`;
-  return `${name}: ${subject} signs now. The former one is trusted until 'kontiki certs rotate ${name} --finish'; it is needed by${needed}`;
+  if (state === 'spreading') return `${name}: the rotation continues in the background; it waits for${needed}`;
+  return `${name}: ${subject} signs now. The old root is trusted until 'kontiki certs rotate ${name} --finish'; it is needed by${needed}`;
 }
 
 const dayOf = (ms: number | undefined): string => (ms === undefined ? '-' : new Date(ms).toISOString().slice(0, 10));
@@ -125,7 +125,7 @@ const DAY_MS = 86_400_000;
 
 function textOfKey({ id, madeMs, state, waitsFor }: OwnKeyView): string {
   const days = madeMs === undefined ? 0 : Math.max(0, Math.floor((Date.now() - madeMs) / DAY_MS));
-  const age = madeMs === undefined ? 'made with the cluster' : `made ${dayOf(madeMs)}, ${days} days ago`;
+  const age = madeMs === undefined ? 'created with the cluster' : `made ${dayOf(madeMs)}, ${days} days ago`;
   const next = state === 'stable' ? '' : `; the next one waits for ${waitsFor.join(', ') || 'the leader'}`;
   return `${OWN_KEY_NAME} ${id}, ${age}${next}`;
 }
@@ -149,13 +149,13 @@ function textOf({ roots, nodes, silent, clusterKey }: CertificatesView): string 
     state === 'stable' || waitsFor.length < 2 ? [] : [`${name} waits for ${waitsFor.join(', ')}`],
   );
   return [
-    tableOf([['ROOT', 'FOR', 'NAME', 'ENDS', 'RENEWS', 'STATE'], ...ofRoots]),
+    tableOf([['ROOT', 'FOR', 'NAME', 'EXPIRES', 'RENEWS', 'STATE'], ...ofRoots]),
     ...(clusterKey === undefined ? [] : ['', textOfKey(clusterKey)]),
     '',
-    tableOf([['NODE', 'FOR', 'NAME', 'SIGNED BY', 'ENDS', 'RENEWS'], ...ofNodes]),
+    tableOf([['NODE', 'FOR', 'NAME', 'SIGNED BY', 'EXPIRES', 'RENEWS'], ...ofNodes]),
     ...(silent.length === 0
       ? []
-      : ['', `no report from ${silent.join(', ')}: off since its start, or an earlier release`]),
+      : ['', `no report from ${silent.join(', ')}: it has been down, or runs an earlier release`]),
     ...(needs.length === 0 ? [] : ['', ...needs]),
   ].join('\n');
 }

@@ -42,16 +42,18 @@ export function changesText({ changed, isCut, fromMs, isShort }: ChangedThen, is
   const shown = isWhole ? changed : changed.filter(({ isOwned, isStatus }) => !isOwned && !isStatus);
   const left = changed.length - shown.length;
   return [
-    ...(shown.length === 0 ? ['nobody has changed anything'] : shown.flatMap(linesOf)),
+    ...(shown.length === 0 ? ['no changes by users'] : shown.flatMap(linesOf)),
     ...(left > 0
-      ? [`${left} other ${left === 1 ? 'object' : 'objects'} followed, or only their state differs: --all`]
+      ? [
+          `${left} other ${left === 1 ? 'object' : 'objects'} changed through controllers or only in status; show them with --all`,
+        ]
       : []),
-    ...(isCut ? ['there is more: choose a namespace, or a shorter time'] : []),
-    ...(isShort ? [`since ${clockOf(fromMs)}: what was before that is not known`] : []),
+    ...(isCut ? ['the list is truncated; choose a namespace or a shorter time'] : []),
+    ...(isShort ? [`since ${clockOf(fromMs)}: the history starts there`] : []),
   ].join('\n');
 }
 
-const SAID = { made: ' is new', deleted: ' is gone', changed: '', 'made anew': ' was deleted and made anew' };
+const SAID = { made: ' is new', deleted: ' is gone', changed: '', 'made anew': ' was deleted and recreated' };
 
 function linesOf(one: ChangedObject): string[] {
   const { kind, namespace, name, what, fields, more, lastMs, unkept } = one;
@@ -59,7 +61,7 @@ function linesOf(one: ChangedObject): string[] {
   const said = unkept === undefined ? SAID[what] : ` has changed; its content is not kept: ${unkept}`;
   const below = fields.map(({ path, from, to }) =>
     from === undefined && to === undefined
-      ? `${path} has another value`
+      ? `${path} has a new value`
       : `${path}: ${from ?? '(not set)'} → ${to ?? '(not set)'}`,
   );
   if (more > 0) below.push(`and ${more} more`);

@@ -22,7 +22,7 @@ export function checkSettingsCommand([given, ...rest]: string[]): Promise<number
     .toSorted((a, b) => a.line - b.line);
   if (flags.values['json'] === true) console.log(JSON.stringify(findings, null, 2));
   else for (const { line, message } of findings) console.log(`${file}:${line}: ${message}`);
-  if (findings.length === 0 && flags.values['json'] !== true) console.log(`${file} is in order`);
+  if (findings.length === 0 && flags.values['json'] !== true) console.log(`${file} is valid`);
   return Promise.resolve(findings.length === 0 ? 0 : 1);
 }
 

@@ -77,7 +77,7 @@ function lastKnown({ directory }: Layout): Examination['nodes'] {
 /** A machine without a cluster is examined before it gets one. */
 const clusterFinding = ({ code, message }: Fault): Finding =>
   code === 'CLI_NO_CLUSTER'
-    ? { check: 'cluster', level: 'ok', measured: 'none yet: this is what a node would find here' }
+    ? { check: 'cluster', level: 'ok', measured: 'none yet; these are the results for this machine' }
     : { check: 'cluster', level: 'error', measured: message };
 
 async function examineAlone({ directory }: Layout): Promise<Finding[]> {
@@ -104,7 +104,7 @@ function print(nodes: Examination['nodes'], isQuiet: boolean): void {
   const count = (level: Finding['level']): number => all.filter((finding) => finding.level === level).length;
   const [errors, warnings, unknown] = [count('error'), count('warning'), count('unknown')];
   const open = unknown === 0 ? '' : `; ${unknown} not measured`;
-  if (errors + warnings === 0) console.log(`${isQuiet ? '' : '\n'}nothing that was measured is wrong${open}`);
+  if (errors + warnings === 0) console.log(`${isQuiet ? '' : '\n'}no errors or warnings${open}`);
   else
     console.log(`\n${errors} error${errors === 1 ? '' : 's'}, ${warnings} warning${warnings === 1 ? '' : 's'}${open}`);
 }

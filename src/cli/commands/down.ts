@@ -46,7 +46,7 @@ export async function stopAll(layout: Layout, options: { keep: boolean; except?:
   const isClean =
     options.keep || (await removeRemains(names.map((name) => ({ directory: layout.data(name), runtime }))));
   const ended = running.length === 0 ? 'no node was running' : `stopped ${running.join(' ')}`;
-  const left = options.keep || running.length > 0 ? '' : '; what was left of containers is removed, the data stays';
+  const left = options.keep || running.length > 0 ? '' : '; leftover containers were removed and the data is kept';
   console.log(`  ${ended}${isClean ? left : ''}`);
   return isClean ? 0 : 1;
 }
@@ -94,7 +94,7 @@ async function endContainer(directory: string, pid: number, keep: boolean): Prom
   let isClean = keep;
   try {
     isClean ||= await removeRemains([{ directory, runtime: 'auto' }], { isHeld: true });
-    console.log('  the node ends, and with it this container; its data stays in the volume');
+    console.log('  stopping the node and this container; its data stays in the volume');
   } finally {
     signal(pid, 'SIGTERM');
     signal(pid, 'SIGCONT');

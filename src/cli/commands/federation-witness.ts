@@ -40,7 +40,7 @@ export async function runWitness(flags: Flags, given: { data: string; as: string
     },
   });
   console.log(
-    `${witness.membership.cluster} is a witness of the federation ${witness.membership.federationName}; Ctrl+C ends it`,
+    `${witness.membership.cluster} is a witness of the federation ${witness.membership.federationName}; press Ctrl-C to stop it`,
   );
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => over.resolve(0));
   const code = await over.promise;

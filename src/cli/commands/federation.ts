@@ -76,7 +76,7 @@ const AGREEMENT =
   "permissions, webhooks, CRDs and your other namespaces stay closed to them until you run 'kontiki federation accept'";
 
 const LOOPBACK =
-  "this cluster answers at 127.0.0.1, so only clusters on this machine can join it; one that 'kontiki up --host ADDRESS' makes can be joined " +
+  "this cluster listens on 127.0.0.1, so only clusters on this machine can join it; one created with 'kontiki up --host ADDRESS' can be joined " +
   "by others. Move this cluster there with 'kontiki snapshot save' and 'restore', and 'kontiki server --host ADDRESS'";
 
 const isOnLoopback = ({ nodes }: Shape): boolean =>
@@ -179,16 +179,16 @@ function show(status: FederationStatus, isJson: boolean): number {
     return 0;
   }
   if (!status.isMember) {
-    console.log(asTyped("this cluster belongs to no federation ('kontiki federation init NAME' begins one)"));
+    console.log(asTyped("this cluster belongs to no federation ('kontiki federation init NAME' creates one)"));
     return 0;
   }
   const { federation, self, ended, leader, members } = status;
   if (ended !== undefined) {
-    console.log(`${self} takes no part in the federation ${federation}: ${asTyped(ended)}`);
+    console.log(`${self} does not participate in the federation ${federation}: ${asTyped(ended)}`);
     return 1;
   }
   console.log(
-    `federation ${federation}: ${leader === undefined ? 'no cluster leads it now' : `led by ${leader}`}; ${survival(status)}`,
+    `federation ${federation}: ${leader === undefined ? 'no leader' : `led by ${leader}`}; ${survival(status)}`,
   );
   const old = ageOf(status);
   if (old !== undefined) console.log(old);
@@ -217,14 +217,14 @@ function ageOf({ stateAgeMs, members }: Extract<FederationStatus, { isMember: tr
   if (!isKnown || members.length < 2 || (stateAgeMs !== null && stateAgeMs <= STATE_AGE_MS_MAX)) return undefined;
   const since =
     stateAgeMs === null
-      ? 'before this node spoke for its cluster'
+      ? 'before this node became the leader'
       : `${new Date(Date.now() - stateAgeMs).toISOString().replace(/\.\d+Z$/, 'Z')} (${Math.round(stateAgeMs / 1000)} s ago)`;
-  return `nothing is placed anew; what is shown of other clusters and of objects in them is of ${since}`;
+  return `no new placements are made; the status of other clusters and their objects dates from ${since}`;
 }
 
 /** What it means for the operator that this many clusters may fail. */
 function survival({ mayFail, members }: Extract<FederationStatus, { isMember: true }>): string {
-  if (mayFail < 0) return 'too few clusters are up to decide anything; what runs goes on';
+  if (mayFail < 0) return 'no quorum of clusters; running workloads continue';
   if (mayFail > 0) return `${mayFail} more ${mayFail === 1 ? 'cluster' : 'clusters'} may fail`;
   const advice =
     members.length === 2 ? "; a third cluster or a witness changes that ('kontiki federation invite')" : '';
@@ -234,7 +234,7 @@ function survival({ mayFail, members }: Extract<FederationStatus, { isMember: tr
 /** `kontiki federation-relay`: connections to Services of other clusters. Its node starts it and speaks with it over a socket of their own. */
 export async function federationRelayCommand(): Promise<number> {
   if (!process.connected)
-    throw new UsageError('nodes start this command themselves, when its cluster belongs to a federation');
+    throw new UsageError('nodes start this command themselves, when their cluster belongs to a federation');
   const finished = Promise.withResolvers<number>();
   const relay = new Relay((message) => {
     if (process.connected) process.send?.(message);

@@ -52,7 +52,7 @@ export async function joinCommand(args: string[]): Promise<number> {
     return await joinAnew(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
   }
   const own = flags.values['host'] === undefined ? await addressTowards(host) : hostFlag(flags);
-  if (own === undefined) throw new UsageError(`no route leads to ${host}; correct the address after the @`);
+  if (own === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
   const settings = settingsFor({
     name: nameFlag(flags),
     host: own,

@@ -26,7 +26,7 @@ export async function stopCommand(args: string[]): Promise<number> {
   const outcome = await endProcess(layout, node.name, STOP_GRACE_MS);
   console.log(
     {
-      stopped: `${node.name} stopped; its containers go on`,
+      stopped: `${node.name} stopped; its containers keep running`,
       killed: `${node.name} had to be killed`,
       absent: `${node.name} was not running`,
     }[outcome],
@@ -42,7 +42,7 @@ export async function startCommand(args: string[]): Promise<number> {
   const isAnew = flags.values['anew'] === true;
   const running = runningPid(layout, node.name);
   if (running !== undefined && !isAnew) {
-    console.log(`${node.name} runs already (pid ${running})`);
+    console.log(`${node.name} is already running (pid ${running})`);
     return 0;
   }
   const before = hasData(layout, node) ? await clusterStatus(layout, shape) : undefined;
@@ -58,7 +58,7 @@ export async function startCommand(args: string[]): Promise<number> {
     );
   if (isAnew && isOutside) {
     await endProcess(layout, node.name, STOP_GRACE_MS);
-    console.log(`what ${node.name} had of its membership is in ${putAside(layout.data(node.name))}`);
+    console.log(`the old membership data of ${node.name} is in ${putAside(layout.data(node.name))}`);
   }
   await prepareToJoin(layout, shape, node);
   const started = performance.now();
@@ -103,7 +103,11 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
   const before = await clusterStatus(layout, shape);
   const leader = before.nodes.find((node) => node.name === before.leader);
   if (!leader || leader.pid === null) {
-    throw new Fault('CLI_NO_LEADER', `there is no leader to kill; 'kontiki status' shows what the nodes say`, 'later');
+    throw new Fault(
+      'CLI_NO_LEADER',
+      `there is no leader to kill; 'kontiki status' shows the state of each node`,
+      'later',
+    );
   }
   process.kill(leader.pid, 'SIGKILL');
   const killed = performance.now();

@@ -63,7 +63,7 @@ export async function logsCommand(args: string[]): Promise<number> {
     return 0;
   }
   if (flags.values['all-clusters'] === true && cluster !== undefined)
-    throw new UsageError('--cluster and --all-clusters exclude each other; leave one of them out');
+    throw new UsageError('--cluster and --all-clusters cannot be combined');
   const request = { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS };
   const get = async (asked: string): Promise<unknown> =>
     user ? await user.get(asked) : await askAny(layout(), readCluster(layout()), { ...request, path: asked });
@@ -75,8 +75,8 @@ export async function logsCommand(args: string[]): Promise<number> {
   }
   entries.forEach(print);
   away.forEach(warnMissing);
-  if (entries.length === 0) console.error('no such lines');
-  if (isCut) console.error("there are older ones: '--limit' gives more, '--until' those before a time");
+  if (entries.length === 0) console.error('no matching lines');
+  if (isCut) console.error("there are older lines; raise '--limit', or set '--until'");
   return 0;
 }
 
@@ -111,7 +111,7 @@ function queryOf(flags: Flags, namespace: string): URLSearchParams {
   const { values, positionals } = flags;
   const isAll = values['all-namespaces'] === true;
   if (isAll && values['namespace'] !== undefined)
-    throw new UsageError('--namespace and --all-namespaces exclude each other; leave one of them out');
+    throw new UsageError('--namespace and --all-namespaces cannot be combined');
   const given: Record<string, string | boolean | undefined> = {
     ...{
       search: values['search'],

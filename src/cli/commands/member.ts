@@ -19,8 +19,8 @@ const leave = { type: 'boolean', meaning: 'remove it even if it has the last cop
 export const REMOVE_FLAGS = { ...FLAGS, force, 'leave-volumes': leave };
 
 const GOING_BACK =
-  "Before you go back to an older program, set the highest that it knows: there 'kontiki version' tells it, " +
-  "or what this showed before the upgrade; see 'Go back' in docs/repair.md";
+  "Before a downgrade, set the highest version that the older release supports: see its 'kontiki version', " +
+  "or this command's output before the upgrade; see 'Go back' in docs/repair.md";
 
 interface MemberRow {
   name: string;
@@ -63,7 +63,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
   if (flags.values['json']) console.log(JSON.stringify(rows, null, 2));
   else {
     const cells = rows.map(({ name, commandVersion, min, max }) => [name, String(commandVersion), `${min} to ${max}`]);
-    console.log(tableOf([['NAME', 'COMMAND VERSION', 'PROGRAM KNOWS'], ...cells]));
+    console.log(tableOf([['NAME', 'COMMAND VERSION', 'SUPPORTED'], ...cells]));
     console.log(asTyped(`\n${GOING_BACK}`));
   }
   return 0;
@@ -105,9 +105,9 @@ async function podsOn(layout: Layout, shape: Shape, node: string): Promise<numbe
 function leftBehind(node: string, count: number): string {
   const pods = count === 1 ? '1 Pod belongs' : `${count} Pods belong`;
   return (
-    `${pods} to ${node}, which hears nothing from the cluster any more. If it joins anew ('kontiki join --anew'), it goes on with them. ` +
-    `If it is to stay away, stop it with its containers, then 'kubectl delete node ${node}' has them replaced elsewhere; ` +
-    `next time 'kubectl drain ${node}' before the removal moves them in time`
+    `${pods} to ${node}, which is now disconnected from the cluster. If it rejoins ('kontiki join --anew'), it keeps them. ` +
+    `Otherwise stop it and its containers, then run 'kubectl delete node ${node}' to replace them elsewhere; ` +
+    `to avoid this, run 'kubectl drain ${node}' before a removal`
   );
 }
 

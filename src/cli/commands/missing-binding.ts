@@ -41,10 +41,16 @@ export function remedyFor(
   const create = isKnown ? `kubectl create ${own} ${name} ${ruleFlags(asked)}${place}` : clusterRoleOf(name, asked);
   const exact = [create, bind(`--${own}=${name}`)];
   const lines = [`no role that "${user}" has allows ${what}${namespace === undefined ? '' : ` in ${namespace}`}`];
-  if (found === undefined) return [...lines, 'this gives exactly that:', ...exact];
+  if (found === undefined) return [...lines, 'to grant exactly this permission:', ...exact];
   const kind = found.metadata.namespace === undefined ? 'clusterrole' : 'role';
   const existing = bind(`--${kind}=${quoted(found.metadata.name ?? '')}`);
-  return [...lines, 'a role that exists has it, with other rights:', existing, 'these give exactly that:', ...exact];
+  return [
+    ...lines,
+    'an existing role grants it, with other permissions:',
+    existing,
+    'to grant exactly this permission:',
+    ...exact,
+  ];
 }
 
 /** The role with the fewest rights that holds it. One that allows everything is no advice. */

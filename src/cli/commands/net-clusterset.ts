@@ -68,7 +68,7 @@ async function follow(get: Get, facts: FlowFacts, { from, port }: ClustersetFlow
     const path = `/cluster/v1/federation/reach?${new URLSearchParams(query).toString()}`;
     return joined(steps, (await get(path)) as FarFlow[]);
   } catch (error) {
-    return refused(`what the other clusters do with it is not known: ${messageOf(error)}`, steps);
+    return refused(`failed to ask the other clusters: ${messageOf(error)}`, steps);
   }
 }
 

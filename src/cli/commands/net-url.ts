@@ -45,7 +45,7 @@ const list = async <T extends KubeObject>(get: Get, path: string): Promise<T[]> 
   ((await get(path)) as { items: T[] }).items;
 
 export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict> {
-  if (!URL.canParse(text)) throw new UsageError(`'${text}' is no URL: https://shop.example/cart`);
+  if (!URL.canParse(text)) throw new UsageError(`'${text}' is not a URL such as https://shop.example/cart`);
   const url = new URL(text);
   const [ingresses, classes, services, slices, pods, nodes, objects] = await Promise.all([
     list<Ingress>(get, `${NETWORKING}/ingresses`),

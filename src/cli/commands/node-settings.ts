@@ -157,7 +157,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
   const wrong = (why: string, error?: unknown): Fault =>
     new Fault('CONFIG_INVALID', `setting 'join.tokenFile' is ${JSON.stringify(tokenFile)}; ${why}`, 'never', error);
   if (typeof tokenFile !== 'string' || tokenFile === '') throw wrong('it must be a file with the join token');
-  if (joining.token !== undefined) throw wrong("it must be left out beside 'join.token'");
+  if (joining.token !== undefined) throw wrong("it cannot be combined with 'join.token'");
   try {
     const token = readTextFile(tokenFile).trim();
     if (token === '') throw new Error('it is empty');
@@ -168,7 +168,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
       const { join: _done, ...others } = given ?? {};
       return others;
     }
-    throw wrong(`it cannot be read: ${messageOf(error)}; 'kontiki join-token' prints what belongs there`, error);
+    throw wrong(`it cannot be read: ${messageOf(error)}; 'kontiki join-token' prints a token for it`, error);
   }
 }
 

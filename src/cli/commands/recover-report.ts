@@ -27,7 +27,7 @@ export async function leaderOf(directory: string, { clusterId }: Identity): Prom
 /** The most keys that are named when a damaged snapshot leaves them in doubt. */
 const DOUBTFUL_NAMED = 20;
 /** What the data directories hold that are left of a cluster, for `kontiki recover`. */
-export const QUORUM_LEFT = 'a quorum of them is here: start them instead, and nothing is lost';
+export const QUORUM_LEFT = 'these directories form a quorum: start the nodes instead, and nothing is lost';
 
 /** One directory, as `--json` shows it. */
 interface Row {
@@ -87,7 +87,7 @@ export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: He
   const known = best.found.sound === undefined ? ', as far as it can be read,' : '';
   lines.push(
     groups.length === 0
-      ? '\nwho the voters were cannot be read: writes may have been acknowledged that can be read nowhere here'
+      ? '\nthe list of voters is unreadable: acknowledged writes may be missing from these directories'
       : `\nthe voters were${known} ${groups.map((group) => group.join(', ')).join(', changed from ')}`,
   );
   const absent = groups.find((group) => group.filter((id) => !isHere(id)).length >= quorumOf(group));
@@ -101,7 +101,7 @@ export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: He
       ...(away.length > 0 ? [`${away.join(', ')} ${away.length === 1 ? 'is' : 'are'} not here`] : []),
       ...(damaged.length > 0 ? [`${damaged.join(', ')} ${damaged.length === 1 ? 'is' : 'are'} damaged`] : []),
     ].join(', ');
-    lines.push(`${who}: writes may have been acknowledged that can be read nowhere here; those are lost`);
+    lines.push(`${who}: acknowledged writes may be missing from these directories, and would be lost`);
   } else if (groups.length > 0) {
     lines.push('every acknowledged write is on one of the nodes here');
   }
@@ -113,24 +113,24 @@ export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: He
   const uncertain = lastIndex - committed;
   if (uncertain > 0)
     lines.push(
-      `${uncertain === 1 ? 'one entry is' : `${uncertain} entries are`} kept without being known to be committed: clients may have been told nothing`,
+      `${uncertain === 1 ? 'one entry is' : `${uncertain} entries are`} kept without being known to be committed: clients may not have received an answer`,
     );
   return { rows, lines, voters: [...new Set(groups.flat())], isQuorum };
 }
 
 /** Describes what a damaged snapshot has lost. */
 function inWords({ lost, doubtful }: SnapshotDamage): string {
-  if (lost === 0 && doubtful.length === 0) return 'a byte is wrong and can be put right, nothing is lost';
+  if (lost === 0 && doubtful.length === 0) return 'one wrong byte can be repaired, nothing is lost';
   const unread =
     lost === undefined
-      ? 'its end is missing, with nobody knows how many records'
+      ? 'it is truncated, and an unknown number of records is missing'
       : lost === 0
         ? 'every record can be read'
         : `${lost === 1 ? 'one record' : `${lost} records`} cannot be read`;
   if (doubtful.length === 0) return unread;
   const named = doubtful.slice(0, DOUBTFUL_NAMED).join(', ');
   const more = doubtful.length > DOUBTFUL_NAMED ? ` and ${doubtful.length - DOUBTFUL_NAMED} more` : '';
-  return `${unread}; look at these, which lie where the damage is: ${named}${more}`;
+  return `${unread}; check these keys near the damage: ${named}${more}`;
 }
 
 function remarkOn(one: Held, best: Held): string {

@@ -49,7 +49,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FLAGS, 'any');
   // Each directory is opened once: a second attempt would find the lock that this command already holds.
   const directories = [...new Set(flags.positionals.map(realPathOf))];
-  if (directories.length === 0) throw new UsageError('name the data directories that are left');
+  if (directories.length === 0) throw new UsageError('name the surviving data directories');
   const given = textFlag(flags, 'use', '');
   const use = given === '' ? undefined : realPathOf(given);
   if (use !== undefined && !directories.includes(use))
@@ -117,13 +117,13 @@ async function isWanted(
   }
   const leader = force ? undefined : await leaderOf(best.opened.path, best.opened.identity);
   if (leader !== undefined) {
-    const lives = `this cluster goes on without these directories, and ${leader} leads it: start the node again, or let it join anew (see 'A lost disk' in docs/repair.md)`;
+    const lives = `this cluster is still running without these directories, and ${leader} leads it: start the node again, or let it rejoin (see 'A lost disk' in docs/repair.md)`;
     if (yes) throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
     say(`\n${lives}`);
     return false;
   }
   const isOpen = use === undefined && (unread.length > 0 || isDisputed(best, held));
-  if (isOpen) say('\nwhich one begins anew is for you to say, since damage may hide the newest: --use DIR');
+  if (isOpen) say('\ndamage may hide which directory is newest; choose one with --use DIR');
   if (isOpen && yes)
     throw new Fault(
       'CLI_WHICH',
@@ -144,7 +144,7 @@ async function beginFrom(
 ): Promise<NonNullable<Outcome['recovered']>> {
   const { path, identity } = best.opened;
   const copy = `${path}.before-recover-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}`;
-  if (existsSync(copy)) throw new Fault('CLI_FILE_EXISTS', `${copy} exists already; move it away`, 'never');
+  if (existsSync(copy)) throw new Fault('CLI_FILE_EXISTS', `${copy} already exists; move it away`, 'never');
   // The next steps change the original.
   copyDurably(path, copy);
   say(`copied to ${copy}`);
@@ -152,8 +152,8 @@ async function beginFrom(
   const fresh = await beginAnew(best, held, ports);
   await removeOldNetwork(identity);
   say(`${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; start it as before`);
-  say('agents come back by themselves within a minute, when this node is where a server was before');
-  say('the other servers join anew, and keep the volumes of their Pods: on each of them');
+  say('agents reconnect within a minute if this node has the address of a former server');
+  say('to rejoin the other servers with their volumes, run on each:');
   say(`  kontiki join TOKEN@HOST:PORT --data DIR --anew    (the token is in ${path}/join-token)`);
   say(PODS_OF_LOST);
   return { cluster: fresh.clusterId, node: identity.nodeName, copy };
@@ -170,7 +170,7 @@ async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promi
     await dataplane.prepareNode({ clusterId, podCidr, nodeIp: nodeAddressOf(podCidr), ...network });
     await dataplane.removeAll();
   } catch (error) {
-    const remedy = 'a restart of this machine does it';
+    const remedy = 'a reboot removes them';
     console.error(
       `rules of the old cluster in the network of this machine were not removed: ${messageOf(error)}; ${remedy}`,
     );

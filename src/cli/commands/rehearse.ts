@@ -68,7 +68,7 @@ function print(result: RehearsalResult, of: { isPassed: boolean; openedMs: numbe
     readyMs === undefined
       ? ''
       : `, and all Pods are ready ${seconds(readyMs)} after the start, plus the time for images`;
-  console.log(`\n${of.isPassed ? 'PASS' : 'FAIL'}: the state opens in ${seconds(of.openedMs)}${ready}`);
+  console.log(`\n${of.isPassed ? 'PASS' : 'FAIL'}: the state loads in ${seconds(of.openedMs)}${ready}`);
   console.log(`(rehearsed in ${seconds(of.tookMs)}; no network and no running cluster was touched)`);
 }
 
@@ -79,10 +79,10 @@ function requireMemory(bytes: number): void {
   const available = Math.min(limit - used, freemem());
   if (needed <= available) return;
   const mega = (count: number): string => `${Math.round(count / 1024 / 1024)} MB`;
-  const message = `a rehearsal of ${mega(bytes)} needs about ${mega(needed)} of memory, and ${mega(available)} are free for it`;
+  const message = `a rehearsal of ${mega(bytes)} needs about ${mega(needed)} of memory, but only ${mega(available)} are available`;
   const remedy =
     needed > limit - used
-      ? `set NODE_OPTIONS=--max-old-space-size=${Math.ceil(needed / 1024 / 1024)} on a machine that has them; 'kontiki snapshot verify' needs less`
+      ? `set NODE_OPTIONS=--max-old-space-size=${Math.ceil(needed / 1024 / 1024)} on a machine with that much memory; 'kontiki snapshot verify' needs less`
       : "use another machine; 'kontiki snapshot verify' needs less";
   throw new Fault('REHEARSAL_MEMORY', `${message}: ${remedy}`, 'elsewhere');
 }

@@ -39,6 +39,6 @@ export async function reportCommand(args: string[]): Promise<number> {
   const say = output.isPlain ? console.log : console.error;
   say(`${path}: ${files.size} files, ${Math.ceil(archive.length / 1024)} KiB`);
   for (const one of missing) say(`  without ${one}`);
-  say('Keys and tokens are removed. It names your machines, addresses and objects: read it before you pass it on.');
+  say('Keys and tokens are removed. It names your machines, addresses and objects: read it before you share it.');
   return 0;
 }

@@ -64,7 +64,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
   const [as, from, backup, key] = (['as', 'from', 'backup', 'key'] as const).map((name) => textFlag(flags, name, ''));
   const source = from === undefined || from === '' ? {} : sourceOf(from);
   if (source.backup !== undefined && backup !== '')
-    throw new UsageError('--from names a file already; leave out --backup');
+    throw new UsageError('--from already names a file; leave out --backup');
   const request: RestoreRequest = {
     namespace,
     ...local,
@@ -84,7 +84,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
   if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
     throw new Fault(
       'CLI_OLDER_NODE',
-      'the node that answers has an earlier release, which saves no states; upgrade all nodes first',
+      'the responding node runs an earlier release, which saves no states; upgrade all nodes first',
       'later',
     );
   if (!isJson) for (const line of wordsOf(planned)) console.log(line);
@@ -110,7 +110,7 @@ function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefi
   if (task !== 'undo' && given(['saved']).length > 0) throw new UsageError('--saved needs --undo');
   if (task === undefined) return undefined;
   const wrong = other ?? given(['as', 'from', 'backup', 'key', 'keep-new', 'keep-volumes'])[0];
-  if (wrong !== undefined) throw new UsageError(`--${task} does not go with --${wrong}; leave one out`);
+  if (wrong !== undefined) throw new UsageError(`--${task} cannot be combined with --${wrong}`);
   if (task === 'forget') return { forget: true };
   return { undo: integerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
 }
@@ -166,7 +166,7 @@ export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): str
   const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
   if (forgets !== undefined) return forgetting(to, forgets);
   const where = to === from ? '' : ` as ${to}`;
-  const how = isNew ? 'there is no such namespace now' : 'in place of what is there';
+  const how = isNew ? 'the namespace does not exist now' : 'replaces the current contents';
   const lines = [
     `${from}${where}, as it was at ${takenAt.slice(0, 19)}Z (${undoes === undefined ? backup : `saved state ${undoes}`}); ${how}`,
   ];
@@ -174,14 +174,14 @@ export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): str
     const found = changes.filter((change) => change.type === type);
     if (found.length > 0) lines.push('', ...linesOf(type, found));
   }
-  if (changes.length === 0) lines.push('', 'its objects are as they were');
+  if (changes.length === 0) lines.push('', 'its objects are unchanged');
   if (volumes.length > 0) {
     const rows = volumes.map((one) => [one.claim, ...fateOf(one)]);
     lines.push('', tableOf([['VOLUME', 'CONTENT', ''], ...rows]));
   }
   if (stopped.length > 0) lines.push('', `stopped meanwhile: ${stopped.join(', ')}`);
   const kept =
-    setAside.length === 0 ? '' : `, and the present volumes of ${setAside.map(({ claim }) => claim).join(', ')}`;
+    setAside.length === 0 ? '' : `, and the current volumes of ${setAside.map(({ claim }) => claim).join(', ')}`;
   if (savesAs !== undefined) lines.push('', `saved first, as state ${savesAs}: the objects${kept}`);
   return [...lines, ...notes.map((note) => `note: ${note}`)];
 }
@@ -236,7 +236,7 @@ async function agreed({ to, forgets }: Plan): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {
-    const question = forgets === undefined ? `change the namespace ${to} so?` : 'delete them?';
+    const question = forgets === undefined ? `apply these changes to the namespace ${to}?` : 'delete them?';
     return /^y(es)?$/i.test((await terminal.question(`\n${question} [y/N] `)).trim());
   } finally {
     terminal.close();
@@ -257,11 +257,11 @@ async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planne
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {
     const isSaved = steps.some((step) => step.startsWith('has saved'));
-    const next = `start the same command again${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
+    const next = `repeat the command${isSaved && plan.undoes === undefined ? ', or go back with --undo' : ''}`;
     throw new Fault('RESTORE_FAILED', `${error ?? 'the restore stopped early'}; ${next}`, 'later');
   }
   const { troubles, unready, ms } = end;
-  if (!isJson && plan.forgets !== undefined) console.log(`${plan.to} has no saved state any more`);
+  if (!isJson && plan.forgets !== undefined) console.log(`${plan.to} has no saved states left`);
   else if (!isJson) {
     for (const trouble of troubles) console.log(`NOT RESTORED ${trouble}`);
     for (const one of unready) console.log(`not ready: ${one}`);
@@ -273,7 +273,7 @@ async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planne
     if (plan.savesAs !== undefined)
       console.log(
         asTyped(
-          `'kontiki restore ${plan.to} ${back}' goes back; 'kontiki restore ${plan.to} --forget' frees what was saved`,
+          `'kontiki restore ${plan.to} ${back}' reverts this; 'kontiki restore ${plan.to} --forget' deletes the saved state`,
         ),
       );
   }

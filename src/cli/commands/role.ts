@@ -48,11 +48,11 @@ export async function roleCommand(args: string[]): Promise<number> {
   };
   await joined().catch((error: unknown) => {
     console.error(
-      `  ! ${identity.nodeName} is not in the cluster now: mend what follows, then start its node again; its containers go on`,
+      `  ! ${identity.nodeName} is not in the cluster now: fix the following, then start its node again; its containers keep running`,
     );
     throw error;
   });
-  console.log(`  ${identity.nodeName} is ${named(role)} now; its containers went on`);
+  console.log(`  ${identity.nodeName} is ${named(role)} now; its containers kept running`);
   return 0;
 }
 

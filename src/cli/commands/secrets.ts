@@ -54,20 +54,20 @@ export async function keyOfCluster(layout: Layout): Promise<string> {
 }
 
 async function writeKey(layout: Layout, file: string): Promise<number> {
-  if (isThere(file)) throw new Fault('CLI_FILE_EXISTS', `${file} exists already; name another file`, 'never');
+  if (isThere(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   // The place is tested before the key leaves the cluster.
   const output = await outputTo(file, { isSecret: true });
   await output.write(await keyOfCluster(layout));
-  console.log(`${file} opens every backup of this cluster; keep it apart from them`);
+  console.log(`${file} decrypts every backup of this cluster; store it separately`);
   return 0;
 }
 
 const STATES: Record<SealingReport['state'], string> = {
-  'waiting for upgrade': "not encrypted: some members run an older program ('kontiki cluster-version' shows them)",
-  rewriting: 'objects are being written anew',
+  'waiting for upgrade': "not encrypted: some members run an older release ('kontiki cluster-version' shows them)",
+  rewriting: 'objects are being rewritten',
   'waiting for history':
-    "all objects are as wanted; history, logs and snapshots have older forms for some minutes ('kontiki secrets purge' removes them now)",
-  done: 'all objects are as wanted',
+    "all objects are up to date; history, logs and snapshots keep old versions for a few minutes ('kontiki secrets purge' removes them now)",
+  done: 'all objects are up to date',
   off: "not encrypted ('kontiki secrets on' changes that)",
 };
 
@@ -75,7 +75,7 @@ function textOf({ state, key, oldKeys, resources, unreadable }: SealingReport): 
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const keys = [
     ...(key === undefined ? [] : [`key ${key.id}, made ${date(key.madeMs)}`]),
-    ...oldKeys.map(({ id, madeMs }) => `key ${id}, made ${date(madeMs)}, only opens and will be dropped`),
+    ...oldKeys.map(({ id, madeMs }) => `key ${id}, made ${date(madeMs)}, is only used to decrypt and will be dropped`),
   ];
   const rows = resources.map(({ resource, isEncrypted, right, other }) => [
     resource,
@@ -91,7 +91,7 @@ function textOf({ state, key, oldKeys, resources, unreadable }: SealingReport): 
       ? []
       : [
           '',
-          'cannot be read (the log of the nodes says why):',
+          "cannot be read (see the nodes' logs):",
           ...unreadable.map((name) => `  ${name}`),
           "'kontiki secrets remove NAME' deletes one, so that it can be created again",
         ]),

@@ -76,7 +76,7 @@ async function save(args: string[]): Promise<number> {
   const file = resolve(flags.positionals[0] ?? '');
   // A pipe or a device has no content that could be lost.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
-    throw new Fault('CLI_FILE_EXISTS', `${file} exists already; name another file`, 'never');
+    throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   const from = textFlag(flags, 'from', '');
   if (from !== '' && flags.values['data'] !== undefined)
     throw new UsageError('--data asks the running cluster, --from reads a stopped node; leave one of them out');
@@ -92,7 +92,7 @@ async function save(args: string[]): Promise<number> {
     else await saveOnline(layout, write);
   });
   if (!output.isPlain) {
-    console.error(`${file} is no plain file, so what was written to it was not read back`);
+    console.error(`${file} is not a regular file, so it was not verified`);
     console.error(asTyped(`its key is not in it; 'kontiki secrets key FILE' writes that to a file`));
     return 0;
   }
@@ -108,7 +108,7 @@ async function save(args: string[]): Promise<number> {
     throw new Fault('CLI_NO_KEY', message, 'later');
   }
   const beside = await saveBackupKey(file, key);
-  const advice = `${beside} opens it: keep it in another place, for a restore needs both, and a thief too`;
+  const advice = `${beside} decrypts it: store it separately; a restore needs both files`;
   if (isJson) console.error(advice);
   else console.log(advice);
   return 0;
@@ -166,7 +166,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
     });
     if (done) return;
   }
-  const why = (await leaderlessIn(layout, shape)) ?? `no node gave a snapshot: ${failures.join('; ')}`;
+  const why = (await leaderlessIn(layout, shape)) ?? `no node returned a snapshot: ${failures.join('; ')}`;
   throw new Fault('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
 }
 
@@ -193,8 +193,8 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
     if (uncertain > 0)
       // Not part of what --json prints.
       console.error(
-        `left out: what is behind index ${committed}, ${uncertain === 1 ? 'one entry' : `${uncertain} entries`}. This node had not heard that a quorum has it, ` +
-          'but clients may have; a backup from another node may have more, one of the running cluster has everything acknowledged',
+        `left out: everything after index ${committed}, ${uncertain === 1 ? 'one entry' : `${uncertain} entries`}. This node did not know it to be committed, ` +
+          'but it may have been acknowledged; another node may have more, and a backup of the running cluster has every acknowledged write',
       );
     const { clusterKey } = keysAt(opened.keys, store);
     return backupKeyText({ clusterId: opened.identity.clusterId, clusterKey });
@@ -210,7 +210,7 @@ function checkWhole(path: string, log: ReadLog): void {
 }
 
 function notWhole(path: string, why: string): Fault {
-  const next = `take the backup from another node; if this is all that is left, 'kontiki recover ${path}' shows what can be begun anew`;
+  const next = `take the backup from another node; if this is all that is left, 'kontiki recover ${path}' shows what can be recovered`;
   return new Fault('CLI_NOT_WHOLE', `${path} is damaged or incomplete: ${why}; ${next}`, 'elsewhere');
 }
 
@@ -248,7 +248,7 @@ async function printSummary(file: string, isJson: boolean, name = file): Promise
     }
     console.log(`${name}: ${bytes} bytes, ${keys} keys at revision ${revision} (index ${index}, term ${term})`);
     console.log(
-      `cluster ${clusterId} (voters ${voters.join(', ')}), taken by ${node} at ${new Date(takenAtMs).toISOString().slice(0, 19)}Z; sound`,
+      `cluster ${clusterId} (voters ${voters.join(', ')}), taken by ${node} at ${new Date(takenAtMs).toISOString().slice(0, 19)}Z; verified`,
     );
   });
 }
@@ -276,7 +276,7 @@ async function restore(args: string[]): Promise<number> {
   const file = resolve(flags.positionals[0] ?? '');
   const to = textFlag(flags, 'to', '');
   const name = textFlag(flags, 'name', '');
-  if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are needed');
+  if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are required');
   if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
   const host = hostFlag(flags);
   const { port, peerPort } = portFlags(flags);
@@ -318,13 +318,13 @@ async function restore(args: string[]): Promise<number> {
       await writeOutput(layoutOfMachine(directory).settings(''), stringify(settings), { isSecret: true });
       console.log(`start it with: ${KONTIKI} up --data ${shellWord(directory)}`);
       console.log(
-        `or, where a supervisor does: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
+        `or, under a supervisor: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
       );
       console.log(
-        `the nodes that were there join it anew, with the volumes of their Pods: 'kontiki join TOKEN@${host}:${port} --data DIR --anew' on each; the token is in ${directory}/join-token`,
+        `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --data DIR --anew' on each; the token is in ${directory}/join-token`,
       );
-      console.log('agents come back by themselves where this machine has the address of a former server');
-      console.log(`${directory}/kubeconfig is for kubectl; that of the old cluster goes on to work, too`);
+      console.log('agents reconnect automatically if this machine has the address of a former server');
+      console.log(`${directory}/kubeconfig is for kubectl; the old kubeconfig also keeps working`);
       console.log(PODS_OF_LOST);
     } finally {
       await disk.unlock();

@@ -23,7 +23,7 @@ export async function evictionLines(layout: Layout, shape: Shape, node: string):
     list<Pod>(`/api/v1/pods?fieldSelector=${encodeURIComponent(FAILED)}&limit=${PODS_MAX}`),
   ]);
   const lines = describeEvictions(nodes?.items ?? [], pods?.items ?? []);
-  if (pods?.metadata?.continue) lines.push(`more than ${PODS_MAX} Pods have failed; only these were looked at`);
+  if (pods?.metadata?.continue) lines.push(`more than ${PODS_MAX} Pods have failed; only these were checked`);
   return lines;
 }
 

@@ -123,7 +123,7 @@ function survivalFrom({ voice, silent, older }: View, leader: string): string | 
   const gone = voters.filter((id) => id in silent && !older.includes(id));
   const seen =
     gone.length === 0 ? `all ${voters.length} voters answer` : `${listOf(gone)} of ${voters.length} voters: no answer`;
-  return `${leader} leads with an older program, which does not tell what the cluster survives; ${seen}`;
+  return `${leader} leads with an older release, which does not report fault tolerance; ${seen}`;
 }
 
 function outageOf(shape: Shape, { answers, troubles }: View): string {
@@ -174,7 +174,7 @@ function lineOf(name: string, view: View): NodeLine {
     heardMs === undefined
       ? (silent[member ?? ''] ?? 'it does not answer')
       : heardMs < LIVE_MS
-        ? `${leader?.name} hears from it, and it does not answer questions: it starts, or its machine is busy`
+        ? `${leader?.name} gets its heartbeats, but it does not answer requests: it is starting, or its machine is busy`
         : `${leader?.name} has not heard from it for ${Math.round(heardMs / 1000)} s`;
   const isOlder = answer === undefined && member !== undefined && older.includes(member);
   const olderRole = member === voice?.replica.leader ? 'leader' : 'unknown';
@@ -187,7 +187,7 @@ function lineOf(name: string, view: View): NodeLine {
     // A removed node does not hear that it was.
     ready: isOlder ? null : !removed && (answer?.ready ?? false),
     unready: removed
-      ? "it was removed from the cluster; 'kontiki join TOKEN@HOST:PORT --anew' on its machine takes it in again, with its volumes"
+      ? "it was removed from the cluster; 'kontiki join TOKEN@HOST:PORT --anew' on its machine rejoins it with its volumes"
       : answer === undefined
         ? (odd.get(name) ?? unheard)
         : unreadyOf(answer),
@@ -234,7 +234,7 @@ function isRemoved(replica: ReplicaStatus, name: string): boolean {
 }
 
 export function removedText(name: string): string {
-  return `it was removed from the cluster; to take it in again, with the volumes of its Pods: 'kontiki start ${name} --anew'`;
+  return `it was removed from the cluster; to rejoin it with its volumes: 'kontiki start ${name} --anew'`;
 }
 
 function alarmsOf({ name, replica, clockAlarm }: NodeStatus): string[] {
@@ -306,7 +306,7 @@ export async function statusCommand(args: string[]): Promise<number> {
     const isExplained = (why: string): boolean =>
       (status.outage !== null && why.startsWith(NO_LEADER)) || status.alarms.some((alarm) => alarm.endsWith(why));
     for (const { name, ready, unready } of lines) {
-      if (ready === null) say(`${name} has an older program: ask for it on its own machine`);
+      if (ready === null) say(`${name} runs an older release: run this command on its machine`);
       else if (unready !== null && !isExplained(unready)) say(`${name} is not ready: ${unready}`);
     }
     for (const line of evictions) say(line);

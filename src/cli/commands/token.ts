@@ -44,11 +44,11 @@ export async function tokenCommand(args: string[]): Promise<number> {
   if (task === 'withdraw') {
     const [id = ''] = flags.positionals;
     await ask('DELETE', `${PATH}/${encodeURIComponent(id)}`);
-    console.log(isJson ? JSON.stringify({ id }) : `${id} lets nobody join any more; members stay`);
+    console.log(isJson ? JSON.stringify({ id }) : `${id} is withdrawn; existing members stay`);
   } else if (task === 'list') {
     const { tokens } = (await ask('GET', PATH)) as { tokens: TokenView[] };
     if (isJson) console.log(JSON.stringify(tokens, null, 2));
-    else console.log(tableOf([['ID', 'MADE', 'GOOD UNTIL', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
+    else console.log(tableOf([['ID', 'CREATED', 'EXPIRES', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
   } else {
     const lifeSeconds = secondsOf(textFlag(flags, 'for', CREATE_FLAGS.for.default));
     const role = choiceFlag(flags, 'role', CREATE_FLAGS.role.default, ROLES);
@@ -58,7 +58,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
     if (role === 'agent' && made.role !== role) {
       await ask('DELETE', `${PATH}/${made.id}`);
       const message =
-        'the node that answers has an earlier release, whose tokens admit servers, too; upgrade all servers first';
+        'the responding node runs an earlier release, whose tokens admit servers, too; upgrade all servers first';
       throw new Fault('CLI_OLDER_NODE', message, 'later');
     }
     const [node] = await bestFirst(layout, shape);
@@ -78,7 +78,7 @@ export function secondsOf(text: string): number {
   if (text === '0') return 0;
   if (count === '' || Number(count) === 0)
     throw new UsageError(
-      `--for is '${text}'; it must be a time as in 30m, 24h or 7d, or 0 for a token that never expires`,
+      `--for is '${text}'; it must be a duration such as 30m, 24h or 7d, or 0 for a token that never expires`,
     );
   return Number(count) * SECONDS[unit as keyof typeof SECONDS];
 }
@@ -87,5 +87,5 @@ function cellsOf({ id, createdMs, expiresMs, isOnce, usedBy, role }: TokenView):
   const time = (ms: number | undefined, none: string): string =>
     ms === undefined ? none : new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
   const whom = isOnce === true ? (usedBy === undefined ? 'one node' : `one node: ${usedBy}`) : 'any number of nodes';
-  return [id, time(createdMs, '-'), time(expiresMs, 'for ever'), whom, role ?? 'server or agent'];
+  return [id, time(createdMs, '-'), time(expiresMs, 'never'), whom, role ?? 'server or agent'];
 }

@@ -45,7 +45,7 @@ async function signOut(data: string, kubeconfig: unknown): Promise<number> {
   const layout = layoutOf(data);
   if (typeof kubeconfig === 'string') await openKubeconfig(kubeconfig).post(LOGOUT.path);
   else await askAny(layout, readCluster(layout), LOGOUT);
-  console.log('all your sessions at the dashboard have ended');
+  console.log('all your dashboard sessions have ended');
   return 0;
 }
 

@@ -189,8 +189,8 @@ function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { s
     return { shape: wanted, isNew: true };
   }
   if (!isWritten(layout.shapeFile)) {
-    const note = `its flags have to be those of the first start`;
-    console.log(`  ! ${layout.shapeFile} was empty, as a power cut leaves a new file, and is written anew; ${note}`);
+    const note = `use the same flags as at the first start`;
+    console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
     return { shape: wanted, isNew: false };
   }
   const shape = readShape(layout);
@@ -207,7 +207,7 @@ function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { s
   ].filter((conflict) => conflict !== false);
   if (conflicts.length > 0) {
     throw new UsageError(
-      `the cluster in ${layout.directory} was created with other flags: ${conflicts.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and makes a new one`,
+      `the cluster in ${layout.directory} was created with other flags: ${conflicts.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
     );
   }
   return { shape, isNew: false };
@@ -283,25 +283,25 @@ async function printSummary(
   line('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
   const isRunning = ({ name }: { name: string }): boolean => running.some((node) => node.name === name);
   await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), line);
-  line(' ', 'reached by', "this machine only, Ingresses too; '--host ADDRESS' makes a cluster for others");
+  line(' ', 'reached by', "this machine only, including Ingresses; use '--host ADDRESS' to serve other machines");
   line(
     '✔',
     'node grace',
-    `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s for this local shape (Kubernetes: 40 s + 300 s)`,
+    `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s in a local cluster (Kubernetes: 40 s + 300 s)`,
   );
   line(' ', 'kubeconfig', `export KUBECONFIG=${shellWord(layout.kubeconfig)}`);
   line(' ', 'try', `kubectl apply -f ${ownFile('cluster-config/examples/hello.yaml')}`);
   const where = layout.directory === resolve(DATA) ? '' : ` --data ${shellWord(layout.directory)}`;
-  line(' ', '', `${KONTIKI} status${where}        what the cluster thinks`);
-  line(' ', '', `${KONTIKI} ui${where}            the dashboard, in the browser`);
-  if (running.length >= 3) line(' ', '', `${KONTIKI} kill-leader${where}   watch it survive`);
+  line(' ', '', `${KONTIKI} status${where}        leader, nodes and problems`);
+  line(' ', '', `${KONTIKI} ui${where}            open the dashboard`);
+  if (running.length >= 3) line(' ', '', `${KONTIKI} kill-leader${where}   watch a failover`);
 }
 
 async function preflight(layout: Layout, shape: Shape): Promise<void> {
   const engine = await findEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = engine.forbidden
-      ? 'its socket may not be opened by this user; add the user to the group docker'
+      ? 'this user cannot open its socket; add the user to the group docker'
       : 'no engine answers; start dockerd';
     throw new Fault(
       'CLI_NO_ENGINE',
@@ -316,7 +316,7 @@ async function preflight(layout: Layout, shape: Shape): Promise<void> {
         ? `${shape.runtime === 'process' ? 'processes' : engine.text}, using the process runtime`
         : engine.text;
   if (engine.forbidden && shape.runtime === 'auto')
-    line('!', 'docker', 'its socket may not be opened by this user (add the user to the group docker to use it)');
+    line('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
   const sync = diskSyncP99(layout.directory);
   line('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
 }
@@ -357,7 +357,7 @@ async function unlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>)
 async function stayUntilInterrupted(layout: Layout, signal: AbortSignal, keep: boolean): Promise<number> {
   console.log(`\n  Ctrl-C stops all nodes${keep ? '' : ' and their containers'}`);
   if (await untilEnded(layout, signal)) {
-    console.log(asTyped("  this cluster was ended in another terminal ('kontiki down')"));
+    console.log(asTyped("  this cluster was stopped from another terminal ('kontiki down')"));
     return 0;
   }
   return await stopAll(layout, { keep });

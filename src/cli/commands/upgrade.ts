@@ -63,7 +63,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const restart = await restarterOf(layout, installed.file);
   const isForced = flags.values['force'] === true;
   const formerly = before?.status.version;
-  say('✔', `${release.version} is whole and runs here${formerly === undefined ? '' : `; the node has ${formerly}`}`);
+  say('✔', `${release.version} is intact and runs here${formerly === undefined ? '' : `; the node has ${formerly}`}`);
 
   if (server !== undefined) {
     if (!isForced) await untilHealthy(layout, waitMs, 'nothing was changed');
@@ -87,15 +87,15 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const awayMs = performance.now() - beganMs;
   say(
     '✔',
-    `the node is ready with ${release.version} after ${(awayMs / 1000).toFixed(1)} s; the program before it is kept until the next upgrade`,
+    `the node is ready with ${release.version} after ${(awayMs / 1000).toFixed(1)} s; the previous release is kept until the next upgrade`,
   );
   if (isAgent) {
     // It may not ask how the cluster is, and its restart takes nothing from the servers.
-    say('✔', 'a server answers this agent: go on with the next machine');
+    say('✔', 'a server answers this agent: continue with the next machine');
     return 0;
   }
-  if (!isForced) await untilHealthy(layout, waitMs, 'leave the other machines as they are until that is mended');
-  say('✔', 'the cluster is healthy: go on with the next machine');
+  if (!isForced) await untilHealthy(layout, waitMs, 'leave the other machines as they are until that is fixed');
+  say('✔', 'the cluster is healthy: continue with the next machine');
   return 0;
 }
 
@@ -129,7 +129,7 @@ async function handOver(layout: Layout, { replica, name }: NodeStatus): Promise<
   if (leader !== replica.self || voters < 2) return;
   const request = { method: 'POST', path: '/cluster/v1/members', body: { action: 'transfer', name: '' } };
   const { message } = (await askAny(layout, shape, { ...request, timeoutMs: TRANSFER_MS })) as { message: string };
-  say('✔', `${name} hands its leadership over: ${message}`);
+  say('✔', `${name} hands over leadership: ${message}`);
 }
 
 function directoryIn(given: string): string {
@@ -137,7 +137,7 @@ function directoryIn(given: string): string {
   const directory = !hasNode(given) && given === DATA_FLAG.default && hasNode(DATA_OF_UNIT) ? DATA_OF_UNIT : given;
   if (hasNode(directory)) return directory;
   const what = isThere(join(directory, 'cluster.json'))
-    ? `${directory} is a cluster of this machine alone: 'kontiki down', replace the program, 'kontiki up'`
+    ? `${directory} is a local cluster: 'kontiki down', replace the program, 'kontiki up'`
     : `${directory} has no node; name its data directory with --data`;
   throw new Fault('CLI_NO_NODE', what, 'never');
 }

@@ -49,7 +49,7 @@ export async function volumeCommand(args: string[]): Promise<number> {
     console.log(JSON.stringify(view, null, 2));
     return 0;
   }
-  if (view.volumes.length === 0) console.log('no replicated volumes; a claim with the class replicated makes one');
+  if (view.volumes.length === 0) console.log('no replicated volumes; a claim with the class replicated creates one');
   else
     console.log(
       tableOf([
@@ -84,7 +84,7 @@ async function changeCopies(
     if (lastSnapshots.length === 0 || given.isForced || !hasOther) return await ask(removal);
     throw new Fault(
       'VOLUME_COPIES',
-      `only ${first} has the snapshot ${lastSnapshots.join(' and ')}: 'kontiki volume move' takes it along, and --force loses it`,
+      `only ${first} has the snapshot ${lastSnapshots.join(' and ')}: 'kontiki volume move' moves it too, and --force loses it`,
       'never',
     );
   }
@@ -155,7 +155,7 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
     ...setAside.map(
       ({ node, writtenAt, usedBytes }) =>
         `${name}: a copy on ${node} is set aside (${Math.ceil(usedBytes / MEBIBYTE)} MiB, last written ${writtenAt.slice(0, 19)}Z); it may have ` +
-        `writes that the volume in use lacks. 'kontiki volume use ${name} ${node}' goes on from it, 'kontiki volume discard ${name} ${node}' deletes it`,
+        `writes that the volume in use lacks. 'kontiki volume use ${name} ${node}' switches to it, 'kontiki volume discard ${name} ${node}' deletes it`,
     ),
     ...copies.flatMap(({ node, trouble }) =>
       trouble === undefined ? [] : [`${name}: the copy on ${node} cannot be opened: ${trouble}`],

@@ -38,7 +38,7 @@ async function dump(args: string[]): Promise<number> {
     const { entries, snapshot } = log;
     const shown = entries.filter(({ index }) => index >= from).slice(0, limit);
     const left = entries.filter(({ index }) => index > (shown.at(-1)?.index ?? Infinity)).length;
-    const more = `${left} more; go on with --from ${(shown.at(-1)?.index ?? 0) + 1}`;
+    const more = `${left} more; continue with --from ${(shown.at(-1)?.index ?? 0) + 1}`;
     if (flags.values['json']) {
       for (const entry of shown) console.log(JSON.stringify(describe(entry)));
       // Goes to the error output, so that programs can count the entries on the standard output.
@@ -95,10 +95,12 @@ function contents(type: Entry['type'], data: Uint8Array): string[] {
       case 'setVersion':
         return [`the cluster's command version is ${command.to}`];
       case 'checkpoint':
-        return [command.deep ? 'replicas compare all their bytes here' : 'replicas compare their states here'];
+        return [
+          command.deep ? 'checkpoint: replicas compare all their data' : 'checkpoint: replicas compare state hashes',
+        ];
     }
   } catch (error) {
-    return [`cannot be decoded by this program: ${error instanceof Error ? error.message : String(error)}`];
+    return [`cannot be decoded by this release: ${error instanceof Error ? error.message : String(error)}`];
   }
 }
 
@@ -152,11 +154,13 @@ const remedyOf = (path: string): string =>
 /** The exit code: 1 when something is wrong with this log. */
 function printDamage({ path }: OpenDirectory, log: ReadLog): number {
   if (log.diverged !== undefined)
-    console.error(`the state made of this log has ${log.diverged}; once started, the node takes its leader's`);
+    console.error(
+      `the state built from this log has ${log.diverged}; once started, the node fetches the state from its leader`,
+    );
   if (log.repairTo === undefined) return 0;
   const { index } = endOf(log);
   console.error(
-    `damaged: ${log.trouble}\n${index === 0 ? 'nothing of it is sound' : `it can be read up to index ${index}`}; ${missingOf(log)}\n${remedyOf(path)}`,
+    `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${missingOf(log)}\n${remedyOf(path)}`,
   );
   return 1;
 }
@@ -192,6 +196,6 @@ function printLog({ hardState, snapshot, entries, segments, end, epoch }: Found)
   if (snapshot !== undefined)
     console.log(`snapshot up to index ${snapshot.meta.index}: ${snapshot.bytes} bytes, SHA-256 ${snapshot.sha256}`);
   const [first, last] = [entries[0]?.index, entries.at(-1)?.index];
-  console.log(first === undefined ? 'no entries behind it' : `entries ${first} to ${last}`);
-  console.log(`sound: ${epoch} batches, the last ends at offset ${end}`);
+  console.log(first === undefined ? 'no entries after it' : `entries ${first} to ${last}`);
+  console.log(`intact: ${epoch} batches, the last ends at offset ${end}`);
 }

@@ -47,7 +47,7 @@ async function initCommand(args: string[]): Promise<number> {
   if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
   const rules = path.replace(/\.ya?ml$/, '-rules.ts');
   for (const file of [path, rules])
-    if (existsSync(file)) throw new UsageError(`${file} exists already; name another file, as in lab init other.yaml`);
+    if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init other.yaml`);
   const [module, experiment] = [await outputTo(rules), await outputTo(path)];
   await module.write(STARTER_RULES);
   await experiment.write(starterFile(basename(rules)));

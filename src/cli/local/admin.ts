@@ -109,7 +109,7 @@ async function request200(
   const answer = await fetchOnce(asked, { isKept: true });
   const said = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
   if (answer.status === 200) return said;
-  throw new Fault('CLI_REFUSED', `it refuses: ${said.message ?? `status ${answer.status}`}`, 'never');
+  throw new Fault('CLI_REFUSED', `the request was refused: ${said.message ?? `status ${answer.status}`}`, 'never');
 }
 
 export interface Asked {
@@ -175,8 +175,10 @@ function causeOf(why: string, { kubeconfig }: Layout): string {
   // The certificate belongs to this cluster and lacks this address.
   if (why.includes('altnames')) return '';
   if (why.includes('not yet valid'))
-    return `; it is ${new Date().toISOString().slice(0, 16)}Z here: if that is wrong, set this clock; if it is right, the cluster was made while its clock was ahead: see 'Clocks' in docs/operations.md`;
-  return why.includes('expired') ? '; is the clock of this machine right?' : `; ${kubeconfig} is of another cluster`;
+    return `; it is ${new Date().toISOString().slice(0, 16)}Z here: if that is wrong, set this clock; if it is right, the cluster was created while its clock was ahead: see 'Clocks' in docs/operations.md`;
+  return why.includes('expired')
+    ? '; is the clock of this machine right?'
+    : `; ${kubeconfig} belongs to another cluster`;
 }
 
 /** The fault when no node answers, with advice. `why` lists what was seen at each node, if that is known. */
@@ -313,8 +315,7 @@ export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unk
     return await askAny(...asked);
   } catch (error) {
     if (!isFault(error, 'CLI_REFUSED') || !/^there is no [A-Z]+ /.test(error.message)) throw error;
-    const message =
-      'the node that answers has an earlier release, which does not support this; upgrade all nodes first';
+    const message = 'the responding node runs an earlier release, which does not support this; upgrade all nodes first';
     throw new Fault('CLI_OLDER_NODE', message, 'later', error);
   }
 }

@@ -22,10 +22,10 @@ export function printAgentStatus(agent: WrittenStatus, isJson: boolean): number 
   const isRunning = startTimeOf(agent.pid) !== undefined;
   const { name, server, apis } = agent;
   if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
-  else if (!isRunning) console.log(`${name} is an agent, and does not run`);
+  else if (!isRunning) console.log(`${name} is an agent, and is not running`);
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
-    console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it asks ${server}`}`);
+    console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);
     for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
     const places = Object.entries(apis).map(([member, address]) => `${nodeOf(member)} at https://${address}`);
     console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);

@@ -53,14 +53,16 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
   const then = next === undefined ? '' : `; the next at ${next}`;
   return [
     goodAt === undefined
-      ? `backup: there is no good one yet${then}`
+      ? `backup: none has succeeded yet${then}`
       : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
     // Nothing else tells of it before somebody needs a backup.
     ...(goodAt === undefined
       ? []
       : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),
     ...(goodAt !== undefined && disk === 'data'
-      ? ['BACKUP lies on the disk of the data, and is lost with it: mount another disk or a share there, or use S3']
+      ? [
+          'BACKUP is on the same disk as the data, and would be lost with it: mount another disk or a share there, or use S3',
+        ]
       : []),
     ...(error === undefined ? [] : [`BACKUP FAILED ${age(triedAt ?? '')} ago: ${error}`]),
     ...volumesOf(backups),
@@ -73,10 +75,10 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
 const mebibytes = (bytes = '0'): string => `${(Number(bytes) / 1024 ** 2).toFixed(1)} MiB`;
 
 function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string[] {
-  const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it had to be written`;
+  const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it was new`;
   return [
     ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
-    ...(missing === undefined ? [] : [`BACKUP without volumes, which are tried again: ${missing}`]),
+    ...(missing === undefined ? [] : [`BACKUP lacks volumes, which will be retried: ${missing}`]),
   ];
 }
 
@@ -94,8 +96,9 @@ function rehearsalOf(
   age: (time: string) => string,
 ): string[] {
   if (rehearsedAt === undefined) return [];
-  const what = `the namespace ${rehearsed} was restored for a trial ${age(rehearsedAt)} ago`;
+  const what = `the namespace ${rehearsed} was restored in a rehearsal ${age(rehearsedAt)} ago`;
   if (rehearsalError?.startsWith('not tried') === true) return [`backup: ${rehearsed} was ${rehearsalError}`];
-  if (rehearsalError !== undefined) return [`BACKUP not proven: ${what}, and not all was ready: ${rehearsalError}`];
+  if (rehearsalError !== undefined)
+    return [`BACKUP not proven: ${what}, but it did not become ready: ${rehearsalError}`];
   return rehearsed === undefined ? [] : [`backup: ${what}, and all its Pods were ready after ${rehearsalSeconds} s`];
 }

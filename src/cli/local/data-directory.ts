@@ -96,7 +96,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
 export function missingOf(log: ReadLog): string {
   const { index } = endOf(log);
   const { repairTo = 0 } = log;
-  if (repairTo === Infinity) return `entries behind ${index} may be missing`;
+  if (repairTo === Infinity) return `entries after ${index} may be missing`;
   return repairTo > index ? `entries ${index + 1} to ${repairTo} may be missing` : 'its end may be missing';
 }
 
@@ -116,7 +116,7 @@ export function copyDurably(path: string, copy: string): void {
     syncTree(aside);
   } catch (error) {
     rmSync(aside, { recursive: true, force: true });
-    const message = `${path} cannot be copied to ${copy}: ${messageOf(error)}; make room there`;
+    const message = `${path} cannot be copied to ${copy}: ${messageOf(error)}; free some space there`;
     throw new Fault('CLI_CANNOT_WRITE', `${message}. Nothing was changed`, 'never', error);
   }
   renameSync(aside, copy);

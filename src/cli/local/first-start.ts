@@ -79,7 +79,7 @@ export async function startFirst(layout: Layout, shape: Shape, common: CommonSet
   const first = shape.nodes[0] as ShapeNode;
   const has = (file: string): boolean => existsSync(join(layout.data(first.name), file));
   if (hasData(layout, first) && !has('birth.json') && !has('admin.json')) {
-    const remedy = `copy it back; if it is lost, 'kontiki snapshot save FILE --from ${layout.data(first.name)}' and a restore make another`;
+    const remedy = `copy it back; if it is lost, 'kontiki snapshot save FILE --from ${layout.data(first.name)}' and a restore create a new one`;
     throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; ${remedy}`, 'never');
   }
   if (!isWritten(layout.settings(first.name))) await writeSettings(layout, shape, first, common);

@@ -69,14 +69,14 @@ export function layoutOf(directory: string): Layout {
 export function readShape(layout: Layout): Shape {
   if (!isThere(layout.shapeFile)) {
     const instead = isThere(join(layout.directory, IDENTITY))
-      ? ", but the data of one node; 'kontiki server' starts it, 'kontiki down' ends it"
+      ? ", but the data of one node; 'kontiki server' starts it, 'kontiki down' stops it"
       : isThere(join(layout.directory, LOCK))
-        ? ' yet: its node has neither begun nor joined one, and the log of that node says why'
+        ? ' yet: its node has neither created nor joined one; see its log'
         : `; start one with ${START}, or name its directory with --data`;
     throw new Fault('CLI_NO_CLUSTER', `there is no cluster in ${layout.directory}${instead}`, 'never');
   }
   if (!isWritten(layout.shapeFile)) {
-    const why = 'the machine lost its power soon after the first start';
+    const why = 'the machine lost power soon after the first start';
     const remedy =
       "run 'kontiki up' with the flags of the first start: it recreates the file and keeps the nodes' data";
     throw new Fault('CLI_SHAPE_BROKEN', `${layout.shapeFile} is empty: ${why}; ${remedy}`, 'never');
@@ -90,7 +90,7 @@ export function readShape(layout: Layout): Shape {
       throw new Error("'nodes' must be a list of name, apiPort and peerPort");
     return shape as Shape;
   } catch (error) {
-    const remedy = 'bring it back from a copy; the nodes and their data beside it do not need it';
+    const remedy = 'restore it from a copy; the nodes and their data beside it do not need it';
     const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${messageOf(error)}`;
     throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }

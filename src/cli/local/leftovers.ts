@@ -71,7 +71,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
       endRelay(node.directory);
       hideFromHost(resolve(node.directory));
       await removeSecretMemory(resolve(node.directory, 'runtime/volumes')).catch((error: unknown) =>
-        warn('the memory that Secrets of Pods had is still taken', error),
+        warn('the memory for Secret volumes was not freed', error),
       );
       await unmountBelow(resolve(node.directory, 'kubelet')).catch((error: unknown) =>
         warn(`volumes below ${node.directory} are still mounted; unmount them before you delete it`, error),
@@ -88,7 +88,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
   if (process.getuid?.() !== 0 || !tools) return isClean;
   for (const [clusterId, left] of remains)
     await removeNodeNetwork(tools, clusterId, left).catch((error: unknown) =>
-      warn('links and rules in the network of this machine may be left', error),
+      warn('network links and packet rules may remain on this machine', error),
     );
   return isClean;
 }

@@ -125,7 +125,7 @@ export async function requireFreePorts(
   for (const { port, use } of ports) {
     const trouble = await troubleAt('127.0.0.1', port);
     if (trouble === 'EACCES') {
-      const message = `port ${port} (${use}) needs privileges; choose ports from 1024 on with --port`;
+      const message = `port ${port} (${use}) needs privileges; choose ports of 1024 or above with --port`;
       throw new Fault('CLI_PORT_FORBIDDEN', message, 'never');
     }
     if (trouble !== undefined || (await answers('127.0.0.1', port))) {

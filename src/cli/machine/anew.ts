@@ -31,7 +31,7 @@ export type Joining = { server: string; token: string };
 export function identityIn({ directory, shapeFile }: Layout): Identity {
   const file = join(directory, IDENTITY);
   if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as Identity;
-  const what = isThere(shapeFile) ? 'is a cluster of this machine alone, whose nodes are servers' : 'has no node';
+  const what = isThere(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
   throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
 }
 
@@ -85,12 +85,12 @@ export async function joinAnew(layout: Layout, joining: Joining, asAgent: boolea
     putBack(directory, aside);
     await writeOutput(node.settings, settings, { isSecret: true });
     console.error(
-      `  ! ${nodeName} is stopped, and its directory is as it was; its containers go on. Mend what follows:`,
+      `  ! ${nodeName} is stopped, and its directory is unchanged; its containers keep running. Fix the following:`,
     );
     throw error;
   }
-  console.log(`  ${nodeName} has joined anew, with the volumes that it had; what it had of its membership is in`);
-  console.log(`  ${shellWord(aside)}: remove that when nothing is missing`);
+  console.log(`  ${nodeName} has rejoined with its volumes; its old membership data is in`);
+  console.log(`  ${shellWord(aside)}: delete it once you have checked that nothing is missing`);
   return 0;
 }
 

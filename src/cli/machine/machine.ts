@@ -150,7 +150,7 @@ function printAgent({
   pid: number;
 }): void {
   const { name, server, apis } = agentStatusIn(layout.directory) ?? { name: '', server: undefined, apis: {} };
-  line('✔', 'agent', `${name} runs Pods (pid ${pid}), and asks ${server ?? 'no server yet'}`);
+  line('✔', 'agent', `${name} runs Pods (pid ${pid}), connected to ${server ?? 'no server yet'}`);
   const [first] = Object.values(apis);
   line(
     ' ',
@@ -162,12 +162,9 @@ function printAgent({
 /** Faults: CLI_NODE_THERE. */
 function requireEmpty({ directory, shapeFile }: Layout): void {
   const [what, remedy] = isThere(shapeFile)
-    ? ['a cluster of this machine alone', 'name another directory with --data']
+    ? ['a local cluster', 'name another directory with --data']
     : isMachine(directory)
-      ? [
-          'a node already',
-          `'kontiki up --data ${directory}' starts it again, and --anew lets it join anew with its volumes`,
-        ]
+      ? ['a node already', `'kontiki up --data ${directory}' starts it again, and --anew rejoins it with its volumes`]
       : isThere(join(directory, IDENTITY))
         ? ['the data of a node', `'kontiki server --data ${directory} --name NAME' starts it again`]
         : [];
@@ -177,7 +174,7 @@ function requireEmpty({ directory, shapeFile }: Layout): void {
 function sharesOf({ replica }: NodeStatus): string {
   const isVoter = replica.voters.includes(replica.self);
   const count = `${replica.voters.length} voter${replica.voters.length === 1 ? '' : 's'}`;
-  return isVoter ? `${count}, this node among them` : `${count}; this node gets a vote when that helps`;
+  return isVoter ? `${count}, this node among them` : `${count}; this node is a standby until its vote is needed`;
 }
 
 async function untilReady(layout: Layout, node: string): Promise<NodeStatus> {

@@ -56,7 +56,7 @@ async function movedFindings(data: string, file: string): Promise<Finding[]> {
     {
       check: 'address',
       level: 'error',
-      measured: `this machine does not have the address ${api.host} of its node any more`,
+      measured: `this machine no longer has the address ${api.host} of its node`,
       remedy: `'ip address' lists this machine's addresses: 'kontiki up --data ${shellWord(data)} --host ADDRESS'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
     },
   ];
@@ -78,9 +78,9 @@ async function ownPortFinding(place: { host: string; port: number; use: string; 
   const check = `port ${port}`;
   if (trouble === undefined) return { check, level: 'ok', measured: `${host}:${port} is free` };
   const remedies: Record<string, string> = {
-    EADDRINUSE: `another process has it: 'ss -ltnp sport = :${port}' names it; stop it, or choose another port with ${flag}`,
+    EADDRINUSE: `another process is using it: 'ss -ltnp sport = :${port}' names it; stop it, or choose another port with ${flag}`,
     EADDRNOTAVAIL: "this machine does not have that address: give --host one that 'ip address' shows",
-    EACCES: `it needs privileges: choose a port from 1024 on with ${flag}`,
+    EACCES: `it needs privileges: choose a port of 1024 or above with ${flag}`,
   };
   return {
     check,
@@ -107,7 +107,7 @@ async function reachedFinding(
         check,
         level: 'warning',
         measured: `${server} does not reach this machine: ${trouble}`,
-        effect: 'the node joins late, and is cut off from every member that cannot be dialed either',
+        effect: 'the join is slow, and the node cannot connect to members that are also unreachable',
         remedy: openPorts([peer.advertise]),
       },
     ];

@@ -12,7 +12,7 @@ import type { Settings } from './preflight.ts';
 export async function upMachine({ directory }: Layout, flags: Flags): Promise<number> {
   const local = ['nodes', 'config', 'fresh', 'keep'].find((name) => flags.values[name] !== undefined);
   if (local !== undefined)
-    throw new UsageError(`--${local} is for a cluster on this machine alone; leave it out for a node that others join`);
+    throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
   const peers = peersOf(textFlag(flags, 'peers', ''));
   if (isMachine(directory)) {
     if (flags.values['host'] === undefined) return await startMachine(directory);

@@ -26,7 +26,7 @@ export async function removeUsedToken(
 ): Promise<void> {
   const isOwn = (file: string): boolean => resolve(file).startsWith(resolve(data) + sep);
   const stays = (file: string, why: string): void =>
-    log.warn('this node has joined and needs its join token no more; remove it from this machine', { file, why });
+    log.warn('this node has joined and no longer needs its join token; remove it from this machine', { file, why });
   let file = settingsFile;
   try {
     const settings = settingsFile === '' ? undefined : readSettingsDocument(settingsFile).document;

@@ -87,7 +87,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
     add('nodes.json', () => nodeObjects(layout)),
     valuesOfSecrets(layout).then(
       (values) => values.forEach((value) => secrets.push(value)),
-      (error: unknown) => missing.push(`the search of these files for the values of Secrets: ${messageOf(error)}`),
+      (error: unknown) => missing.push(`the scan of these files for Secret values: ${messageOf(error)}`),
     ),
     ...nodes.flatMap(({ folder, data, settings, log }) => [
       add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
@@ -115,7 +115,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
 function readme(missing: readonly string[]): string {
   return [
     `Written by 'kontiki report' at ${new Date().toISOString()}.`,
-    `Each log is cut to its last ${LOG_BYTES / 1024 / 1024} MiB. Keys, tokens and passwords are removed.`,
+    `Each log is truncated to its last ${LOG_BYTES / 1024 / 1024} MiB. Keys, tokens and passwords are removed.`,
     'Names and addresses of machines, and names of objects, are not removed.',
     ...(missing.length === 0 ? [] : ['', 'Missing:', ...missing.map((one) => `- ${one}`)]),
     '',
@@ -217,7 +217,7 @@ function outputOf(program: string, args: string[], timeout: number): Promise<str
       args,
       { timeout, killSignal: 'SIGKILL', maxBuffer: OUTPUT_BYTES_MAX },
       (error, stdout, stderr) => {
-        if (error?.killed) reject(new Error(`no answer within ${timeout / 1000} s, or too long a one`));
+        if (error?.killed) reject(new Error(`no answer within ${timeout / 1000} s, or the answer was too long`));
         else if (error === null || stdout !== '') resolve(stdout || stderr);
         else reject(new Error(stderr.trim() || error.message));
       },

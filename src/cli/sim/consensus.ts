@@ -61,7 +61,7 @@ export async function shrinkSeed(
   if (failed.violations.length === 0) {
     const which = count === 1 ? `seed ${first} passes` : `seeds ${first} to ${seed} pass`;
     console.log(`${which} with ${optionsOf(wanted)}; there is nothing to shrink`);
-    console.log('a failure that was seen has a line that begins with shrink: and names all its flags');
+    console.log('a failed run prints a line that starts with shrink: and has all its flags');
     return 0;
   }
   console.log(`seed ${seed}: ${failed.violations[0]?.kind}`);
@@ -73,7 +73,7 @@ export async function shrinkSeed(
       console.log(`  run ${runs}: ${faults} faults, ${clients} clients, ${voters} voters`),
   });
   if (!found) {
-    console.log(`seed ${seed} fails, but its recorded faults alone do not bring it about again`);
+    console.log(`seed ${seed} fails, but its recorded faults alone do not reproduce the failure`);
     await write({ violations: failed.violations, case: failed.played });
     return 1;
   }
@@ -137,12 +137,12 @@ export function caseIn(read: unknown, name: string): ConsensusCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};
   const { seed, knobs, faults, mutations } = found as Partial<ConsensusCase>;
   if (typeof seed !== 'number' || !isObject(knobs) || !Array.isArray(faults) || !Array.isArray(mutations))
-    throw new UsageError(`${name} is no recorded case: it needs 'seed', 'knobs', 'faults' and 'mutations'`);
+    throw new UsageError(`${name} is not a recorded case: it needs 'seed', 'knobs', 'faults' and 'mutations'`);
   const wrong = Object.entries(KNOBS).find(([name, type]) => {
     const value = knobs[name as keyof typeof knobs];
     return type === 'object' ? !isObject(value) : typeof value !== type;
   });
-  if (wrong !== undefined) throw new UsageError(`${name}: 'knobs.${wrong[0]}' must be there, as ${wrong[1]}`);
+  if (wrong !== undefined) throw new UsageError(`${name}: 'knobs.${wrong[0]}' is required and must be ${wrong[1]}`);
   return withPresentNames(found as ConsensusCase);
 }
 

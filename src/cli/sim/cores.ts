@@ -30,7 +30,7 @@ export async function coreFrom(
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await exportOf(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
-  throw new Fault('LAB_RULES', `${choice} must have its core as 'export default (start) => …'`, 'never');
+  throw new Fault('LAB_RULES', `${choice} must export its core as 'export default (start) => …'`, 'never');
 }
 
 /** `kontiki`, `./core.ts`, or `python3 raft.py`. Faults: UsageError when the module does not exist. */
@@ -123,7 +123,7 @@ class ProgramCore implements Core {
     try {
       answer = JSON.parse(text) as Answer;
     } catch (error) {
-      throw new Fault('LAB_CORE', `the program wrote ${shown(text)}: no JSON object (${messageOf(error)})`, 'never');
+      throw new Fault('LAB_CORE', `the program wrote ${shown(text)}: not a JSON object (${messageOf(error)})`, 'never');
     }
     if (typeof answer !== 'object' || answer === null || !Array.isArray(answer.works ?? []))
       throw new Fault('LAB_CORE', `the program wrote ${shown(text)}; it must be { "works": [ … ] }`, 'never');
@@ -191,7 +191,7 @@ class Line {
       const length = this.#try(wait, () => readSync(this.#from, this.#buffer));
       if (length === 0) this.#fail('has ended');
       this.#rest += this.#buffer.toString('utf8', 0, length);
-      if (this.#rest.length > LINE_BYTES_MAX) this.#fail('writes a line without an end');
+      if (this.#rest.length > LINE_BYTES_MAX) this.#fail('wrote a line that is too long');
     }
   }
 
@@ -231,7 +231,7 @@ class Line {
       .trim()
       .slice(-LAST_WORDS);
     this.close();
-    const lastOutput = words === '' ? '' : `; its last words: ${words}`;
+    const lastOutput = words === '' ? '' : `; last output: ${words}`;
     throw new Fault('LAB_CORE', `the program '${this.#run.join(' ')}' ${what}${lastOutput}`, 'never');
   }
 }

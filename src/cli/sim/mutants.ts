@@ -50,7 +50,7 @@ export async function huntMutants(options: {
         const { violations: baseline } = await played(drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }));
         if (baseline[0] !== undefined) {
           console.log(
-            `seed ${spent.at - 1} ${profile} fails without any mistake: ${baseline[0].kind}: ${baseline[0].message}`,
+            `seed ${spent.at - 1} ${profile} fails without a mutation: ${baseline[0].kind}: ${baseline[0].message}`,
           );
           continue;
         }

@@ -36,8 +36,8 @@ export const FLAGS = {
       'nodes: whole nodes; consensus: consensus, log and store alone, many times faster; federation: clusters that run workloads together',
   },
   seed: { type: 'string', value: 'N', default: '1', meaning: 'the first seed' },
-  seeds: { type: 'string', value: 'COUNT', meaning: 'how many (default: 1, or as many as --minutes has time for)' },
-  minutes: { type: 'string', value: 'M', meaning: 'for how long, in real time; with --search, in processor time' },
+  seeds: { type: 'string', value: 'COUNT', meaning: 'number of seeds (default: 1, or as many as fit into --minutes)' },
+  minutes: { type: 'string', value: 'M', meaning: 'time limit, in real time; with --search, in processor time' },
   profile: {
     type: 'string',
     value: 'PROFILE',
@@ -49,7 +49,7 @@ export const FLAGS = {
     type: 'string',
     value: 'COUNT',
     meaning:
-      'nodes at the beginning, with --tier federation of each cluster (default: 3 with --tier nodes, else drawn)',
+      'initial number of nodes, per cluster with --tier federation (default: 3 with --tier nodes, otherwise random)',
   },
   writes: {
     type: 'string',
@@ -61,16 +61,16 @@ export const FLAGS = {
     type: 'string',
     value: 'NAME',
     default: 'none',
-    meaning: 'plant this mistake (docs/developers/raft-traps.md)',
+    meaning: 'plant this bug (docs/developers/raft-traps.md)',
   },
   core: {
     type: 'string',
     value: 'CORE',
     meaning:
-      'a protocol of your own in the place of Raft: a module, as ./my-core.ts, or a program, as "python3 my_raft.py"; with --tier consensus or --search',
+      'your own protocol instead of Raft: a module such as ./my-core.ts, or a program such as "python3 my_raft.py"; with --tier consensus or --search',
   },
-  story: { type: 'boolean', meaning: 'tell what happened, moment by moment; --tier federation only' },
-  coverage: { type: 'boolean', meaning: 'count rare situations; exit code 1 if one never came up' },
+  story: { type: 'boolean', meaning: 'print a timeline of the run; --tier federation only' },
+  coverage: { type: 'boolean', meaning: 'count rare situations; exit code 1 if one never occurred' },
   quiet: { type: 'boolean', meaning: 'print failures and totals only' },
   json: {
     type: 'string',
@@ -79,10 +79,10 @@ export const FLAGS = {
   },
   shrink: {
     type: 'boolean',
-    meaning: 'the smallest case in which the first seed that fails does so; --tier consensus only',
+    meaning: 'shrink the first failing seed to a minimal case; --tier consensus only',
   },
-  faults: { type: 'string', value: 'FILE', meaning: 'play the case that --shrink wrote' },
-  mutants: { type: 'boolean', meaning: 'plant every mistake in turn, and tell which are found' },
+  faults: { type: 'string', value: 'FILE', meaning: 'replay a case that --shrink wrote' },
+  mutants: { type: 'boolean', meaning: 'plant every known bug in turn, and report which are found' },
   ...SEARCH_FLAGS,
 } as const;
 
@@ -164,27 +164,23 @@ function wantedOf(flags: Flags): SimOptions {
 /** Refuses options that would have no effect. */
 function refuseMixtures({ values }: Flags, { tier, nodes, mistake, story, core }: SimOptions): void {
   if (tier !== 'nodes' && values['writes'] !== undefined)
-    throw new UsageError(`--writes belongs to --tier nodes; a run of --tier ${tier} has a length of its own`);
+    throw new UsageError(`--writes needs --tier nodes; --tier ${tier} chooses its own run length`);
   if (tier !== 'federation' && mistake !== undefined)
-    throw new UsageError(`--mutation ${mistake} is a mistake of federations; add --tier federation`);
+    throw new UsageError(`--mutation ${mistake} is a federation bug; add --tier federation`);
   if (core !== undefined && tier !== 'consensus')
-    throw new UsageError('--core needs --tier consensus: whole nodes have the core of this release');
+    throw new UsageError('--core needs --tier consensus: whole nodes always use the built-in Raft');
   if (core !== undefined && (values['mutation'] !== undefined || values['mutants'] === true))
-    throw new UsageError(
-      '--core and planted mistakes exclude each other: the mistakes are in the core of this release',
-    );
+    throw new UsageError('--core cannot be combined with planted bugs, which are in the built-in Raft');
   if (tier !== 'federation' && story === true)
-    throw new UsageError(
-      '--story belongs to --tier federation; a failed run of the other tiers tells its events by itself',
-    );
+    throw new UsageError('--story needs --tier federation; in the other tiers a failed run prints its events');
   if (tier === 'federation' && (nodes ?? 0) > CLUSTER_NODES_MAX)
     throw new UsageError(`--nodes is '${nodes}'; with --tier federation each cluster has at most ${CLUSTER_NODES_MAX}`);
   if (tier === 'consensus' && (nodes ?? 0) > 7)
-    throw new UsageError(`--nodes is '${nodes}'; --tier consensus begins with at most 7 voters`);
+    throw new UsageError(`--nodes is '${nodes}'; --tier consensus starts with at most 7 voters`);
   if (tier !== 'consensus' && values['shrink'] === true)
     throw new UsageError('--shrink needs --tier consensus: only its faults are recorded as a list');
   const modes = ['mutants', 'faults', 'shrink'].filter((name) => values[name] !== undefined);
-  if (modes.length > 1) throw new UsageError(`--${modes.join(' and --')} are different tasks; give one of them`);
+  if (modes.length > 1) throw new UsageError(`--${modes.join(' and --')} cannot be combined`);
   if (values['mutants'] === true && values['mutation'] !== undefined)
     throw new UsageError('--mutants plants every mutation in turn; for a single one give --mutation without it');
 }

@@ -131,20 +131,20 @@ function formatsOf(
     return [
       `the log has command version ${now}, and ${version} reads up to ${max}: ${wayDown(now, max)} must come first`,
     ];
-  if (max === now) return [`no format changes: the log stays at command version ${now}, and the way back is open`];
+  if (max === now) return [`no format changes: the log stays at command version ${now}, and you can downgrade`];
   return [
-    `the log goes from command version ${now} to ${max}, by itself, when the last member has ${version}`,
-    `until then any node can go back; from then on only after ${wayDown(max, now)}`,
+    `the log goes from command version ${now} to ${max} automatically, when the last member runs ${version}`,
+    `until then any node can be downgraded; later only after ${wayDown(max, now)}`,
   ];
 }
 
 function unavailableIn(voters: number, nodes: readonly PlannedNode[]): string[] {
   const each =
-    "each node's own API address and its ports for Ingresses for some seconds, while it restarts; containers go on";
-  if (voters === 1) return ['the whole API for some seconds: there is one voter only; containers go on'];
-  if (voters === 2) return [each, 'all writes while a voter restarts: of two voters none can be missing'];
+    "each node's own API address and its ports for Ingresses for some seconds, while it restarts; containers keep running";
+  if (voters === 1) return ['the whole API for some seconds: there is one voter only; containers keep running'];
+  if (voters === 2) return [each, 'all writes while a voter restarts: with two voters, both are needed'];
   const leader = nodes.find(({ role }) => role === 'leader')?.name ?? 'the leader';
-  return [each, `writes for a moment, when ${leader} hands its leadership over; they wait and do not fail`];
+  return [each, `writes for a moment, when ${leader} hands over leadership; they wait and do not fail`];
 }
 
 function textOf({ to, nodes, formats, unavailable, before, findings }: Plan): string {
@@ -155,7 +155,7 @@ function textOf({ to, nodes, formats, unavailable, before, findings }: Plan): st
   const list = (title: string, lines: readonly string[]): string[] => ['', title, ...lines.map((line) => `  ${line}`)];
   return [
     to === null
-      ? 'all members have this release; with another FILE this shows the way to it'
+      ? 'all members have this release; give another FILE to see its upgrade plan'
       : `to ${to}, in this order:`,
     '',
     tableOf([['', 'NAME', 'ROLE', 'RELEASE'], ...rows]),
@@ -164,6 +164,6 @@ function textOf({ to, nodes, formats, unavailable, before, findings }: Plan): st
     ...(warnings.length === 0 ? [] : list('What kontiki doctor finds', warnings)),
     ...(before.length === 0
       ? ['', "Ready: 'kontiki upgrade FILE' on each machine, in this order"]
-      : list('Mend this first', before)),
+      : list('Fix this first', before)),
   ].join('\n');
 }

@@ -30,7 +30,7 @@ export async function readRelease(path: string): Promise<Release> {
   const form = head.startsWith('!<arch>\n') ? 'package' : 'executable';
   const said = form === 'package' ? await ofPackage(path) : await ofExecutable(path, head);
   const [, version = '', max = ''] = /^kontiki (\S+), .*command versions \d+ to (\d+)/.exec(said) ?? [];
-  if (version === '') throw refused(path, `it does not tell its version, but '${said.slice(0, 200).trim()}'`);
+  if (version === '') throw refused(path, `it does not print its version, but '${said.slice(0, 200).trim()}'`);
   return { path, form, version, commandVersionMax: Number(max) };
 }
 
@@ -61,7 +61,7 @@ async function ofExecutable(path: string, head: string): Promise<string> {
     throw refused(path, `it is for ${machine}, and this machine is ${MACHINES[process.arch] ?? process.arch}`);
   const found = createHash('sha256');
   await pipeline(createReadStream(path, { start: begin + MARK.length }), found);
-  if (!found.digest('hex').startsWith(hash)) throw refused(path, 'the file is not whole: copy it again');
+  if (!found.digest('hex').startsWith(hash)) throw refused(path, 'the file is incomplete: copy it again');
   chmodSync(path, 0o755);
   return await output(path, path, ['version']);
 }

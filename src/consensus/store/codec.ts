@@ -168,11 +168,11 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
   if (version >= min && version <= max) return;
   const [which, remedy] =
     version > max
-      ? ['too old for this cluster: a log', 'start a newer program on this node']
-      : ['too new for this log: an', 'start an older program once, until it has saved a snapshot'];
+      ? ['too old for this cluster: a log', 'run a newer release on this node']
+      : ['too new for this log: an', 'run an older release once, until it has saved a snapshot'];
   throw new Fault(
     'COMMAND_VERSION',
-    `this node is ${which} entry has command version ${version}, this program knows ${min} to ${max}; ${remedy}`,
+    `this node is ${which} entry has command version ${version}, this release supports ${min} to ${max}; ${remedy}`,
     'never',
   );
 }
@@ -204,7 +204,7 @@ export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VE
     case CHECKPOINT:
       return { version: 2, type: 'checkpoint', deep: reader.byte() === 1 };
     default:
-      assert(false, `log entry has command type ${type}, unknown to this program; start a newer program on this node`);
+      assert(false, `log entry has command type ${type}, unknown to this release; run a newer release on this node`);
   }
 }
 

@@ -331,7 +331,7 @@ export class SnapshotReader {
         return;
       }
       default:
-        assert(false, `snapshot has record type ${type}, unknown to this program`);
+        assert(false, `snapshot has record type ${type}, unknown to this release`);
     }
   }
 
@@ -354,8 +354,8 @@ function checkVersion(version: number, { min, max }: CommandRange): void {
   const which = version > max ? 'too old' : 'too new';
   throw new Fault(
     'SNAPSHOT_VERSION',
-    `this node is ${which} for this cluster: the snapshot has version ${version}, this program knows ${min} to ${max}; ` +
-      `start a${which === 'too old' ? ' newer' : 'n older'} program on this node`,
+    `this node is ${which} for this cluster: the snapshot has version ${version}, this release supports ${min} to ${max}; ` +
+      `start a${which === 'too old' ? ' newer' : 'n older'} release on this node`,
     'never',
   );
 }

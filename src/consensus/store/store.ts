@@ -241,7 +241,7 @@ class MemoryStore implements Store {
     const { min, max } = this.commands;
     assert(
       to >= min && to <= max,
-      `this node is too ${to > max ? 'old' : 'new'} for this cluster: its command version becomes ${to}, this program knows ${min} to ${max}`,
+      `this node is too ${to > max ? 'old' : 'new'} for this cluster: its command version becomes ${to}, this release supports ${min} to ${max}`,
     );
     if (to === state.commandVersion || (to < 2 && state.leases.size > 0)) return;
     if (to < 3 && this.get(SEALED_KEY) !== undefined) return;

@@ -105,7 +105,7 @@ function readCondition(reader: ByteReader, version: CommandVersion): Condition {
     case CONDITION_CODES.leaseRenewed:
       return { type: 'leaseRenewed', lease: reader.string(), index: reader.varint() };
     default:
-      assert(false, `log entry has condition type ${code}, unknown to this program`);
+      assert(false, `log entry has condition type ${code}, unknown to this release`);
   }
 }
 
@@ -183,6 +183,6 @@ function readOperation(reader: ByteReader, version: CommandVersion): Operation {
     case OPERATION_CODES.revokeLease:
       return { type: 'revokeLease', lease: reader.string() };
     default:
-      assert(false, `log entry has operation type ${code}, unknown to this program`);
+      assert(false, `log entry has operation type ${code}, unknown to this release`);
   }
 }

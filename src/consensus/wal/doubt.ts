@@ -40,7 +40,7 @@ export async function noteDoubt(
     return earlier;
   const { index, term } = cutOff;
   place.log.info(
-    'the last write was cut off; until others have shown that nothing of it was acknowledged, this node votes for nobody who lacks it',
+    'the last write was cut off; until others have shown that nothing of it was acknowledged, this node votes only for members that have it',
     { index, term },
   );
   try {

@@ -104,8 +104,8 @@ function checkHeader(place: Place, id: number, bytes: Uint8Array): SegmentHeader
   const segment = segmentName(id);
   if (header === undefined) throw corrupt(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
   if (header.version > formatVersion) {
-    const message = `${place.directory}/${segment} has format ${header.version}, this program reads up to ${formatVersion}`;
-    throw new Fault('WAL_VERSION', `${message}; start the newer version of the program`, 'never');
+    const message = `${place.directory}/${segment} has format ${header.version}, this release reads up to ${formatVersion}`;
+    throw new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
   }
   if (header.clusterId !== place.clusterId || header.nodeId !== place.nodeId) {
     throw new Fault(
@@ -303,5 +303,5 @@ export function corrupt(
 
 function unknownRecord(place: Place, segment: string, record: FoundRecord): Fault {
   const message = `${place.directory}/${segment} holds a record of type ${record.typeCode} at epoch ${record.epoch}, unknown here`;
-  return new Fault('WAL_VERSION', `${message}; start the newer version of the program`, 'never');
+  return new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
 }

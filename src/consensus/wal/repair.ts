@@ -19,8 +19,8 @@ const NOTE = 'repair';
 const [ASIDE, FRESH] = [damagedDirectory, repairedDirectory];
 /** The advice: this directory may be the last copy, so it is given up only where others have everything. */
 const REMEDY =
-  "While other nodes have a leader, end its membership (kontiki member remove) and let it join anew ('kontiki join --anew' keeps volumes); " +
-  "otherwise 'kontiki recover DIR' shows what of it is sound, and begins anew with that";
+  "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
+  "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
 
 export interface RepairNote {
   stage: 'built' | 'refilling';
@@ -42,7 +42,7 @@ export async function readRepairNote({
   if (note === undefined || 'says' in note) return note?.says;
   throw new Fault(
     'WAL_CORRUPT',
-    `${path} is damaged, and nobody knows how far this node had acknowledged. ${REMEDY}`,
+    `${path} is damaged, so the last entry that this node acknowledged is unknown. ${REMEDY}`,
     'never',
   );
 }
@@ -59,7 +59,7 @@ export async function noteLoss(place: Place, { index, term }: { index: number; t
       repairTo: Math.max(index, earlier?.repairTo ?? 0),
       // JSON has no Infinity.
       repairTerm: Math.max(Math.min(term, Number.MAX_SAFE_INTEGER), earlier?.repairTerm ?? 0),
-      why: 'the disk had lost entries that it had called safe, as the leader told',
+      why: 'the disk had lost entries that it had synced, according to the leader',
       generation: earlier?.generation ?? 0,
     });
   } catch (error) {

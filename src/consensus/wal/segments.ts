@@ -188,7 +188,7 @@ export class Segments {
       if (!isFault(error, 'DISK_FULL')) throw error;
       throw new Fault(
         'DISK_IO',
-        `nobody knows whether a new segment of the log is there: ${error.message}`,
+        `it is unknown whether a new log segment was created: ${error.message}`,
         'never',
         error,
       );

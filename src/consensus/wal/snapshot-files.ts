@@ -75,6 +75,6 @@ export class SnapshotFiles {
 }
 
 function mismatch(offer: SnapshotOffer, { bytes, sha256 }: FileFacts): Fault {
-  const message = `the snapshot was offered as ${offer.bytes} bytes with SHA-256 ${offer.sha256}, and ${bytes} bytes with ${sha256} came; it is asked for anew`;
+  const message = `the snapshot was offered as ${offer.bytes} bytes with SHA-256 ${offer.sha256}, and ${bytes} bytes with ${sha256} came; requesting it again`;
   return new Fault('WAL_SNAPSHOT_MISMATCH', message, 'later');
 }

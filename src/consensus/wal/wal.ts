@@ -109,7 +109,7 @@ async function mendNewest(place: Place): Promise<boolean> {
   if (snapshot === undefined) return false;
   const path = `${place.directory}/${snapshot.file}`;
   if (!(await place.disk.exists(path)) || !(await mendSnapshotFile(place.disk, path, snapshot))) return false;
-  place.log.warn('a snapshot had a wrong byte; it is mended, and has the SHA-256 it was written with', { path });
+  place.log.warn('a snapshot had a wrong byte; it was repaired, and its SHA-256 matches again', { path });
   return true;
 }
 

@@ -70,7 +70,7 @@ export function admitPeer(
   if (other.protocol !== PROTOCOL_VERSION)
     throw new Fault(
       'WIRE_PROTOCOL',
-      `${other.node} speaks wire protocol ${other.protocol}, this node ${PROTOCOL_VERSION}; bring both to one release`,
+      `${other.node} speaks wire protocol ${other.protocol}, this node ${PROTOCOL_VERSION}; upgrade both nodes to the same release`,
       'never',
     );
   const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgent(link), isDialed };

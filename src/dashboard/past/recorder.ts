@@ -78,7 +78,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     const reach = (await send('objects.reach', null)) as Reach | null;
     if (reach !== null && reach.revision >= compactedRevision && reach.revision <= revision) return reach.revision;
     if (reach !== null)
-      log.info('the objects of the past are kept anew: the store no longer has all changes since this node last ran');
+      log.info('the object history starts again: the store no longer has all changes since this node last ran');
     await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies Reach);
     return revision;
   }
@@ -129,7 +129,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     clock,
     look: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
     pauseMs: EVERY_MS,
-    failed: (error) => log.debug('changes of objects are told later', { why: messageOf(error) }),
+    failed: (error) => log.debug('failed to record object changes; retrying', { why: messageOf(error) }),
     log,
     problem: {
       part: 'object-history',

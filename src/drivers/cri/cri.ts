@@ -215,7 +215,7 @@ function createLooks(
 
   const loop = createLoop({
     ...{ clock: quietClock, look: round, pauseMs: LOOK_MS },
-    failed: (error) => log.debug('the engine cannot be looked at', { error: messageOf(error) }),
+    failed: (error) => log.debug('the engine cannot be queried', { error: messageOf(error) }),
     log,
     problem: {
       part: 'container-runtime',

@@ -39,7 +39,7 @@ export async function whyNotRouted(): Promise<string> {
     await Promise.all([tryDevice(), run(tools.nft, ['-c', '-f', '-'], rules)]);
     return '';
   } catch (error) {
-    return `this root may not make network devices or nftables rules (${messageOf(error)}): Services go through a userspace proxy`;
+    return `root here may not create network devices or nftables rules (${messageOf(error)}): Services go through a userspace proxy`;
   }
 }
 

@@ -101,7 +101,7 @@ export async function keepOwnRoutes(ip: string, network: NodeNetwork, log: Log):
     ip,
     lost.map(([, route]) => route),
   );
-  log.info('made the routes to Pods and Services of this host again', {
+  log.info('restored the routes to Pods and Services on this host', {
     ranges: lost.map(([range]) => range).join(),
   });
 }

@@ -69,7 +69,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     // Unused chains of an earlier process stay, empty, until the table is removed.
     await writeAs('renew').catch(async (error: unknown) => {
       // The table is of another version; if the reason is another one, this fails, too.
-      log.debug('the rules of the Services are made anew', { error: messageOf(error) });
+      log.debug('rebuilding the Service rules', { error: messageOf(error) });
       await writeAs('replace');
     });
   }

@@ -66,7 +66,7 @@ export function createUserspaceDataplane(options: {
     capabilities() {
       const limits = [
         reason,
-        ...(hasPolicies ? ['NetworkPolicies select Pods here and keep nobody from them'] : []),
+        ...(hasPolicies ? ['NetworkPolicies select Pods on this node but are not enforced'] : []),
         ...(hasBalancers ? ['no machine without nftables answers for the addresses of load balancers'] : []),
         ...listeners.moved(),
       ];

@@ -193,7 +193,7 @@ function rethrow(verb: string, full: string): (error: unknown) => never {
       case 'EROFS':
         throw new Fault(
           'DISK_PERMISSION',
-          `${tried}: the file system is read-only; the kernel makes it so after an error of the disk, and its log says why`,
+          `${tried}: the file system is read-only; the kernel remounts it after a disk error; see dmesg`,
           'never',
           error,
         );

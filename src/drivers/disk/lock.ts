@@ -103,7 +103,7 @@ export async function holderPidOf(root: string): Promise<number | undefined> {
 
 function removedFault(root: string): Fault {
   const why = `${root} was removed while this node ran; nothing it writes would be kept`;
-  return new Fault('DISK_NOT_FOUND', `${why}. 'kontiki down' ends nodes before their directory goes`, 'never');
+  return new Fault('DISK_NOT_FOUND', `${why}. Run 'kontiki down' before you delete a data directory`, 'never');
 }
 
 const isMissing = (error: unknown): boolean => codeOf(error) === 'ENOENT';

@@ -248,7 +248,7 @@ function infoOf(version: string, network: DockerRuntimeOptions['network']): Runt
     limits.push(
       'this host lacks CAP_SYS_RESOURCE: privileged containers cannot be started, and no container is spared when memory runs out',
     );
-  if (process.getuid?.() !== 0) limits.push('not root: an emptyDir of medium Memory lies on disk');
+  if (process.getuid?.() !== 0) limits.push('not root: an emptyDir of medium Memory is stored on disk');
   if (network === 'bridge')
     limits.push(
       "Pods have addresses of the engine's network: port-forward reaches servers that listen on the Pod's address",

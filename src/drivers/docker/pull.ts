@@ -23,7 +23,7 @@ export function failureIn(line: unknown): string | undefined {
 export async function finishProgress(stream: NodeJS.ReadableStream, image: string): Promise<void> {
   const lines = jsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
   const late = (): Error =>
-    new Fault('RUNTIME_IMAGE_PULL', `image ${image}: nothing was heard for ${PULL_IDLE_MS} ms`, 'later');
+    new Fault('RUNTIME_IMAGE_PULL', `image ${image}: no data was received for ${PULL_IDLE_MS} ms`, 'later');
   for (;;) {
     const next = await withDeadline(lines.next(), PULL_IDLE_MS, late);
     if (next.done) return;

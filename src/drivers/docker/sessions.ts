@@ -130,7 +130,7 @@ export async function startExec(
       if (cancelled) return { exitCode: KILLED };
       await pause(EXIT_LOOK_MS);
     }
-    throw new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine does not tell the exit code`, 'later');
+    throw new Fault('RUNTIME_UNAVAILABLE', `${what}: the engine reports no exit code`, 'later');
   }
   const exited = exitCode();
   exited.catch(() => undefined); // The caller gets the error where it awaits the end.

@@ -245,7 +245,7 @@ export async function takePlace(lone: LonePod): Promise<{ mate?: Member; settled
   // The unknown container may have the Pod's network, and a second one would take the address from it.
   const unknown = unknownIn(lone);
   if (unknown) {
-    const what = `container ${unknown.id.slice(0, 12)} of pod ${lone.spec.podName} cannot be looked at yet`;
+    const what = `container ${unknown.id.slice(0, 12)} of pod ${lone.spec.podName} cannot be inspected yet`;
     throw new Fault('RUNTIME_UNAVAILABLE', what, 'later');
   }
   const { promise, resolve } = Promise.withResolvers<void>();

@@ -145,10 +145,10 @@ export async function endRestarted(host: Host, id: string): Promise<void> {
     if (!member?.isFirst || member.pid === undefined || isOfContainer(member.pid, id)) return;
     const { Config, State } = await inspect(host, id);
     if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== GATE_PATH) return;
-    host.log.info('a container was started again by somebody else; it is made anew', { container: id.slice(0, 12) });
+    host.log.info('a container was restarted by another program; recreating it', { container: id.slice(0, 12) });
     await end(host, id, State.Pid);
   } catch (error) {
-    host.log.debug('a container that was started again cannot be looked at', {
+    host.log.debug('failed to inspect a restarted container', {
       container: id,
       error: messageOf(error),
     });

@@ -63,11 +63,7 @@ function profileOption(
 /** Faults: RUNTIME_UNSUPPORTED. */
 export function seccompPath(name: string): string {
   if (name.startsWith('/') || name.split('/').includes('..'))
-    throw new Fault(
-      'RUNTIME_UNSUPPORTED',
-      `seccomp profile '${name}' does not lie below ${SECCOMP_DIRECTORY}`,
-      'never',
-    );
+    throw new Fault('RUNTIME_UNSUPPORTED', `seccomp profile '${name}' is not below ${SECCOMP_DIRECTORY}`, 'never');
   return join(SECCOMP_DIRECTORY, name);
 }
 

@@ -23,7 +23,7 @@ export function listenOn(server: Server, address: HttpServeOptions['listen'][num
         reject(
           new Fault(
             'HTTP_PERMISSION',
-            `${where} needs privileges; choose a port from 1024 on (--port)`,
+            `${where} needs privileges; choose a port of 1024 or above (--port)`,
             'never',
             error,
           ),

@@ -124,7 +124,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
       };
       const loop = createLoop({
         ...{ clock: quietClock, look, pauseMs: LOOK_MS },
-        failed: (error) => log.warn('plug-ins cannot be looked for', { error: messageOf(error) }),
+        failed: (error) => log.warn('failed to scan for plug-ins', { error: messageOf(error) }),
         log,
         problem: {
           part: 'plugins',

@@ -46,7 +46,7 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
         if (!existsSync(join(of.volumes, podUid))) rmSync(join(folder, podUid), { recursive: true, force: true });
       return folder;
     } catch (error) {
-      of.log?.info('Secrets of Pods lie on the disk: no memory can be mounted', { error: messageOf(error) });
+      of.log?.info('Secret volumes are stored on disk: tmpfs cannot be mounted', { error: messageOf(error) });
       return undefined;
     }
   }

@@ -37,7 +37,7 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
         await run(mount ?? 'mount', ['-t', 'tmpfs', '-o', ['mode=1777', ...size].join(','), 'tmpfs', path]);
       } catch (error) {
         log.warn(
-          'an emptyDir of medium Memory lies on disk: it cannot be mounted',
+          'an emptyDir of medium Memory is stored on disk: it cannot be mounted',
           { error: messageOf(error) },
           NO_TMPFS,
         );

@@ -213,7 +213,7 @@ function removal(prefix: string, count: number): Operation[] {
 const deposed = (term: number): Fault =>
   new Fault(
     'DISK_LOCKED',
-    `this node no longer leads the cluster in term ${term}, or its member was opened anew`,
+    `this node no longer leads the cluster in term ${term}, or its federation member was restarted`,
     'never',
   );
 

@@ -64,7 +64,7 @@ export class WideTransport implements Transport {
   take(link: Link, kind: LinkKind, { member, back }: LinkName): void {
     const named = linkOf(link, member);
     if (this.#accept === undefined) {
-      link.close('this node does not speak for its cluster');
+      link.close('this node does not lead its cluster');
       return;
     }
     if (back === undefined) {
@@ -129,7 +129,7 @@ export class WideTransport implements Transport {
         errors.push(messageOf(error));
       }
     }
-    const why = errors.length === 0 ? 'it has told no address' : errors.join('; ');
+    const why = errors.length === 0 ? 'it has reported no address' : errors.join('; ');
     throw new Fault('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
   }
 

@@ -105,7 +105,7 @@ function candidates(
     return [{ member, room, isHolder, tier }];
   });
   if (found.length > 0) return found;
-  return reasons.length === 0 ? 'the federation has no cluster' : `no cluster can have it: ${reasons.join('; ')}`;
+  return reasons.length === 0 ? 'the federation has no cluster' : `no cluster can run it: ${reasons.join('; ')}`;
 }
 
 const overflowOf = (affinity: ClusterAffinity | AffinityGroup | undefined): ClusterAffinity[] =>

@@ -363,7 +363,7 @@ class ServiceRounds {
       const input = { self: this.#federation.self, namespace, name, merged: one, derived, relays, isTaken, far };
       await this.#errors.apart('import', key, async () => {
         if (derived !== undefined && derivedFrom(derived) !== name)
-          throw new Error(`the Service ${derived.metadata.name} is there already, and is somebody else's`);
+          throw new Error(`the Service ${derived.metadata.name} already exists and has another owner`);
         const plan = planImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });
         table.outlets.push(...plan.outlets);
         for (const port of Object.values(numbersOf(plan.service))) this.#outlets.set(port, key);

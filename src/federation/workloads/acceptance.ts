@@ -150,7 +150,7 @@ export class Acceptance {
     const { self } = this.#federation;
     const what = `${copy.kind} ${copy.metadata?.name}`;
     if (key !== keyOfObject(copy)) return { message: `cluster ${home} sends ${what} under the name of ${key}` };
-    if (!mayTravel(copy)) return { message: `${what} belongs to a cluster alone, and is accepted from nobody` };
+    if (!mayTravel(copy)) return { message: `${what} is local to each cluster, and is never accepted` };
     const kind = this.#kindOf(copy);
     // What this cluster does not serve is reported when it is to be written.
     if (kind === undefined) return undefined;

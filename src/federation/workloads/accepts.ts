@@ -35,9 +35,9 @@ import { trustAgain } from './known-clusters.ts';
 const RBAC = 'rbac.authorization.k8s.io';
 const PREFIX = 'kontiki:accepts:';
 const BEYOND = new Map([
-  ['pods/privileged', 'Pods that reach their machine'],
-  ['pods/account', 'Pods as a ServiceAccount that has rights here'],
-  ['services/externalips', 'Services with addresses of others'],
+  ['pods/privileged', 'Pods with host access'],
+  ['pods/account', 'Pods as a ServiceAccount that has permissions here'],
+  ['services/externalips', 'Services with externalIPs'],
 ]);
 
 /** What `accept` and `refuse` are given. */
@@ -94,7 +94,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   }
   if (what === 'new-namespaces') {
     await beginNamespaces(writer, federation.name, true);
-    return { message: `${whom} may begin new namespaces here` };
+    return { message: `${whom} may create namespaces here` };
   }
   if (what === undefined && from === undefined) {
     await openNamespace(writer, namespace!, federation);
@@ -123,12 +123,12 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
   if (what === undefined && namespace === undefined) throw bad('a resource or --namespace must be given');
   if (what === 'new-namespaces') {
     await beginNamespaces(writer, federation.name, false);
-    return { message: 'other clusters begin no namespaces here any more' };
+    return { message: 'other clusters can no longer create namespaces here' };
   }
   if (what === undefined && from === undefined) {
     await closeNamespace(writer, namespace!, federation.name);
     return {
-      message: `the namespace ${namespace} takes no part in the federation; what others have there stays as it is`,
+      message: `the namespace ${namespace} does not participate in the federation; objects of other clusters stay in it`,
     };
   }
   roleFor(writer, asked);
@@ -139,7 +139,7 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
     if (!isApiError(error, 'NotFound')) throw error;
     throw bad("nothing of this kind was accepted; 'kontiki federation accepts' lists what is");
   }
-  return { message: 'it is accepted no more' };
+  return { message: 'it is no longer accepted' };
 }
 
 /** A cluster that was removed and has joined again has another certificate, and nobody else can say that it is the same one. */
@@ -256,7 +256,7 @@ async function requireNamespace({ client }: LocalWriter, namespace: string): Pro
     await client.get(NAMESPACES, namespace);
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
-    throw bad(`there is no namespace '${namespace}' here; one that others begin takes part by itself`);
+    throw bad(`there is no namespace '${namespace}' here; one that other clusters create participates automatically`);
   }
 }
 

@@ -179,7 +179,7 @@ export class Publisher {
       const { apiVersion, kind } = object;
       const written = { apiVersion, kind, ...(await writeEdit(writer, resource, object, change)) } as KubeObject;
       const isSetBack = changeAtHome(edit, written) !== undefined;
-      return { object: written, ...(isSetBack && { refusal: 'something in its home sets it back' }) };
+      return { object: written, ...(isSetBack && { refusal: 'something in its home cluster reverts it' }) };
     } catch (error) {
       if (isApiError(error, 'Conflict')) return 'conflict';
       if (!isApiError(error) || !REFUSALS.has(error.status)) throw error;
@@ -192,7 +192,7 @@ export class Publisher {
     this.#taken = taken;
     for (const [key, home] of taken) {
       if (reported.get(key) === home) continue;
-      const message = `cluster ${home} of the federation spreads an object of this name already; this one stays here alone`;
+      const message = `cluster ${home} of the federation already propagates an object of this name; this one stays local`;
       this.#context.note(objects.get(key), 'Warning', 'AlreadySpread', message);
     }
   }
@@ -206,13 +206,13 @@ export class Publisher {
     if (keys === '' || this.#former.isReported || nowMs - this.#former.sinceMs <= PLACEMENT_WAIT_MS) return;
     this.#former.isReported = true;
     const homes = [...new Set(former.values())].join(', ');
-    const message = `copies from before that are not spread, since their home (${homes}) has them no more: ${keys}; delete them, or take away their annotation ${FORMER_HOME_ANNOTATION} to keep them as objects of this cluster`;
+    const message = `earlier copies that are not propagated, since their home (${homes}) no longer has them: ${keys}; delete them, or remove their annotation ${FORMER_HOME_ANNOTATION} to keep them as objects of this cluster`;
     const self = local.of(CLUSTER_TYPE).find(({ metadata }) => metadata?.name === federation.self);
     this.#context.note(self, 'Warning', 'FormerCopies', message);
   }
 
   #warnLate(object: KubeObject, record: ObjectRecord | undefined, isAllowed: boolean): void {
-    const then = isAllowed ? 'it begins in this cluster alone' : 'its policy does not let it run in this cluster alone';
+    const then = isAllowed ? 'it starts in this cluster only' : 'its policy does not let it run in this cluster alone';
     const why = record === undefined ? this.#missingOverrides(object) : `${this.#whyNotPlaced()}; ${then}`;
     this.#context.note(object, 'Warning', 'NotPlaced', why);
   }

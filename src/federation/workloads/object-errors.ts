@@ -45,12 +45,12 @@ export class ObjectErrors {
       this.#now.set(`${what} ${key}`, why);
       this.#log.problems.failed(OBJECT_WAITS, why, key);
       if (this.#before.get(`${what} ${key}`) === why) return;
-      this.#log.warn('an object of the federation waits', { object: key, what, why });
+      this.#log.warn('failed to reconcile a federated object', { object: key, what, why });
     }
   }
 
   async attempt<T>(work: () => T): Promise<Awaited<T>> {
-    if (this.#isOver) throw new Error('this node does not speak for its cluster any more');
+    if (this.#isOver) throw new Error('this node no longer leads its cluster');
     return await work();
   }
 

@@ -51,13 +51,13 @@ export function beyond(object: KubeObject, namespace: string, here: Surroundings
   const template = podTemplateOf(object);
   if (template?.spec !== undefined) {
     const dangers = dangersOf(template as Pod);
-    if (dangers.length > 0) add('pods', 'privileged', `its Pods reach their machine (${dangers.join(', ')})`);
+    if (dangers.length > 0) add('pods', 'privileged', `its Pods have host access (${dangers.join(', ')})`);
     const { serviceAccountName: account = 'default' } = template.spec;
     if (here.hasRights({ namespace, name: account }))
-      add('pods', 'account', `its Pods run as the ServiceAccount ${account}, which has rights here`, account);
+      add('pods', 'account', `its Pods run as the ServiceAccount ${account}, which has permissions here`, account);
   }
   if (object.kind === 'ServiceAccount' && here.hasRights({ namespace, name: object.metadata?.name ?? '' }))
-    add('pods', 'account', 'a ServiceAccount of this name has rights here');
+    add('pods', 'account', 'a ServiceAccount of this name has permissions here');
   const { externalIPs = [] } = (object as { spec?: { externalIPs?: string[] } }).spec ?? {};
   if (object.kind === 'Service' && externalIPs.length > 0)
     add('services', 'externalips', `it takes the addresses ${externalIPs.join(', ')}`);

@@ -54,7 +54,7 @@ export function diskSyncFinding(timesMs: readonly number[], electionMs: number):
 
 /** Also for a disk that does not answer in time. */
 export const SLOW_DISK = {
-  effect: 'while this node leads, every write to the cluster waits for this; a lost leader is noticed later',
+  effect: 'while this node leads, every write to the cluster waits for this disk; failover is slower',
   remedy: "put the data directory on a faster disk (SSD), and see which program writes to this one ('iotop -o')",
 };
 
@@ -76,7 +76,7 @@ export async function roomAt(directory: string): Promise<Room> {
 export function spaceFinding({ bytes, freeBytes, inodes, inodesFree }: Room, directory: string): Finding {
   const check = 'disk-space';
   const measured = `${sizeText(freeBytes)} of ${sizeText(bytes)} free at ${directory}`;
-  const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what takes it), or use a larger disk`;
+  const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what uses it), or use a larger disk`;
   if (freeBytes < NEEDED_BYTES)
     return { check, level: 'error', measured, effect: `a node needs ${sizeText(NEEDED_BYTES)} for its log`, remedy };
   if (freeBytes < Math.min(SHORT_BYTES_MAX, bytes / 10))

@@ -46,7 +46,7 @@ export function judgeEngine(runtime: Runtime, said: unknown): Finding {
     return {
       check,
       level: 'warning',
-      measured: isForbidden ? 'the Docker engine may not be used by this user' : 'no Docker engine answers',
+      measured: isForbidden ? 'the Docker engine is not accessible to this user' : 'no Docker engine answers',
       effect: 'containers are plain processes of this machine, and images are not used',
       remedy: start,
     };
@@ -70,6 +70,6 @@ export function judgeEngine(runtime: Runtime, said: unknown): Finding {
     level: 'warning',
     measured: `${measured}; it says: ${warnings.join('; ')}`,
     effect: 'the engine does not enforce everything that Pods ask for',
-    remedy: "what it says; 'docker info' shows it again",
+    remedy: "fix what the engine reports; see 'docker info'",
   };
 }

@@ -56,7 +56,7 @@ export function swapFinding(swaps: string): Finding {
     check: 'swap',
     level: 'warning',
     measured,
-    effect: 'a node whose memory is on the disk answers late, and others may take its leader for lost',
+    effect: 'a node that swaps answers late, which can cause elections',
     remedy: 'swapoff -a, and take the line with swap out of /etc/fstab; give the machine more memory, or fewer Pods',
   };
 }
@@ -79,14 +79,14 @@ export function cgroupFinding(controllers: string | undefined, old: string): Fin
     effect: `limits of containers for ${missing.join(', ')} are not enforced`,
     remedy: missing.includes('memory')
       ? "add 'cgroup_enable=memory' to the command line of the kernel, and start the machine again"
-      : 'in a container or virtual machine: have its host pass the controllers on',
+      : 'in a container or virtual machine: have its host delegate the cgroup controllers',
   };
 }
 
 /** `missing`: what replicated volumes need and this machine lacks. Without root a machine does without much, and nobody is warned of each. */
 export function volumesFinding(missing: string | undefined, isRoot: boolean): Finding {
   const check = 'replicated-volumes';
-  if (missing === undefined) return { check, level: 'ok', measured: 'this machine can carry them' };
+  if (missing === undefined) return { check, level: 'ok', measured: 'this machine can host them' };
   if (!isRoot) return { check, level: 'ok', measured: missing };
   const effect = 'this node gets no copies of them, and no Pods that use them';
   return { check, level: 'warning', measured: missing, effect };

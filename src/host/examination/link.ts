@@ -25,7 +25,7 @@ export async function linkFinding({ name, peer, link = {} }: Neighbour): Promise
 }
 
 const LOSS = {
-  effect: 'what is lost is sent again: writes are slow now and then, and leaders may change',
+  effect: 'lost packets are retransmitted: some writes are slow, and leaders may change',
   remedy: `look at the cable, the switch or the radio link; 'ip -s link' counts errors on both machines`,
 };
 
@@ -67,8 +67,8 @@ export function judgeLink(name: string, said: string): Finding | undefined {
       check,
       level: 'warning',
       measured,
-      effect: 'a write waits for the answers of a majority of the voters, and a lost leader is noticed later',
-      remedy: `where ${name} is far away, make it no voter ('kontiki member demote ${name}'); else look for what fills the link`,
+      effect: 'a write waits for the answers of a majority of the voters, and failover is slower',
+      remedy: `if ${name} is far away, demote it ('kontiki member demote ${name}'); otherwise look for traffic that saturates the link`,
     };
   return { check, level: 'ok', measured };
 }

@@ -128,7 +128,7 @@ export function packetFinding(
     check,
     level: 'warning',
     measured: `up to ${mtu} bytes pass, and ${device} sends up to ${own}`,
-    effect: 'connections may stand still as soon as they carry much; those of Pods heed the limit',
+    effect: 'connections may hang on large transfers; Pod traffic respects the limit',
     remedy: `ip link set dev ${device} mtu ${mtu}, and the same in the settings of the network`,
   };
 }

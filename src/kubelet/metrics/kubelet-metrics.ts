@@ -51,7 +51,7 @@ export function createKubeletMetrics(clock: Clock): KubeletMetrics {
   );
   const relists = own.histogram(
     'kubelet_pleg_relist_duration_seconds',
-    'How long a look at the engine took',
+    'How long listing the containers of the engine took',
     [],
     SECONDS,
   );

@@ -70,7 +70,7 @@ export class PodSandbox {
       client: kubelet.client,
       clock: kubelet.clock,
       onFailure: (error) =>
-        kubelet.log.warn('a token is not renewed yet', { pod: pod.pod.metadata.name, error }, TOKEN_STALE),
+        kubelet.log.warn('failed to renew a token; retrying', { pod: pod.pod.metadata.name, error }, TOKEN_STALE),
     });
   }
 
@@ -122,7 +122,7 @@ export class PodSandbox {
         await part();
       } catch (error) {
         log.warn(
-          'an adopted pod is not whole; it goes on as it is',
+          'an adopted pod is incomplete; it keeps running as it is',
           {
             pod: this.#pod.pod.metadata.name,
             error: messageOf(error),

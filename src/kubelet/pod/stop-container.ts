@@ -158,7 +158,7 @@ export class Stop {
       if (isFault(error, 'RUNTIME_NOT_FOUND')) gone();
       else
         this.#kubelet.log.warn(
-          'a container could not be told to end',
+          'failed to send the stop signal to a container',
           {
             container: container.id,
             signal,

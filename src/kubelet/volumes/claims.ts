@@ -111,7 +111,7 @@ export async function openClaim(
     if (!isFault(error, 'RUNTIME_VOLUME_LOST')) throw error;
     return refuse(
       `the data of persistentvolumeclaim "${name}" is not on the node ${nodeName} any more: ${messageOf(error)}. ` +
-        'Restore this directory, or delete the claim and its Pod to begin anew',
+        'Restore this directory, or delete the claim and its Pod to start empty',
     );
   }
 }
@@ -221,7 +221,7 @@ export function createVolumeRemover(options: {
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [DIRECTORY_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {
-      log.warn('a volume is not removed yet', { volume: name, error: messageOf(error) }, NOT_REMOVED);
+      log.warn('failed to remove a volume; retrying', { volume: name, error: messageOf(error) }, NOT_REMOVED);
       timer?.cancel();
       timer = clock.after(REMOVE_RETRY_MS, look);
     } finally {

@@ -49,7 +49,7 @@ export function createOwnFolders(options: {
       return true;
     } catch (error) {
       if (!reported.has(path))
-        log.warn(`Pods do not find what is this node's at ${path}`, { error: messageOf(error) }, NOT_SHOWN);
+        log.warn(`Pods do not see the files of this node at ${path}`, { error: messageOf(error) }, NOT_SHOWN);
       reported.add(path);
       return false;
     }

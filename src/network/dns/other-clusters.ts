@@ -39,7 +39,7 @@ export async function refuseOthers(
   if (other !== undefined)
     throw new Fault(
       'DNS_OTHER_CLUSTER',
-      `${target.host}:${target.port} belongs to another cluster on this host (${other}); make one of them with other ranges.services`,
+      `${target.host}:${target.port} belongs to another cluster on this host (${other}); create one of them with a different ranges.services`,
       'later',
     );
   return found.includes(clusterId);

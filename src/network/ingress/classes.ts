@@ -30,7 +30,7 @@ export function strayMessage(ingress: Ingress, classes: readonly IngressClass[])
   const others = classes.map(({ metadata }) => metadata.name).filter((one) => one !== CLASS_NAME);
   const more = others.length === 0 ? '' : `; there are also ${others.join(', ')}`;
   return (
-    `nobody serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${CLASS_NAME}, ` +
+    `no controller serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${CLASS_NAME}, ` +
     `or all of this class, with an IngressClass ${name} whose controller is ${CONTROLLER}${more}`
   );
 }

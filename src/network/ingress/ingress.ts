@@ -101,7 +101,7 @@ export function createIngress(options: IngressOptions): Ingress {
     });
   const announcer = createAnnouncer({
     ...{ client, clock, log, nodes, nodeName, annotation: PORTS_ANNOTATION },
-    what: 'where this node takes traffic from outside',
+    what: 'where this node accepts external traffic',
   });
   const runner = createRunner({
     ...{ companions: options.companions, clock, log, ledger, host: options.host, settings },

@@ -65,7 +65,7 @@ export function createRunner(options: {
     else if (message.type === 'listeners') {
       log.problems.ended(PORT_CLOSED);
       for (const [port, why] of Object.entries(message.problems)) {
-        log.warn('a port of a Gateway is not open; it is tried again', { host, port, why });
+        log.warn('a port of a Gateway is not open; retrying', { host, port, why });
         log.problems.failed(PORT_CLOSED, why, `port ${port}`);
       }
       options.onListeners?.(message.problems);

@@ -84,7 +84,7 @@ export interface AgentStatus extends Partial<HealthReport> {
 
 const VOLUMES_MS = 15_000;
 const NO_SERVER =
-  "no server answers it, and its Pods run on; if the cluster was restored at other addresses: 'kontiki join TOKEN@HOST:PORT --anew' here";
+  "no server answers it, and its Pods keep running; if the cluster was restored at other addresses: 'kontiki join TOKEN@HOST:PORT --anew' here";
 
 interface Parts {
   links: Links;
@@ -128,7 +128,7 @@ export function createAgent(options: NodeOptions): AgentNode {
     wire.onDisconnect((name, reason) => {
       if (isRemoved || !reason.includes('was removed from this cluster')) return;
       isRemoved = true;
-      log.error(`${name} refuses this agent: ${reason}; its Pods run on until 'kontiki down'`, {}, REMOVED);
+      log.error(`${name} refuses this agent: ${reason}; its Pods keep running until 'kontiki down'`, {}, REMOVED);
       parts?.servers.leave();
     });
     await firstStartSucceeded(ports.disk);
@@ -167,7 +167,7 @@ export function createAgent(options: NodeOptions): AgentNode {
           await writeIdentity(disk, { ...identity, peers, apis }, keys);
         })
         .catch((error: unknown) =>
-          log.warn('what the servers have told is not on disk', { error: messageOf(error) }, NOT_SAVED),
+          log.warn('failed to save the data received from the servers', { error: messageOf(error) }, NOT_SAVED),
         );
     };
     return createServerChoice({
@@ -201,7 +201,7 @@ export function createAgent(options: NodeOptions): AgentNode {
         identity.heir = clusterId;
         wire.belongTo(clusterId);
         write();
-        log.info('this agent belongs to the cluster that goes on from its own', { cluster: clusterId });
+        log.info('this agent has joined the restored cluster', { cluster: clusterId });
       },
       onRemoved: fatal,
     });

@@ -56,7 +56,7 @@ export function createIngressDoor(options: {
           doors.push(await relay.listen({ host, port }, () => proxiesIn(nodes.list(), nodeName, which)));
       } catch (error) {
         stop();
-        log.info('Ingresses are not answered at this agent', { why: messageOf(error) });
+        log.info('this agent does not serve Ingress traffic', { why: messageOf(error) });
       }
     },
     stop() {

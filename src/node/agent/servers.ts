@@ -94,7 +94,7 @@ export function createServerChoice(options: {
 
   function choose(name: string): void {
     if (current === undefined) log.info('this agent has found a server', { server: name });
-    else if (name !== current) log.info('this agent asks another server', { server: name, before: current });
+    else if (name !== current) log.info('this agent switched to another server', { server: name, before: current });
     current = name;
   }
 
@@ -171,7 +171,7 @@ export function createServerChoice(options: {
         else return take(name, answer);
       } catch (error) {
         if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
-        log.debug('a server took no report', { server: name, why: messageOf(error) });
+        log.debug('failed to send a report to a server', { server: name, why: messageOf(error) });
       }
     }
     if (unled !== undefined) return unled();
@@ -180,7 +180,7 @@ export function createServerChoice(options: {
     if (nowMs - lonelySinceMs < LONELY_MS) return;
     wire.reachOut(true);
     if (isForsaken()) lookForHeirs();
-    if (!isNoServerReported) log.warn(`${noServer().message}; its Pods run on`);
+    if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);
     isNoServerReported = true;
   }
 
@@ -242,7 +242,7 @@ async function answerOf(stream: ByteStream): Promise<HttpAnswer> {
   let read: { head: CarriedHead; rest: Uint8Array } | undefined;
   while (read === undefined) {
     const part = await stream.read();
-    if (part === undefined) throw new Fault('WIRE_LOST', 'the server ended its answer before it began', 'later');
+    if (part === undefined) throw new Fault('WIRE_LOST', 'the server closed the request without a response', 'later');
     bytes = bytes.length === 0 ? part : Buffer.concat([bytes, part]);
     read = decodeHead(bytes);
   }

@@ -86,7 +86,8 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
 
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
-    failed: (error) => log.debug('the process does not know the present targets', { error: messageOf(error) }),
+    failed: (error) =>
+      log.debug('failed to send the scrape targets to the telemetry process', { error: messageOf(error) }),
     log,
     problem: {
       part: 'scrape-targets',

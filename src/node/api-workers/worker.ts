@@ -84,7 +84,7 @@ export function createApiWorker(options: {
       else if (message.type === 'keys') {
         Object.assign(keys!, message.keys);
         serving?.renew();
-      } else if (message.type === 'end') options.failed(new Error('its state had to be read anew'));
+      } else if (message.type === 'end') options.failed(new Error('its state had to be reloaded'));
       else if (message.type === 'begin') {
         send({ type: 'begun' });
         keys = { ...message.keys, peer: { certificatePem: '', privateKeyPem: '' } };

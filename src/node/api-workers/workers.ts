@@ -97,7 +97,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     };
     const send = (message: ToWorker): void => worker.kept.send(message);
     worker.kept = keepCompanion({
-      ...{ companions: companions!, clock, log, command: COMMAND, what: 'a worker of the API' },
+      ...{ companions: companions!, clock, log, command: COMMAND, what: 'an API worker' },
       needs: { folder: COMMAND, hasBytes: true, isBusy: true, endMsMax: END_MS },
       ...{ retryMs: RETRY_MS, retryMsMax: RETRY_MS_MAX, ended: () => forget(worker) },
       first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToWorker],
@@ -123,7 +123,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     if (!worker.isReady) return;
     worker.quietLooks += 1;
     if (worker.quietLooks < LOST_LOOKS) return;
-    log.warn('a worker of the API hangs; it is replaced', { quietMs: worker.quietLooks * LOOK_MS }, WORKER_HANGS);
+    log.warn('an API worker hangs and is being replaced', { quietMs: worker.quietLooks * LOOK_MS }, WORKER_HANGS);
     worker.kept.stop();
     forget(worker);
     worker.kept.start(RETRY_MS);
@@ -137,14 +137,14 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
           ...{ store: replica.store, reader: replica.reads, clock, send },
           outage: () => leaderlessAt(replica.members, wire),
           failed(why) {
-            log.info('a worker of the API gets the state anew', { why });
+            log.info('an API worker is reloading the state', { why });
             send({ type: 'end' });
           },
         });
         return;
       case 'ready':
         worker.isReady = true;
-        log.info('a worker of the API takes connections', { of: count });
+        log.info('an API worker accepts connections', { of: count });
         return;
       case 'log':
         log.scope(message.subsystem)[message.level](message.message, message.fields);
@@ -154,7 +154,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
         return;
       case 'used':
         records.access.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
-          log.debug('the use of a kubeconfig was not noted', { name: message.client.name, why: messageOf(error) });
+          log.debug('failed to record the use of a kubeconfig', { name: message.client.name, why: messageOf(error) });
         });
         return;
       case 'counted':

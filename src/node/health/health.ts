@@ -15,7 +15,7 @@ const LOOK_MS = 2000;
 
 const CUT_OFF: ProblemKind = {
   part: 'leader',
-  effect: 'This node can neither read nor change the cluster. Running Pods go on.',
+  effect: 'This node can neither read nor change the cluster. Pods keep running.',
   remedy: "See 'kontiki status' on a server.",
 };
 const ALARM: ProblemKind = {

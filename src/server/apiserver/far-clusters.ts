@@ -156,7 +156,7 @@ function isAllowedHere(
 ): boolean {
   const { route, query } = parseTarget(url);
   if (farClusterOf(route, registry.kinds) !== undefined)
-    throw new ApiError(400, 'BadRequest', 'a cluster is asked for by its own name, and not through another one');
+    throw new ApiError(400, 'BadRequest', 'requests cannot be proxied through a second cluster');
   try {
     if (route.type === 'path' && route.path === LOGS)
       authorize(registry, identity, { method, route: logsIn(query.get('namespace')), query: NO_QUERY });

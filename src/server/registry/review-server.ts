@@ -33,7 +33,7 @@ export async function askReview(
   try {
     said = JSON.parse(new TextDecoder().decode(answer.body)) as typeof said;
   } catch (error) {
-    throw new Error(`its answer is no JSON: ${messageOf(error)}`, { cause: error });
+    throw new Error(`its answer is not valid JSON: ${messageOf(error)}`, { cause: error });
   }
   const status = said?.status;
   if (said?.kind !== review.kind || typeof status !== 'object' || status === null)

@@ -219,7 +219,7 @@ function createMirror(options: {
       while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
     },
     failed: (error) =>
-      log.debug('the state of the cluster was not taken; it is told again', { error: messageOf(error) }),
+      log.debug('the state of the cluster was not accepted; sending it again', { error: messageOf(error) }),
     log,
     problem: {
       part: 'telemetry',

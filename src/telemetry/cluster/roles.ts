@@ -57,7 +57,8 @@ export function rolePlaces(ground: Ground, asked: KubernetesDiscovery, ownNamesp
     throw new Error(
       `role is '${asked.role ?? ''}'; it must be Pod, Endpoints, EndpointSlice, Service, Node or Ingress`,
     );
-  if (asked.apiServer) throw new Error('apiServer names another cluster; leave it out, for only this one is looked at');
+  if (asked.apiServer)
+    throw new Error('apiServer names another cluster; leave it out, since only this cluster is searched');
   const { names = [], ownNamespace: isOwn = false } = asked.namespaces ?? {};
   const namespaces = new Set([...names, ...(isOwn ? [ownNamespace] : [])]);
   const selectors = (asked.selectors ?? [])

@@ -81,7 +81,11 @@ export function createClusterWatch(options: {
         if (problem !== undefined) mistaken(subject, 'InvalidRules', problem);
       }
     } catch (error) {
-      log.debug('the process does not know the present targets', { error: messageOf(error) }, STALE_TARGETS);
+      log.debug(
+        'failed to send the scrape targets to the telemetry process',
+        { error: messageOf(error) },
+        STALE_TARGETS,
+      );
     }
   }
 

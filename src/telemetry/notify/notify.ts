@@ -97,7 +97,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     } catch (error) {
       post.isFailing = true;
       log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
-      log.warn('alerts could not be told; trying again', {
+      log.warn('failed to send alerts; retrying', {
         to: nameOf(receiver),
         why: messageOf(error),
         inMs: post.retryMs,
@@ -150,7 +150,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     } catch (error) {
       Object.assign(post, { sentMs: 0, isFailing: true });
       log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
-      log.warn('an Alertmanager was not told', { to: receiver.alertmanager, why: messageOf(error) });
+      log.warn('failed to notify an Alertmanager', { to: receiver.alertmanager, why: messageOf(error) });
       again(RETRY_MS);
     } finally {
       post.isSending = false;

@@ -146,7 +146,7 @@ export function createRouter(options: {
       group.isFailing = true;
       log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(group));
       const place = { to: `${routing.name}: ${route.receiver}, ${to.type}` };
-      log.warn('alerts could not be told; trying again', { ...place, why: messageOf(error), inMs: group.retryMs });
+      log.warn('failed to send alerts; retrying', { ...place, why: messageOf(error), inMs: group.retryMs });
       if (groups.get(group.key) === group) group.timer = clock.after(group.retryMs, () => void send(group));
       group.retryMs = Math.min(group.retryMs * 2, RETRY_MS_MAX);
     } finally {
@@ -164,7 +164,7 @@ export function createRouter(options: {
       for (const routing of routings)
         for (const [key, found] of find(routing, alerts)) {
           if (next.size >= GROUPS_MAX) {
-            if (!hasWarned) log.warn('some alerts are not told: there are too many groups', { most: GROUPS_MAX });
+            if (!hasWarned) log.warn('some alerts are not sent: there are too many groups', { most: GROUPS_MAX });
             hasWarned = true;
             log.problems.failed(TOO_MANY_GROUPS, `there are more than ${GROUPS_MAX} groups of alerts`);
             break;

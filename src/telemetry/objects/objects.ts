@@ -74,7 +74,7 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
   /** The node tells what has just changed, so that an answer has it. Without it the answer is some seconds older. */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
-      log.debug('the newest changes of objects are not told', { why: messageOf(error) }),
+      log.debug('failed to send the newest object changes', { why: messageOf(error) }),
     );
   };
 

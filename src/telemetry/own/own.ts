@@ -110,7 +110,7 @@ export function collectOwn(options: {
       state.error = '';
     } catch (error) {
       state.error = messageOf(error);
-      if (!isOver) log.debug('the node did not tell its figures', { error: state.error }, NO_FIGURES);
+      if (!isOver) log.debug('the node did not report its metrics', { error: state.error }, NO_FIGURES);
     }
     Object.assign(state, { lastMs: atMs, seconds: (clock.monotonicMs() - beganMs) / 1000 });
     if (!isOver) options.after(atMs);

@@ -176,7 +176,7 @@ export const OWN_RULES: GivenGroup[] = [
         expr: 'kube_node_status_condition{condition="Ready",status="true"} == 0',
         for: '5m',
         summary: 'Node {{ $labels.node }} is not ready',
-        help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} tells more.',
+        help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} has details.',
       }),
       alert('NodeHasProblem', 'warning', {
         // Not kontiki_problem: the problem may be that the node's own metrics are not stored.
@@ -190,7 +190,7 @@ export const OWN_RULES: GivenGroup[] = [
         for: '10m',
         summary:
           'The disk at {{ $labels.mountpoint }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} free',
-        help: 'Below 10 %, images that nobody uses are removed; then Pods are evicted.',
+        help: 'Below 10 %, unused images are removed; then Pods are evicted.',
       }),
       alert('DiskFillsUp', 'warning', {
         expr: `predict_linear(node_filesystem_avail_bytes${DISKS}[3h], 86400) < 0 and ${FREE} < 0.30 and node_filesystem_readonly${DISKS} == 0`,
@@ -202,7 +202,7 @@ export const OWN_RULES: GivenGroup[] = [
         expr: 'node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05',
         for: '10m',
         summary: 'Node {{ $labels.instance }} has {{ $value | humanizePercentage }} of its memory left',
-        help: 'Pods that take more than they asked for are evicted first. kubectl top pods shows the largest.',
+        help: 'Pods that use more than they requested are evicted first. kubectl top pods shows the largest.',
       }),
       alert('ClocksDiffer', 'warning', {
         expr: 'abs(kontiki_clock_ahead_seconds) > 1',
@@ -233,12 +233,12 @@ export const OWN_RULES: GivenGroup[] = [
         expr: 'max by (what, receiver) (kontiki_receiver_failing) > 0',
         for: '5m',
         summary: '{{ $labels.receiver }} takes no {{ $labels.what }}',
-        help: 'They wait, as long as there is room. The logs of the nodes say why (subsystem telemetry); kontiki_receiver_waiting tells how many wait.',
+        help: 'They wait, as long as there is room. The logs of the nodes say why (subsystem telemetry); kontiki_receiver_waiting shows how many wait.',
       }),
       alert('ReceiverLosesData', 'warning', {
         expr: 'sum by (what, receiver) (increase(kontiki_receiver_dropped_total[15m])) > 0',
         summary: '{{ $labels.receiver }} does not get all {{ $labels.what }}',
-        help: 'It refused some for good, or was away for too long. The logs of the nodes say why (subsystem telemetry).',
+        help: 'It rejected some permanently, or was down for too long. The logs of the nodes say why (subsystem telemetry).',
       }),
       {
         record: BACKUP,
@@ -262,12 +262,12 @@ export const OWN_RULES: GivenGroup[] = [
         expr: 'max by (namespace, job) (up) == 0',
         for: '15m',
         summary: 'No target of the job {{ $labels.job }} gives its metrics',
-        help: '/prometheus/api/v1/targets tells why (lastError). Alerts about this job cannot fire.',
+        help: '/prometheus/api/v1/targets shows why (lastError). Alerts about this job cannot fire.',
       }),
       alert('ContainerCrashLoops', 'warning', {
         expr: 'max_over_time(kube_pod_container_status_waiting_reason{reason="CrashLoopBackOff"}[5m]) >= 1',
         for: '10m',
-        summary: 'Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} ends again and again',
+        summary: 'Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps exiting',
         help: 'kubectl logs --previous shows what it said last.',
       }),
       alert('VolumeIsNearlyFull', 'warning', {

@@ -61,7 +61,8 @@ export function createDiscoverer(options: {
       Object.assign(source, { ...targetsFrom(job, found), problem: '' });
     } catch (error) {
       const problem = `${nameOf(discovery)}: ${messageOf(error)}`;
-      if (problem !== source.problem) log.warn('targets are not known anew', { pool: job.pool, why: problem });
+      if (problem !== source.problem)
+        log.warn('failed to refresh the scrape targets', { pool: job.pool, why: problem });
       source.problem = problem;
     }
     if (![...sources.values()].includes(source)) return;

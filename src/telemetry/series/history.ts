@@ -122,9 +122,13 @@ export class History {
     const { path, log } = this.#options;
     try {
       const file = putAside(path);
-      log.error('the history of metrics is damaged: it was put aside, and a new one begins', { file, reason }, DAMAGED);
+      log.error(
+        'the history of metrics is damaged: it was moved aside, and a new one was started',
+        { file, reason },
+        DAMAGED,
+      );
     } catch (error) {
-      this.#complain(`${reason}; it cannot be put aside: ${messageOf(error)}`);
+      this.#complain(`${reason}; it cannot be moved aside: ${messageOf(error)}`);
     }
   }
 
@@ -306,7 +310,7 @@ export class History {
     this.#behindSinceMs ??= nowMs;
     if (nowMs - this.#behindSinceMs < BEHIND_MS) return;
     this.#options.log.warn(
-      'the clock was set back: samples from after the present time are deleted',
+      'the clock was set back: samples from the future are deleted',
       {
         newest: new Date(this.#newestMs).toISOString(),
       },

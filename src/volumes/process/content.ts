@@ -43,11 +43,7 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): A
     if (asked.read !== undefined) return yield* read(process, asked);
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
     if (asked.copy !== undefined) return await copy(process, asked.copy.volume);
-    throw new Fault(
-      'VOLUME_QUESTION',
-      `what is asked is not known here: ${Object.keys(asked).join(', ')}`,
-      'elsewhere',
-    );
+    throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
 /** An agent reads the snapshots of volumes that it carries. It gets others only to fill a volume, and only while no server can do that. */
@@ -109,7 +105,7 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
     if (now.snapshots.length >= SNAPSHOTS_MAX)
       throw new Fault(
         'VOLUME_CUTS',
-        `the volume ${id} has ${SNAPSHOTS_MAX} snapshots, which is the most: delete some`,
+        `the volume ${id} has ${SNAPSHOTS_MAX} snapshots, which is the limit: delete some`,
         'never',
       );
     const snapshot = { id: name, at: new Date().toISOString(), bytes: now.bytes };
@@ -227,7 +223,7 @@ export async function copy(process: VolumesProcess, volume: string): Promise<obj
   const { source } = await process.newest(volume);
   if (source === undefined) return {};
   if (source.volume === undefined)
-    throw new Fault('VOLUME_SOURCE', `only who made the volume ${volume} has its content`, 'never');
+    throw new Fault('VOLUME_SOURCE', `only the creator of the volume ${volume} can fill it`, 'never');
   const from = source.volume;
   const name = source.snapshot ?? cloneName(volume);
   if (source.snapshot === undefined) await snapshot(process, { volume: from, name, into: volume });

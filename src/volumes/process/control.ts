@@ -92,7 +92,7 @@ export class Control {
   async ask(question: Question): Promise<unknown> {
     const socket = this.#socket;
     if (socket === undefined)
-      throw new Fault('VOLUME_NODE_AWAY', 'the node that knows the volumes is not there', 'later');
+      throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
     const ask = this.#nextAsk++;
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(

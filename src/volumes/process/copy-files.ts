@@ -375,7 +375,7 @@ function storedIn<Head>(content: Buffer, folder: string): Stored<Head> | undefin
     marks[region] = content.readDoubleLE(MARKS_AT + region * MARK_BYTES);
   if (newest === undefined) {
     if (content.every((byte) => byte === 0)) return undefined;
-    throw new Fault('VOLUME_DAMAGED', `${join(folder, 'marks')} is damaged: the copy must be made anew`, 'elsewhere');
+    throw new Fault('VOLUME_DAMAGED', `${join(folder, 'marks')} is damaged: the copy must be rebuilt`, 'elsewhere');
   }
   return { ...newest, marks };
 }

@@ -174,7 +174,7 @@ export async function grow(folder: string, device: string, mounted?: { path: str
         'a mounted ext4 grows only for a process with the capability SYS_RESOURCE',
       ];
       if (!said.includes('Permission denied')) throw error;
-      throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is mounted anew)`, 'later', error);
+      throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is next mounted)`, 'later', error);
     });
   if (mounted?.type === 'xfs') await command('xfs_growfs', [mounted.path]);
 }

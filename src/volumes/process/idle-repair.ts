@@ -71,7 +71,7 @@ export class IdleRepair {
     try {
       await lend(id, (volume) => this.#untilWhole(volume));
     } catch (error) {
-      log(`the copies of ${id}, which nobody uses, are not made whole: ${messageOf(error)}`);
+      log(`the copies of ${id}, which is not in use, could not be resynced: ${messageOf(error)}`);
     } finally {
       this.#isAtWork = false;
     }

@@ -123,7 +123,7 @@ export class Links {
   async dial(node: string): Promise<TLSSocket> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
-      throw new Fault('VOLUME_LINK', `it is not known where the volumes of ${node} are found`, 'later');
+      throw new Fault('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
     const socket = connect({
       ...wayTo(node, address, this.#certificates),
       ALPNProtocols: [PIECES],
@@ -134,7 +134,7 @@ export class Links {
         socket.once('secureConnect', resolve).once('error', reject);
         socket.once('timeout', () => reject(new Error(`${address} does not answer`)));
       });
-      if (socket.alpnProtocol !== PIECES) throw new Error('its program is older');
+      if (socket.alpnProtocol !== PIECES) throw new Error('it runs an older release');
     } catch (error) {
       socket.destroy();
       throw new Fault(

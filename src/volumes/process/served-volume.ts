@@ -166,7 +166,7 @@ export class ServedVolume {
       if (performance.now() > until) {
         this.#isLettingGo = false;
         this.file.resume();
-        throw new Fault('VOLUME_BUSY', `the volume ${this.id} does not come to rest`, 'later');
+        throw new Fault('VOLUME_BUSY', `the volume ${this.id} does not become idle`, 'later');
       }
       await new Promise((resolve) => setTimeout(resolve, 1));
     }

@@ -112,7 +112,7 @@ export class SnapshotFiles {
         await this.#make(snapshot);
         isMade = true;
       } catch (error) {
-        this.#log(`no snapshot is made in ${this.#folder}: ${messageOf(error)}`);
+        this.#log(`failed to create a snapshot in ${this.#folder}: ${messageOf(error)}`);
       }
     const regions = this.#chain.toKeep(marks);
     const newest = this.#chain.all.at(-1);
@@ -155,7 +155,7 @@ export class SnapshotFiles {
 
   async #lose(region: number, why: string): Promise<void> {
     for (const snapshot of this.#chain.lose(region)) {
-      this.#log(`the snapshot ${snapshot.name} is given up on this node: ${why}`);
+      this.#log(`the snapshot ${snapshot.name} is dropped on this node: ${why}`);
       await markDropped(snapshot).catch((error: unknown) => this.#log(`${snapshot.folder}: ${messageOf(error)}`));
     }
     this.#removeDropped();
@@ -255,7 +255,7 @@ export class SnapshotFiles {
           await snapshot.data.close();
         }
       })
-      .catch((error: unknown) => this.#log(`a snapshot is not removed from ${this.#folder}: ${messageOf(error)}`));
+      .catch((error: unknown) => this.#log(`failed to remove a snapshot from ${this.#folder}: ${messageOf(error)}`));
   }
 
   async close(): Promise<void> {

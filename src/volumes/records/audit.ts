@@ -45,7 +45,7 @@ export function createAudit(options: {
     await records.change({ id: record.id, revision: record.revision ?? 0, to }, true);
     if (to.lineage?.epoch !== record.lineage?.epoch) {
       const whole = to.copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
-      log.info('a volume goes on from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
+      log.info('a volume continues from the copies on these nodes', { volume: to.id, nodes: whole.join(' ') });
     }
     return true;
   }

@@ -74,7 +74,7 @@ export function createVolumesController(options: {
         missing ? `${name}: ${missing}` : [],
       );
       const why = lacks.join('; ') || 'no node answers';
-      throw new Fault('VOLUME_NO_NODE', `no node can carry replicated volumes: ${why}`, 'later');
+      throw new Fault('VOLUME_NO_NODE', `no node can host replicated volumes: ${why}`, 'later');
     }
     if (chosen.length === 0) {
       const free = all.map((one) => `${one.node} has ${Math.max(0, one.freeBytes / GIBIBYTE).toFixed(1)} GiB`);
@@ -192,9 +192,9 @@ export function createVolumesController(options: {
         const { id, revision = 0 } = record;
         try {
           await records.change({ id, revision, to: { ...record, copies } }, true);
-          log.info('a volume has other copies', { volume: id, nodes: copies.map((copy) => copy.node).join(' ') });
+          log.info('changed the copies of a volume', { volume: id, nodes: copies.map((copy) => copy.node).join(' ') });
         } catch (error) {
-          log.debug('a volume keeps its copies for now', { volume: id, error: messageOf(error) });
+          log.debug('failed to change the copies of a volume', { volume: id, error: messageOf(error) });
         }
       }
     },

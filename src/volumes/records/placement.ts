@@ -114,7 +114,7 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
     return { ...record, copies: left, wanted: left.length, snapshots: kept };
   }
-  if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the most: remove one first`);
+  if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the limit: remove one first`);
   const { add } = order;
   if (here.includes(add)) refuse(`${add} has a copy of it already`);
   const possible = places.filter(({ node }) => add === '' || node === add);

@@ -207,7 +207,7 @@ export function createProcessClient(options: {
       const missing = messageOf(error);
       log.problems.failed(NO_PROCESS, missing);
       if (!place.includes(JSON.stringify(missing)))
-        log.warn('this node cannot carry replicated volumes', { error: missing });
+        log.warn('this node cannot host replicated volumes', { error: missing });
       await setPlace({ missing });
     }
   }
@@ -253,7 +253,7 @@ export function createProcessClient(options: {
 
   const loop = createLoop({
     ...{ clock, look, pauseMs: LOOK_MS },
-    failed: (error) => log.debug('the volumes cannot be looked up', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to list the volumes', { error: messageOf(error) }),
     log,
     problem: {
       part: 'replicated-volumes',

@@ -82,7 +82,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     local: () => stateOf(reader.local()),
     localRecord: (id) => recordIn(reader.local(), id),
     async create(record) {
-      if (!ID.test(record.id)) throw new Fault('VOLUME_CHANGE', `'${record.id}' is no name of a volume`, 'never');
+      if (!ID.test(record.id)) throw new Fault('VOLUME_CHANGE', `'${record.id}' is not a volume name`, 'never');
       const view = await confirm();
       if (recordIn(view, record.id) !== undefined)
         throw new Fault('VOLUME_TAKEN', `there is a volume ${record.id} already`, 'never');
@@ -95,7 +95,8 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
       if (before.revision !== revision)
         throw new Fault('VOLUME_CHANGED', `the record of the volume ${id} was changed meanwhile`, 'later');
       const why = isOfCluster ? undefined : refusalOf(before, to);
-      if (why !== undefined) throw new Fault('VOLUME_CHANGE', `the volume ${id} cannot be changed so: ${why}`, 'never');
+      if (why !== undefined)
+        throw new Fault('VOLUME_CHANGE', `the volume ${id} cannot be changed in this way: ${why}`, 'never');
       return await put(view, to);
     },
     async remove(id) {

@@ -79,7 +79,7 @@ needs('root and namespaces', canMakeNetns())(
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const [said] = (await once(child.stdout, 'data')) as [Buffer];
-    t.regex(String(said), /^DISK_PERMISSION .*the file system is read-only; the kernel makes it so/);
+    t.regex(String(said), /^DISK_PERMISSION .*the file system is read-only; the kernel remounts it/);
   },
 );
 

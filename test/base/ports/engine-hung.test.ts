@@ -92,7 +92,7 @@ needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')
     t.like(await later.listSandboxes(), { length: 1, 0: { id, state: 'ready', netnsPath: undefined } });
     await t.throwsAsync(later.createContainer(id, containerSpec(shell('sleep 300'))), {
       code: 'RUNTIME_UNAVAILABLE',
-      message: /container hung of pod pod-\d+ cannot be looked at yet/,
+      message: /container hung of pod pod-\d+ cannot be inspected yet/,
     });
     t.false(asked.some((path) => path.startsWith('/containers/create')));
     running.pop();

@@ -283,7 +283,7 @@ test('what the engine does not enforce is refused, not dropped', (t) => {
   const own = { seccomp: { type: 'Localhost', profile: 'no/such.json' } } as const;
   t.throws(() => securityOptions(own, seccomp), { message: /cannot load seccomp profile .*no\/such\.json/ });
   const outside = { seccomp: { type: 'Localhost', profile: '../../../etc/x.json' } } as const;
-  t.throws(() => securityOptions(outside, seccomp), { message: /does not lie below/ });
+  t.throws(() => securityOptions(outside, seccomp), { message: /is not below/ });
 });
 
 async function listen(

@@ -12,7 +12,7 @@ const questions: [args: string[], code: number, says: RegExp][] = [
   [['get', 'pods', ...JANE], 0, /RoleBinding "jane\/default" of ClusterRole "view"/],
   [['get', 'pods', '-n', 'kube-system', ...JANE], 1, /no role that "jane" has allows get pods in kube-system/],
   [['get', 'ns', 'default', ...JANE], 0, /RoleBinding "jane\/default"/],
-  [['get', 'ns/default', ...JANE], 1, /write it apart: get ns default/],
+  [['get', 'ns/default', ...JANE], 1, /give it as a separate argument: get ns default/],
   [['list', 'namespaces', ...JANE], 1, /kubectl create clusterrole jane-list-namespaces/],
   [['get', 'pods', '--as', 'Łukasz'], 0, /to User "Łukasz"/],
   [['get', 'pods', '--as', 'constructor'], 1, /no role that "constructor" has/],

@@ -18,9 +18,9 @@ test('the narrowest role that exists is named, never one that allows everything'
   ];
   t.deepEqual(remedyFor(jane, pods, roles), [
     'no role that "jane" has allows delete pods in shop',
-    'a role that exists has it, with other rights:',
+    'an existing role grants it, with other permissions:',
     'kubectl create rolebinding jane-delete-pods --clusterrole=broom --user=jane --namespace=shop',
-    'these give exactly that:',
+    'to grant exactly this permission:',
     'kubectl create role jane-delete-pods --verb=delete --resource=pods --namespace=shop',
     'kubectl create rolebinding jane-delete-pods --role=jane-delete-pods --user=jane --namespace=shop',
   ]);

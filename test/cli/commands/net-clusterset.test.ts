@@ -137,7 +137,7 @@ test('what refuses it is named, with its cluster', async (t) => {
     (await ask(NAME, { exported: {} })).decides,
     /^cluster berlin: its relays know no exported Service shop\/web$/,
   );
-  t.regex((await ask(NAME, { relays: [] })).decides, /no node of cluster berlin takes connections/);
+  t.regex((await ask(NAME, { relays: [] })).decides, /no node of cluster berlin accepts connections/);
   const egress = [{ metadata: { name: 'e', namespace }, spec: { podSelector: {}, policyTypes: ['Egress'] } }];
   t.regex(
     (await ask(NAME, {}, { ...here, policies: egress } as FlowFacts)).decides,

@@ -59,13 +59,13 @@ const refused: [title: string, content: () => Buffer, message: RegExp][] = [
     () => makeRelease('other', { says: GOOD, machine: 'riscv64' }),
     /it is for riscv64, and this/,
   ],
-  ['that was cut', () => makeRelease('cut', { says: GOOD }).subarray(0, -10), /not whole: copy it again/],
+  ['that was cut', () => makeRelease('cut', { says: GOOD }).subarray(0, -10), /incomplete: copy it again/],
   [
     'that does not run',
     () => makeRelease('ends', { says: 'echo no libc >&2; exit 1' }),
     /does not run here: .*no libc/,
   ],
-  ['of another program', () => makeRelease('odd', { says: 'echo hello' }), /does not tell its version, but 'hello'/],
+  ['of another program', () => makeRelease('odd', { says: 'echo hello' }), /does not print its version, but 'hello'/],
   ['that is none', () => Buffer.from('#!/bin/sh\n'), /neither the one file/],
 ];
 for (const [title, content, message] of refused)

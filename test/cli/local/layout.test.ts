@@ -39,6 +39,6 @@ test.serial('a shape that a power cut left empty: the start writes it anew, and 
 test.serial('a shape that is none is refused by what it lacks', (t) => {
   for (const text of ['null', '{}', '{"nodes": []}', '{"nodes": [{"name": "n1"}]}']) {
     put('cluster.json', text);
-    t.throws(() => readShape(layout), { code: 'CLI_SHAPE_BROKEN', message: /cluster\.json.*bring it back/s }, text);
+    t.throws(() => readShape(layout), { code: 'CLI_SHAPE_BROKEN', message: /cluster\.json.*restore it/s }, text);
   }
 });

@@ -77,7 +77,7 @@ export const OPERATIONS_ROWS: OperationsRow[] = [
     '[sig-apps] Daemon set [Serial] should list and delete a collection of DaemonSets',
     'apps/v1',
     'DaemonSet',
-    [STATUS, 'its Pods run on every node first, and go with it'],
+    [STATUS, 'its Pods keep running every node first, and go with it'],
   ),
   operations('[sig-apps] Job should manage the lifecycle of a job', 'batch/v1', 'Job', [STATUS]),
   operations('[sig-apps] ReplicaSet should list and delete a collection of ReplicaSets', 'apps/v1', 'ReplicaSet', [

@@ -118,7 +118,7 @@ test('what a disk has lost without a trace is not forgotten at a restart: nobody
   await cluster.until(() => restarted.replica.members.status().impaired);
   t.is(restarted.replica.store.get('k9'), undefined);
   await cluster.run(500);
-  t.true(restarted.log.lines.some(({ level, message }) => level === 'error' && message.includes('called safe')));
+  t.true(restarted.log.lines.some(({ level, message }) => level === 'error' && message.includes('that it had synced')));
   for (const id of [liar, leader.id]) cluster.crash(id);
   cluster.isolate(third, false);
   await cluster.start(liar);

@@ -242,7 +242,7 @@ test('a transfer is done when another leads, and names it; a leader that only lo
   }
   await t.throwsAsync(cluster.settle(heir!.replica.members.transferLeadership()), {
     code: 'REPLICA_TRANSFER_FAILED',
-    message: /leads no more, and no other leader was seen/,
+    message: /is no longer the leader, and no other leader was seen/,
   });
 });
 

@@ -47,7 +47,7 @@ async function received(cluster: Cluster, member: Member, bytes: number): Promis
 }
 
 const wentOn = (member: Member): { at: number; bytes: number } | undefined =>
-  member.log.lines.find(({ message }) => message === 'a snapshot goes on where it was cut off')?.fields as never;
+  member.log.lines.find(({ message }) => message === 'resuming an interrupted snapshot transfer')?.fields as never;
 
 test('a receiver that is killed goes on from what it has, also in its next life', async (t) => {
   const { cluster, slow } = await behind();
@@ -232,7 +232,7 @@ test('a member without room for the snapshot that it needs says so, serves nobod
   const { alarms, role } = slow.replica.members.status();
   t.regex(
     alarms.join(),
-    /^DISK_FULL: there is no room for the leader's snapshot of \d+ MB.* free some, and it goes on/,
+    /^DISK_FULL: there is no room for the leader's snapshot of \d+ MB.* free some, and it resumes/,
   );
   t.is(role, 'follower');
   await t.throwsAsync(cluster.settle(slow.replica.reads.confirm({ type: 'linearizable' }, WAIT)), {

@@ -122,7 +122,7 @@ test('a program that is too old for the log stops and says so; nothing is skippe
   await cluster.until(() => cluster.member('n3').fatal !== undefined);
   t.regex(
     cluster.member('n3').fatal!.message,
-    /this node is too old for this cluster: a log entry has command version 2, this program knows 1 to 1/,
+    /this node is too old for this cluster: a log entry has command version 2, this release supports 1 to 1/,
   );
 });
 
@@ -141,7 +141,7 @@ test('a snapshot of a newer version is refused by a program of version 1: from t
   await cluster.until(() => late.log.lines.some(({ message }) => message === 'snapshot not installed'));
   t.regex(
     JSON.stringify(late.log.lines.find(({ message }) => message === 'snapshot not installed')!.fields),
-    /too old for this cluster: the snapshot has version 3, this program knows 1 to 1; start a newer program/,
+    /too old for this cluster: the snapshot has version 3, this release supports 1 to 1; run a newer release/,
   );
   t.is(late.replica.store.revision, 0, 'and nothing was changed');
   const [follower] = await cluster.followers();

@@ -164,7 +164,7 @@ test('an entry of an unknown version or type stops the replica', (t) => {
   const { store } = new Subject();
   t.throws(() => store.apply({ index: 9, term: 1, data: Uint8Array.of(4, 1) }), {
     code: 'COMMAND_VERSION',
-    message: /too old for this cluster: a log entry has command version 4, this program knows 1 to 3; start a newer/,
+    message: /too old for this cluster: a log entry has command version 4, this release supports 1 to 3; run a newer/,
   });
   t.throws(() => store.apply({ index: 9, term: 1, data: Uint8Array.of(1, 9) }), {
     name: 'AssertionFailure',

@@ -142,7 +142,7 @@ test('when no cluster fits, each is named with its reason', (t) => {
   const members = [member('a', { isLeaving: true }), member('b', { serves: new Set(['v1/Pod']) }), member('c')];
   t.is(
     sharesOf(placed({ clusterAffinity: { exclude: ['c'] } }, { members })),
-    'no cluster can have it: a: it is leaving the federation; b: it does not serve apps/v1/Deployment; c: the affinity does not match it',
+    'no cluster can run it: a: it is leaving the federation; b: it does not serve apps/v1/Deployment; c: the affinity does not match it',
   );
 });
 

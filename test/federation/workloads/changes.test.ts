@@ -142,7 +142,7 @@ test('what was deleted while a cluster was away does not come back from it', asy
   const { items } = await b.run(b.admin.list<KubeObject & { reason: string; message: string }>(events));
   const told = items.filter(({ reason }) => reason === 'FormerCopies').map(({ message }) => message);
   t.is(told.length, 1);
-  t.regex(told[0] ?? '', /\(a\) has them no more: ConfigMap\.\/default\/old;/);
+  t.regex(told[0] ?? '', /\(a\) no longer has them: ConfigMap\.\/default\/old;/);
 });
 
 test('with a Namespace that is deleted at home nothing goes that others have in it', async (t) => {

@@ -87,7 +87,7 @@ const cases: [title: string, finding: Finding, level: Finding['level'], says: Re
     'what they know of one that loses a tenth',
     knownLink('b', { rttMs: 60, answers: 60, late: 12 }),
     'warning',
-    /^12 of the last 60 answers came late.*sent again.*cable/,
+    /^12 of the last 60 answers came late.*retransmitted.*cable/,
   ],
   [
     'a way whose largest packet nobody has tried',

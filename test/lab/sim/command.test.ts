@@ -65,7 +65,7 @@ test.serial('wrong flags are refused by name', async (t) => {
   await t.throwsAsync(simCommand(['--profile', 'cruel']), { message: /--profile is 'cruel'.*calm, flaky, hostile/ });
   await t.throwsAsync(simCommand(['--mutation', 'x']), { message: /--mutation is 'x'.*ack-before-sync/ });
   await t.throwsAsync(simCommand(['--mutation', 'same-ordinals']), { message: /add --tier federation/ });
-  await t.throwsAsync(simCommand(['--story']), { message: /--story belongs to --tier federation/ });
+  await t.throwsAsync(simCommand(['--story']), { message: /--story needs --tier federation/ });
 });
 
 test.serial('as JSON, the sums are one line', async (t) => {
@@ -83,11 +83,11 @@ test.serial('what cannot be read or written is refused before a seed is run', as
     case: { knobs: object };
   };
   const cases: [unknown, RegExp][] = [
-    [null, /is no recorded case: it needs 'seed'/],
-    [{ seed: 1, knobs: null, faults: [], mutations: [] }, /is no recorded case/],
+    [null, /is not a recorded case: it needs 'seed'/],
+    [{ seed: 1, knobs: null, faults: [], mutations: [] }, /is not a recorded case/],
     [
       { ...recorded.case, knobs: { ...recorded.case.knobs, syncMs: undefined } },
-      /'knobs\.syncMs' must be there, as number/,
+      /'knobs\.syncMs' is required and must be number/,
     ],
   ];
   for (const [value, refusal] of cases) {

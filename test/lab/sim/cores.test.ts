@@ -118,7 +118,7 @@ test.serial('what a program does wrong is told with its last words', async (t) =
   const folder = mkdtempSync(join(tmpdir(), 'kt-cores-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const programs: [string, RegExp][] = [
-    ['echo ouch >&2; exit 3', /the program '.*' has ended; its last words: ouch/],
+    ['echo ouch >&2; exit 3', /the program '.*' has ended; last output: ouch/],
     ['read line; echo hello; read line', /the program wrote "hello": no JSON object/],
   ];
   for (const [script, message] of programs) {

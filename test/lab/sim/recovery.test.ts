@@ -176,7 +176,7 @@ test('agents come back by themselves to a cluster that began anew, with what run
   await stage.until('a new life', () => stage.status('n3')?.replica.role === 'leader');
   t.regex(
     stage.status('n3')?.agents?.[0]?.unready ?? '',
-    /has not come back since .* kontiki join TOKEN@HOST:PORT --anew/,
+    /has not reconnected since .* kontiki join TOKEN@HOST:PORT --anew/,
   );
   // Until it notices the crash, it may still count itself as one of the old n3's.
   const isBack = (): boolean => agentOf(stage)?.clusterId === stage.status('n3')?.clusterId;
@@ -189,7 +189,7 @@ test('agents come back by themselves to a cluster that began anew, with what run
   await stage.until('the agent again', () => agentOf(stage)?.server === 'n3', 10_000);
   cluster.start('n1');
   const told =
-    /; n3 belongs to a cluster that was begun anew: 'kontiki join TOKEN@HOST:PORT --anew' takes this node there/;
+    /; n3 belongs to a recovered or restored cluster: 'kontiki join TOKEN@HOST:PORT --anew' joins this node to it/;
   await stage.until('told', () => told.test(stage.status('n1')?.leaderless ?? ''), 30_000);
 });
 
@@ -277,7 +277,7 @@ async function cutOff(
   const old = opened.identity.clusterId;
   await cluster.until(() => node.fatals.length > 0 || node.process?.stage === 'running', 30_000);
   const started = node.process?.stage === 'running' ? node.process.node.status() : undefined;
-  if (started === undefined && !/did not come to its end/.test(node.fatals[0] ?? ''))
+  if (started === undefined && !/was interrupted/.test(node.fatals[0] ?? ''))
     throw new Error(`after ${calls} calls: ${node.fatals.join('; ')}`);
   // With its old name it has all that it had; with a new one the state is the whole one.
   if (started?.clusterId === old && started.replica.lastIndex < held.lastIndex)

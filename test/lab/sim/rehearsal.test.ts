@@ -131,5 +131,5 @@ test.serial(
 
 test.serial('a key that does not open the trust roots is told', async (t) => {
   const result = await play((_store, header) => (header.clusterKey = '00'.repeat(32)));
-  t.regex(failedIn(t, result), /the trust roots do not open with the key/);
+  t.regex(failedIn(t, result), /the key does not decrypt the trust roots/);
 });

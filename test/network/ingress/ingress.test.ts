@@ -114,7 +114,7 @@ test('no proxy runs until there is an Ingress for it, and none when the last one
   );
   t.regex(
     told.items[0]?.message ?? '',
-    /^nobody serves it: there is no IngressClass nginx\..* ingressClassName: kontiki,/,
+    /^no controller serves it: there is no IngressClass nginx\..* ingressClassName: kontiki,/,
   );
   await c.run(c.admin.delete(INGRESSES, 'web', { namespace }));
   await c.create(rules('web.example'));

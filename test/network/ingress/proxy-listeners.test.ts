@@ -57,7 +57,7 @@ test('a port that another program has is told with the reason, and opened when i
     pools: { pods: poolOf([await pod(t, echo)]) },
     routes: [routeOf('/', 'pods', { listener: 'default/gateway/all' })],
   });
-  t.deepEqual(told.at(-1), { type: 'listeners', problems: { [port]: 'another program has it' } });
+  t.deepEqual(told.at(-1), { type: 'listeners', problems: { [port]: 'another program is using it' } });
   other.close();
   await heard((message) => message.type === 'listeners' && Object.keys(message.problems).length === 0);
   t.regex(await say(port, get('/')), /^HTTP\/1\.1 200 /);

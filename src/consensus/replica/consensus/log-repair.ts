@@ -39,7 +39,7 @@ export class LogRepair {
     const repairTo = this.#to;
     if (repairTo === undefined || this.#parts.raft.impaired || this.#parts.raft.log.persistedIndex < repairTo) return;
     this.#to = undefined;
-    this.#parts.log.info('the damaged log has been refilled by the leader; this node is whole again', { repairTo });
+    this.#parts.log.info('the damaged log has been refilled by the leader; this node has recovered', { repairTo });
     this.#parts.wal.endRepair().catch((error: unknown) => this.#parts.fail(error));
   }
 
@@ -49,7 +49,7 @@ export class LogRepair {
     if (lostTo.index <= this.#lostTo) return;
     this.#lostTo = lostTo.index;
     this.#parts.log.error(
-      'the disk had lost entries that it had called safe, or holds an older copy of them: look at it, and at its write cache. Until the leader has refilled this node, it does not vote',
+      'the disk had lost entries that it had synced, or holds an older copy of them: check it and its write cache. Until the leader has refilled this node, it does not vote',
       { upTo: lostTo.index },
     );
     // Most losses are refilled before this looks.
@@ -62,7 +62,7 @@ export class LogRepair {
     if (this.#doubt === undefined || this.#parts.raft.doubt !== undefined) return;
     if (this.#settledAt === undefined && this.#parts.raft.doubtGivenUp)
       this.#parts.log.error(
-        'a voter stays away, and the others go on without it: entries that only it has whole may have been acknowledged, and are lost',
+        'a voter stays away, and the others continue without it: entries that only it has intact may have been acknowledged, and are lost',
         { upTo: this.#doubt.index },
       );
     this.#settledAt ??= this.#parts.raft.log.lastIndex;

@@ -60,8 +60,8 @@ export class LogWrites {
   trouble(): string {
     const seconds = Math.round(this.waitedMs() / 1000);
     return this.#diskFull
-      ? `DISK_FULL: the log has found no space for ${seconds} s; free some, and this node goes on by itself`
-      : `DISK_HANGS: the disk of the log has not answered for ${seconds} s; look at the disk and the kernel's log`;
+      ? `DISK_FULL: the log has found no space for ${seconds} s; free some, and this node resumes automatically`
+      : `DISK_HANGS: the disk of the log has not answered for ${seconds} s; check the disk and the kernel log`;
   }
 
   stop(): void {

@@ -101,7 +101,7 @@ export class Handover {
       if (!this.#parts.isRunning || clock.monotonicMs() >= deadlineAt)
         throw transferFailed(
           leader === undefined
-            ? `${self} leads no more, and no other leader was seen within ${TRANSFER_TIMEOUT_MS} ms; look at the status`
+            ? `${self} is no longer the leader, and no other leader was seen within ${TRANSFER_TIMEOUT_MS} ms; see 'kontiki status'`
             : `${target} did not take over within ${TRANSFER_TIMEOUT_MS} ms`,
         );
       if (leads && !availability.stays(target)) target = this.#offer(transfer);
@@ -123,7 +123,7 @@ export class Handover {
     const target = to ?? this.#successor(late) ?? this.#successor();
     if (target === undefined) throw noSuccessor(self);
     if (!consensus.drive((raft) => raft.transferLeadership(target)))
-      throw new Fault('REPLICA_NO_SUCCESSOR', `${target} is no voter beside the leader; it cannot take over`, 'never');
+      throw new Fault('REPLICA_NO_SUCCESSOR', `${target} is not another voter; it cannot take over`, 'never');
     this.#transfer = transfer;
     return target;
   }

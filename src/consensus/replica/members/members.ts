@@ -227,7 +227,7 @@ function because(reason: string | undefined): { reason?: string } {
 function lost(): Fault {
   return new Fault(
     'REPLICA_OUTCOME_UNKNOWN',
-    'the change of members was not seen to be applied; look at the status',
+    "the change of members was not seen to be applied; see 'kontiki status'",
     'later',
   );
 }

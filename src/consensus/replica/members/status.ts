@@ -128,7 +128,7 @@ export function statusOf(options: {
 function damageOf(raft: Raft): string | undefined {
   if (!raft.impaired) return undefined;
   return (
-    'its log was damaged, and until a leader has refilled it, it votes for nobody who may lack what was lost; ' +
+    'its log was damaged, and until a leader has refilled it, it votes only for members that have all it may have lost; ' +
     'start the voters that are away'
   );
 }
@@ -137,7 +137,7 @@ function damageOf(raft: Raft): string | undefined {
 function doubtOf(raft: Raft): string | undefined {
   if (raft.leader !== undefined || raft.doubt === undefined) return undefined;
   return (
-    'LAST_WRITE_TORN: this node votes for nobody who lacks its last write, until the other voters have shown that nothing ' +
+    'LAST_WRITE_TORN: this node votes only for members that have its last write, until the other voters have shown that nothing ' +
     'hangs on it, or times.powerCutWaitMs is over; start those that are away'
   );
 }

@@ -108,7 +108,7 @@ export class Versions {
     }
     if (to < 3 && this.#parts.store.get(SEALED_KEY) !== undefined) {
       throw refused(
-        `Secrets are stored encrypted, which command version ${to} does not know; 'kontiki secrets off' first stores them in clear`,
+        `Secrets are stored encrypted, which command version ${to} does not know; 'kontiki secrets off' first decrypts them`,
       );
     }
     const unable = (await this.#releases()).filter(({ commands }) => to < commands.min || to > commands.max);

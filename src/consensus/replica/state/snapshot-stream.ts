@@ -89,7 +89,7 @@ export async function acknowledgeSnapshot(stream: ByteStream): Promise<void> {
 
 /** Wait for an answer. When it does not come in time the stream is cancelled, so that both sides know. */
 async function within<T>(stream: ByteStream, clock: Clock, wait: Promise<T>, ms: number): Promise<T> {
-  const timer = clock.after(ms, () => stream.cancel(`nothing was heard for ${ms} ms`));
+  const timer = clock.after(ms, () => stream.cancel(`no data was received for ${ms} ms`));
   try {
     return await wait;
   } finally {
@@ -264,7 +264,7 @@ export class SnapshotGiver {
         throw new Fault('DISK_FULL', 'there is no room here to save it; free some', 'later');
       }
     }
-    throw new Fault('REPLICA_SNAPSHOT_OLD', 'no snapshot could be taken that the log goes on from; try again', 'later');
+    throw new Fault('REPLICA_SNAPSHOT_OLD', 'failed to take a snapshot that matches the log; try again', 'later');
   }
 }
 
@@ -328,7 +328,7 @@ export class SnapshotReceiver {
       await askFrom(stream, partial.bytes);
       if (partial.bytes > 0) {
         mark('replica: snapshot goes on where it was cut off');
-        log.info('a snapshot goes on where it was cut off', {
+        log.info('resuming an interrupted snapshot transfer', {
           from,
           index: meta.index,
           at: partial.bytes,
@@ -378,7 +378,7 @@ export class SnapshotReceiver {
 
 function noRoom(bytes: number): string {
   const mb = Math.ceil(bytes / 1e6);
-  return `DISK_FULL: there is no room for the leader's snapshot of ${mb} MB, without which this node cannot follow; free some, and it goes on by itself`;
+  return `DISK_FULL: there is no room for the leader's snapshot of ${mb} MB, without which this node cannot follow; free some, and it resumes automatically`;
 }
 
 const whyNever = (error: unknown): string | undefined =>

@@ -97,7 +97,7 @@ export class State {
       return matchIndex < raft.log.firstIndex - 1 && raft.contactTicks(id) <= 2 * raft.electionTicks;
     });
     if (waiting.length === 0) return undefined;
-    return `DISK_FULL: there is no room here to save the snapshot without which ${waiting.join(', ')} cannot follow; free some, and it goes on by itself`;
+    return `DISK_FULL: there is no room here to save the snapshot without which ${waiting.join(', ')} cannot follow; free some, and it resumes automatically`;
   }
 
   /** While a snapshot is being installed, new entries are not taken: they would not fit to the log on disk. */

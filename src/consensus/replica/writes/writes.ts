@@ -181,7 +181,7 @@ export class Writes implements Proposer {
     if (version <= commandVersion) return undefined;
     const message =
       `a proposal needs command version ${version}, the cluster is at ${commandVersion}: ` +
-      'not all of its members run a program that knows it';
+      'not all of its members run a release that supports it';
     return new Fault('REPLICA_VERSION', message, 'later');
   }
 

@@ -358,7 +358,7 @@ export class SimGroup extends HostedStage implements GroupState {
  * node join again. Only a node whose disk rots or lies may do so.
  */
 export function isLost(fatals: readonly string[]): boolean {
-  return fatals.at(-1)?.includes('let it join anew') === true;
+  return fatals.at(-1)?.includes('let it rejoin') === true;
 }
 
 /** Describes what the node's disk has lost, or may have lost. */

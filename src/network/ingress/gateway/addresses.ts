@@ -193,7 +193,7 @@ export function sharedAddressing(gateway: Gateway, nodes: readonly Node[]): Addr
   const wanted = wantedAddresses(gateway);
   const bad = wanted.filter((one) => !all.includes(one));
   if (all.length === 0)
-    return { addresses: [], problem: { reason: 'Pending', message: 'no proxy takes traffic from outside yet' } };
+    return { addresses: [], problem: { reason: 'Pending', message: 'no proxy accepts external traffic yet' } };
   const addresses = typed(wanted.length === 0 ? all : all.filter((one) => wanted.includes(one)));
   if (bad.length > 0) {
     const message = `no node has the address ${bad.join(', ')}, and there is no pool of addresses (network.loadBalancer)`;

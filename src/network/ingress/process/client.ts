@@ -93,7 +93,8 @@ export class Client implements Asker, Member {
   check(nowMs: number): void {
     this.#outbox.settle();
     if (nowMs < this.#dueMs || this.#exchange !== undefined) return;
-    if (this.#state === 'head' && this.#rest.length > 0) this.#refuse({ status: 408, why: 'the head takes too long' });
+    if (this.#state === 'head' && this.#rest.length > 0)
+      this.#refuse({ status: 408, why: 'timed out reading the request headers' });
     else this.#socket.destroy();
   }
 

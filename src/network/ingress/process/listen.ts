@@ -29,7 +29,7 @@ export async function listen(servers: Record<keyof Ports, Server>, host: string)
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'another program has it',
+  EADDRINUSE: 'another program is using it',
   EACCES: 'the user of this node may not open it',
   EADDRNOTAVAIL: 'this machine does not have the address',
 };

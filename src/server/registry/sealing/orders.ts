@@ -123,24 +123,24 @@ function changeFor(
       if (isOff) throw refused("nothing is encrypted; 'kontiki secrets on' makes a new key");
       return {
         operations: rotation(of).operations,
-        said: `there is a new key, and all objects are written anew; ${status}`,
+        said: `there is a new key, and all objects are being rewritten; ${status}`,
       };
     case 'purge':
       return {
         operations: [put({ isStale: true, isHurried: true })],
-        said: `each node removes its older logs and snapshots; watches may have to begin again; ${status}`,
+        said: `each node removes its older logs and snapshots; watches may have to restart; ${status}`,
       };
     case 'on':
       if (!isOff) throw refused('encryption is on already');
       return {
         operations: rotation(of, { isOff: false }).operations,
-        said: `Secrets are encrypted from now on, and those that are there are written anew; ${status}`,
+        said: `Secrets are encrypted from now on, and existing ones are being rewritten; ${status}`,
       };
     case 'off':
       if (isOff) throw refused('encryption is off already');
       return {
         operations: [...retired(view), put({ isOff: true, isHurried: true })],
-        said: `all objects are written in clear; ${status}`,
+        said: `all objects are being rewritten unencrypted; ${status}`,
       };
     case 'include':
     case 'exclude': {
@@ -148,7 +148,7 @@ function changeFor(
       if ((settings.resources[order.resource] ?? false) === isWanted)
         throw refused(`${order.resource} is ${isWanted ? 'encrypted already' : 'not encrypted'}`);
       const resources = { ...settings.resources, [order.resource]: isWanted };
-      const how = isWanted ? 'encrypted' : 'stored in clear';
+      const how = isWanted ? 'encrypted' : 'stored unencrypted';
       return {
         operations: [put({ resources, isStale: true })],
         said: `${order.resource}: objects are ${how} from now on; ${status}`,

@@ -65,7 +65,7 @@ export function createIssuerKeys(options: {
       `${issuerUrl.replace(/\/$/, '')}/.well-known/openid-configuration`,
     );
     if (issuer !== issuerUrl) throw new Error(`it calls itself ${JSON.stringify(issuer)}`);
-    if (typeof at !== 'string' || !at.startsWith('https://')) throw new Error('its jwks_uri is no https:// address');
+    if (typeof at !== 'string' || !at.startsWith('https://')) throw new Error('its jwks_uri is not an https:// URL');
     const { keys: found } = await documentAt(at);
     if (!Array.isArray(found)) throw new Error(`${at} has no list of keys`);
     const isKey = (one: unknown): one is WebKey => typeof one === 'object' && one !== null;

@@ -147,7 +147,7 @@ class Reader {
     if (type >= 0xd9 && type <= 0xdb) return this.#take(this.#length(1 << (type - 0xd9)));
     if (type === 0xdc || type === 0xdd) return this.#list(this.#length(type === 0xdc ? 2 : 4), depth);
     if (type === 0xde || type === 0xdf) return this.#map(this.#length(type === 0xde ? 2 : 4), depth);
-    throw new Error(`0x${type.toString(16)} begins no value of MessagePack`);
+    throw new Error(`0x${type.toString(16)} is not a MessagePack type`);
   }
 
   #extension(length: number): Unpacked {

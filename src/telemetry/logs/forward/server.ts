@@ -54,8 +54,7 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
     socket.on('error', () => socket.destroy());
     socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
     serve(socket, address, options, chunks).catch((error: unknown) => {
-      if (server.listening)
-        log.warn('a sender of logs is not heard', { address, why: messageOf(error) }, SENDER_REFUSED);
+      if (server.listening) log.warn('a log sender was rejected', { address, why: messageOf(error) }, SENDER_REFUSED);
       socket.destroy();
     });
   });

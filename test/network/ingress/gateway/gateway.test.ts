@@ -186,7 +186,7 @@ test('with a pool each Gateway has a Service of its own, which leads to ports th
   await c.pass(10_000);
   t.is(c.admin.revision(), before, 'nothing is written again');
 
-  c.proxy.say({ type: 'listeners', problems: { 20_000: 'another program has it' } });
+  c.proxy.say({ type: 'listeners', problems: { 20_000: 'another program is using it' } });
   await c.pass(1000);
   t.regex(brief((await status())?.conditions), /^Accepted False ListenersNotValid, Programmed False Invalid/);
   const slice = await c.run(c.admin.get<EndpointSlice>(SLICES, 'one-gateway-nodes', { namespace }));

@@ -163,7 +163,7 @@ const LISTENERS: [
     [{ port: 9000 }],
     [`l0 0 : Accepted-PortUnavailable Programmed-Invalid ResolvedRefs`],
     'Accepted-ListenersNotValid Programmed-Invalid ResolvedRefs',
-    { place: { problemOf: () => 'another program has it' } },
+    { place: { problemOf: () => 'another program is using it' } },
   ],
   [
     'a port that is not known yet',
