@@ -28,7 +28,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from './clock.ts';
-import { ROTATED } from './log/rotate.js';
+import { ROTATED } from '#src/base/rotate-log.js';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_LINKED: ExpiringProblemKind = {

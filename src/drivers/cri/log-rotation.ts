@@ -1,6 +1,6 @@
-/** Logs of containerd's containers: it writes them, and leaves it to others that they end somewhere. */
-import { statSync } from 'node:fs';
-import { rotateLog } from '../log/rotate.js';
+/** Rotates the logs of containerd's containers: containerd writes them, but does not limit their size. */
+import { renameSync, statSync } from 'node:fs';
+import { rotateLog } from '#src/base/rotate-log.js';
 import type { CriEngine } from './client.ts';
 
 /** The size at which a log is rotated, as with Docker. One earlier file of the same size is kept. */
@@ -21,6 +21,6 @@ export function createLogRotation(
     for (const [one, atMs] of lookedAtMs) if (now - atMs > 10 * lookMs) lookedAtMs.delete(one);
     lookedAtMs.set(id, now);
     if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) <= bytesMax) return;
-    await rotateLog(path, () => engine.call('ReopenContainerLog', { containerId: id }));
+    await rotateLog(path, { move: renameSync, reopen: () => engine.call('ReopenContainerLog', { containerId: id }) });
   };
 }

@@ -1,7 +1,7 @@
 /** Reading CRI log files: tail, since, timestamps, follow. Shared by drivers that write them. */
 import { closeSync, existsSync, fstatSync, openSync, readSync, statSync, watch } from 'node:fs';
 import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
-import { ROTATED } from '../log/rotate.js';
+import { ROTATED } from '#src/base/rotate-log.js';
 
 const CHUNK_BYTES = 64 * 1024;
 /** inotify may miss a rotation; look at least this often while following. */

@@ -3,7 +3,7 @@
  * may have the same file as its error output, where Node itself writes when it crashes.
  */
 import { fstatSync, ftruncateSync, openSync, readSync, writeFileSync, writeSync } from 'node:fs';
-import { ROTATED } from './rotate.js';
+import { rotateLog } from '#src/base/rotate-log.js';
 
 /** Copied at once, in a few ms. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024;
@@ -13,22 +13,21 @@ export function createLogFile(path: string, bytesMax = FILE_BYTES_MAX): (line: s
   const file = openSync(path, 'a+', 0o600);
   let size = fstatSync(file).size;
 
-  function rotate(): void {
+  function copyAndTruncate(_from: string, to: string): void {
     const all = fstatSync(file).size;
     // The file may have grown before there was a bound.
     const kept = Buffer.alloc(all < 2 * bytesMax ? all : bytesMax);
     const bytes = readSync(file, kept, 0, kept.length, all - kept.length);
-    writeFileSync(path + ROTATED, kept.subarray(0, bytes), { mode: 0o600 });
+    writeFileSync(to, kept.subarray(0, bytes), { mode: 0o600 });
     ftruncateSync(file, 0);
-    size = 0;
   }
 
   return (line) => {
     try {
-      if (size >= bytesMax) rotate();
+      if (size >= bytesMax) rotateLog(path, { move: copyAndTruncate, reopen: () => void (size = 0) });
       size += writeSync(file, line);
     } catch {
-      // A full disk costs lines of the log, not the node; that it is full the node tells by itself.
+      // A full disk costs lines of the log, not the node; the node reports a full disk elsewhere.
     }
   };
 }

@@ -24,7 +24,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { constants } from 'node:os';
-import { rotateLog } from '../log/rotate.js';
+import { rotateLog } from '../../base/rotate-log.js';
 
 const LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LINE_BYTES_MAX = 16 * 1024;
@@ -64,7 +64,7 @@ function writeLine(stream, tag, bytes) {
     Buffer.from('\n'),
   ]);
   try {
-    if (logBytes + line.length > LOG_BYTES_MAX) rotateLog(logFile, reopenLog);
+    if (logBytes + line.length > LOG_BYTES_MAX) rotateLog(logFile, { move: renameSync, reopen: reopenLog });
     logBytes += writeSync(log, line);
   } catch {
     // A full disk costs log lines, not the container.

@@ -3,8 +3,8 @@
  * Several processes may write to it: one of them moves it, and the others notice that within a second, as they do when
  * a tool of the user has moved it.
  */
-import { closeSync, fstatSync, openSync, statSync, writeSync } from 'node:fs';
-import { rotateLog } from '#src/drivers/log/rotate.js';
+import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
+import { rotateLog } from '#src/base/rotate-log.js';
 import { type Memo, type Request, valueOf } from './downstream.ts';
 import type { Note } from './handler.ts';
 import type { Passed } from './passthrough.ts';
@@ -40,7 +40,7 @@ export function openLogFile(path: string, bytesMax: number | undefined): LogFile
       tried(() => {
         const own = fstatSync(file);
         if (statSync(path, { throwIfNoEntry: false })?.ino !== own.ino) reopen();
-        else if (bytesMax !== undefined && own.size >= bytesMax) rotateLog(path, reopen);
+        else if (bytesMax !== undefined && own.size >= bytesMax) rotateLog(path, { move: renameSync, reopen });
       }),
   };
 }

@@ -7,6 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
+import { rotateLog } from '#src/base/rotate-log.js';
 import type { AuditSink } from './audit.ts';
 
 const RECORDS_LOST: ExpiringProblemKind = {
@@ -73,12 +74,21 @@ export function createAuditLog(setup: {
     return { file, size: await file.size() };
   };
 
-  const rotate = async (): Promise<void> => {
+  const rotate = async (): Promise<{ file: DiskFile; size: number }> => {
     await current?.file.close();
     current = undefined;
     const stamp = new Date(clock.wallMs()).toISOString().replaceAll(':', '-').replace('Z', '');
-    await disk.rename(path(CURRENT), path(`audit-${stamp}.log`));
-    await removeOld();
+    return await rotateLog(path(CURRENT), {
+      to: path(`audit-${stamp}.log`),
+      move: (from, to) => disk.rename(from, to),
+      async reopen() {
+        // Old files go first, which frees space for the new one.
+        await removeOld().catch((error: unknown) =>
+          log.warn('failed to remove old audit logs', { error: messageOf(error) }),
+        );
+        return await open();
+      },
+    });
   };
 
   const removeOld = async (): Promise<void> => {
@@ -95,10 +105,7 @@ export function createAuditLog(setup: {
     waiting = [];
     waitingBytes = 0;
     current ??= await open();
-    if (current.size > 0 && current.size + bytes > settings.maxSizeMb * MEGABYTE) {
-      await rotate();
-      current = await open();
-    }
+    if (current.size > 0 && current.size + bytes > settings.maxSizeMb * MEGABYTE) current = await rotate();
     await current.file.write(current.size, lines);
     current.size += bytes;
   };

@@ -4,6 +4,7 @@
  */
 import { closeSync, fstatSync, lstatSync, openSync, readlinkSync, readSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { ROTATED } from '#src/base/rotate-log.js';
 import type { Line } from '../line.ts';
 import { createJoiner, createTimes, isLastOfDocker, type Parts, rawLineOf } from './raw-lines.ts';
 
@@ -12,7 +13,6 @@ const CHUNK_BYTES = 256 * 1024;
  * The number of bytes before the position that are remembered: they tell whether it is still the same file, since inodes are used again.
  */
 const TAIL_BYTES = 64;
-const ROTATED = '.1';
 const LINE_FEED = 10;
 
 interface Position {
