@@ -81,7 +81,7 @@ test('every page and source file that a comment names is there', (t) => {
 });
 
 test('the README lists every page', (t) => {
-  const listed = [...read('README.md').matchAll(/^\| \[[^\]]+\]\((docs\/[\w/-]+\.md)\)/gm)].map(
+  const listed = [...(read('README.md').split('## Documentation')[1] ?? '').matchAll(/\]\((docs\/[\w/-]+\.md)\)/g)].map(
     ([, page = '']) => page,
   );
   t.deepEqual(listed.toSorted(), docs.toSorted());
@@ -124,13 +124,20 @@ test('systemd and the executable file run a node as the local cluster does', (t)
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 
-test('the unit on the page is that of the Debian package, but for its command', (t) => {
+test('the unit on the page is that of the Debian package, but for its command and comments', (t) => {
   const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/operations.md'))?.[1] ?? '';
-  const without = (text: string): string => text.replace(/^(ExecStart|Description)=.*\n/gm, '');
+  const without = (text: string): string => text.replace(/^(ExecStart=|Description=|#).*\n/gm, '');
   t.is(without(unit), without(UNIT));
 });
 
 test('every mistake that can be planted is explained', (t) => {
   const page = read('docs/developers/raft-traps.md');
   for (const mutation of REPLICA_MUTATIONS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
+});
+
+test('the manual has at most 35,000 words to read', (t) => {
+  // Table borders are not words. docs/reference/ is for look-up: programs write it, or reference.test.ts checks it.
+  const toRead = ['README.md', ...docs.filter((page) => !page.startsWith('docs/reference/'))];
+  const words = toRead.flatMap((page) => read(page).match(/\S*[\p{L}\p{N}]\S*/gu) ?? []).length;
+  t.true(words <= 35_000, `it has ${words}`);
 });

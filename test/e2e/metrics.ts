@@ -125,7 +125,7 @@ async function ofOneNamespace(t: ExecutionContext, lab: Lab): Promise<void> {
 
 async function scrapedByPrometheus(t: ExecutionContext, lab: Lab): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-prometheus-'));
-  await make(lab, fileOf('metrics-reader.yaml'));
+  await make(lab, readFileSync(join(PROJECT, 'cluster-config/examples/metrics-reader.yaml'), 'utf8'));
   const read = async (key: string): Promise<string> => {
     const path = `jsonpath={.data.${key}}`;
     const { stdout } = await lab.kubectl('-n', 'kube-system', 'get', 'secret', 'metrics-reader', '-o', path);

@@ -1,0 +1,133 @@
+/** The look-up pages of docs/reference/ that are written by hand name what the code has, and nothing that it lacks. */
+import { readdirSync, readFileSync } from 'node:fs';
+import test from 'ava';
+import { messageOf } from '#src/base/fault.ts';
+import { NODE_TESTS } from '#src/cli/check/node-tests.ts';
+import { WORLDS } from '#src/cli/sim/worlds.ts';
+import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
+import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
+import { FAULTS } from '#src/lab/faults.ts';
+import { RULES } from '#src/network/ingress/annotation-rules.ts';
+import { handlingOf, PREFIX } from '#src/network/ingress/annotations.ts';
+import { parseNodeConfig } from '#src/node/config.ts';
+import { OWN_RULES } from '#src/telemetry/process/metrics.ts';
+
+const root = new URL('../../', import.meta.url);
+const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
+const all = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, one = '']) => one);
+const spans = (text: string): string[] => all(text, /`([^`]+)`/g);
+const sorted = (names: readonly string[]): string[] => [...new Set(names)].toSorted();
+
+function section(page: string, heading: string): string {
+  const found = read(`docs/reference/${page}.md`)
+    .split(/^#+ /m)
+    .find((part) => part.startsWith(`${heading}\n`));
+  if (found === undefined) throw new Error(`${page}.md has no section '${heading}'`);
+  return found;
+}
+
+/** The code spans in the first column of the section's tables. */
+const firstColumn = (page: string, heading: string): string[] =>
+  all(section(page, heading), /^\| ([^|]*)\|/gm).flatMap(spans);
+
+const BASE = { name: 'a', api: { port: 6443 }, peer: { port: 7443 } };
+
+/** The settings below `path`, as the error for an unknown one lists them; none for a value that has no fixed fields. */
+function settingsAt(path: readonly string[]): string[] {
+  const unknown = path.reduceRight<object>((inner, name) => ({ [name]: inner }), { unknownSetting: 1 });
+  try {
+    parseNodeConfig({ ...BASE, ...unknown });
+    return [];
+  } catch (error) {
+    return /unknownSetting' is 1; .*known settings here: (.*)/.exec(messageOf(error))?.[1]?.split(', ') ?? [];
+  }
+}
+
+test('node-settings.md has every setting of a node, and no other', (t) => {
+  // `.count` after `hostShare.index` is `hostShare.count`.
+  const listed = [...firstColumn('node-settings', 'Node settings'), ...firstColumn('node-settings', 'Times')].map(
+    (name, at, names) =>
+      name.startsWith('.') ? names.findLast((one, i) => i < at && one[0] !== '.')!.replace(/\.\w+$/, name) : name,
+  );
+  const isListed = (path: string[]): boolean => {
+    const below = settingsAt(path);
+    return listed.includes(path.join('.')) || (below.length > 0 && below.every((name) => isListed([...path, name])));
+  };
+  t.true(settingsAt([]).length > 20, 'the error lists the settings');
+  for (const name of settingsAt([])) t.true(isListed([name]), `${name} or one of ${settingsAt([name]).join(', ')} is missing`);
+  for (const path of listed.map((name) => name.split('.')))
+    t.true(settingsAt(path.slice(0, -1)).includes(path.at(-1)!), `${path.join('.')} is not a setting`);
+
+  // These two hold what a node has read from `caFile` and `clientSecretFile`.
+  const oidc = settingsAt(['authentication', 'oidc']).filter((name) => !['authorityPem', 'clientSecret'].includes(name));
+  t.deepEqual(sorted(firstColumn('node-settings', 'OpenID').slice(1)), sorted(oidc));
+});
+
+test('checks.md has every check of doctor, test of check and file of report', (t) => {
+  const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
+  const others = ['node/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
+  const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
+  const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) => name.replace(/\$\{.*/, 'NAME'));
+  t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted(checks));
+  t.deepEqual(sorted(firstColumn('checks', 'check')), sorted(['pods', ...Object.keys(NODE_TESTS), 'claim/CLASS']));
+  const files = all(read('src/cli/report/contents.ts'), /(?:add|files\.set)\(\s*['`](?:\$\{folder\}\/)?([\w.-]+)/g);
+  const listed = firstColumn('checks', 'report').map((name) => name.replace('NODE/', ''));
+  t.deepEqual(sorted(listed), sorted([...files, PROBLEMS_FILE]));
+});
+
+test('ingress.md has every annotation that the proxy reads, and the proxy knows each', (t) => {
+  const listed = spans(section('ingress', 'Annotations')).map((span) => span.split(':')[0]!);
+  // `-methods` after `cors-allow-origin` is `cors-allow-methods`.
+  const isListed = (name: string): boolean =>
+    listed.some((one) => one === name || (one.startsWith('-') && name.endsWith(one)));
+  const readers = /const READERS\b.*?\n\};/s.exec(read('src/network/ingress/annotations.ts'))?.[0] ?? '';
+  const known = [...Object.keys(RULES), ...all(readers, /^ {2}'?([a-z-]+)'?:/gm)];
+  t.true(known.includes('auth-url'), 'the pattern finds the readers');
+  for (const name of known) t.true(isListed(name), `${name} is missing`);
+
+  const isUnknown = (name: string): boolean =>
+    handlingOf({ metadata: { annotations: { [PREFIX + name]: 'x' } } }, () => undefined).problems.some(({ message }) =>
+      message.includes('is not supported'),
+    );
+  t.true(isUnknown('no-such-annotation'));
+  t.deepEqual(listed.filter((name) => /^[a-z]+(-[a-z]+)+$/.test(name) && isUnknown(name)), []);
+});
+
+test('metrics.md has the built-in alerts, and says how long each waits', (t) => {
+  const alerts = OWN_RULES.flatMap(({ rules }) => rules).filter(({ alert }) => alert !== undefined);
+  t.deepEqual(sorted(firstColumn('metrics', 'Built-in alerts')), sorted(alerts.map(({ alert }) => alert!)));
+  const rows = section('metrics', 'Built-in alerts').split('\n');
+  for (const rule of alerts) {
+    const minutes = /for (\d+) minutes/.exec(rows.find((row) => row.includes(`\`${rule.alert}\``)) ?? '')?.[1];
+    if (minutes !== undefined) t.is(rule.for, `${minutes}m`, rule.alert);
+  }
+});
+
+test('simulation.md has the worlds of the search, and the faults that it names exist', (t) => {
+  t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(WORLDS)));
+  const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
+  t.true(faults.length >= 5);
+  for (const name of faults) t.true(name in FAULTS, `${name} is not a fault`);
+});
+
+test('experiments.md has every rule, verdict and included experiment', (t) => {
+  t.deepEqual(sorted(firstColumn('experiments', 'Rules')), sorted(Object.keys(TODAYS_RULES)));
+  const endings = all(/type Ending =[^;]*/.exec(read('src/lab/experiment.ts'))?.[0] ?? '', /'([\w-]+)'/g);
+  t.deepEqual(sorted(['measured', ...firstColumn('experiments', 'Verdicts')]), sorted(endings));
+  const files = readdirSync(new URL('cluster-config/experiments/', root), { recursive: true, encoding: 'utf8' });
+  for (const name of firstColumn('experiments', 'Included experiments'))
+    t.true(files.includes(name), `${name} is not in cluster-config/experiments`);
+});
+
+test('clients.md has the versions that the tests install', (t) => {
+  const pins = ['prepare', 'java/fabric8.xml', 'java/official.xml', 'rust/Cargo.toml'].map((name) =>
+    read(`test/compat/clients/${name}`),
+  );
+  const versions = all(
+    [...pins, read('package.json')].join('\n'),
+    /(?:kopf==|kubernetes==|^ {6}<version>|^kube = \{ version = "|client-node": ")([\d.]+)/gm,
+  );
+  t.true(versions.length >= 6, 'the pattern finds the versions');
+  for (const version of versions)
+    t.true(section('clients', 'Tested clients').includes(`| ${version}`), `${version} is missing`);
+});
