@@ -6,7 +6,8 @@ import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
+import type { ExecutionContext } from 'ava';
+import { needs } from '#test/support/needs.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { targetsOf } from '#src/telemetry/cluster/targets.ts';
 import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
@@ -39,8 +40,8 @@ async function startExporter(t: ExecutionContext): Promise<string> {
   throw new Error('the blackbox exporter did not start');
 }
 
-(isThere ? test : test.skip)(
-  `a Probe tells which server answers${isThere ? '' : ` [skipped: needs ${PROGRAM}]`}`,
+needs(PROGRAM, isThere)(
+  'a Probe tells which server answers',
   async (t) => {
     const web = createServer((_request, response) => response.end('hello'));
     const gone = createTcpServer();
