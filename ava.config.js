@@ -39,7 +39,7 @@ const isWhole = process.argv.length === 2;
  */
 const SHARED = {
   simulator: ['lab', 'cluster', 'node'],
-  server: ['server/apiserver', 'server/registry', 'compat/conformance', 'cli', 'dashboard', 'docs'],
+  server: ['server/apiserver', 'server/registry', 'compat/conformance', 'cli', 'dashboard', 'page', 'docs'],
   consensus: ['consensus', 'federation', 'actors', 'kubelet', 'volumes', 'client'],
   network: ['network', 'telemetry', 'base', 'drivers', 'api', 'host'],
 };

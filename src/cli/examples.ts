@@ -54,7 +54,7 @@ n3     follower   yes     30473   https://127.0.0.1:6446   530      530       0
 2026-12-21T06:00:38Z  n2 caught up; 3 voters`,
   },
   doctor: {
-    about: 'Without a cluster it examines this machine ([all checks](../operations.md#machines)).',
+    about: 'Without a cluster it examines this machine ([all checks](../operations.md#check-the-machines)).',
     text: `
 $ kontiki doctor --quiet
 b
@@ -66,7 +66,7 @@ b
   },
   check: {
     about:
-      'Run it after an installation, an upgrade or a change of the network ([what it tests](../operations.md#prove-the-cluster)).',
+      'Run it after an installation, an upgrade or a change of the network ([what it tests](../operations.md#test-the-cluster)).',
     text: `
 $ kontiki check
 NODE   pods   pod-to-pod   cluster-ip   node-port   dns   policy   ingress   logs   exec   claim/local-path   claim/replicated
@@ -385,7 +385,7 @@ works once, within two minutes`,
   },
   net: {
     about:
-      'With a URL it names the [Ingress or route](../ingress.md) that matches, the ones that did not, redirects, logins, limits and the certificate. With a name of `clusterset.local` it follows the connection [into other clusters](../federation.md#services-over-clusters). The exit code is 0 if a backend answers.',
+      'With a URL it names the [Ingress or route](../ingress.md) that matches, the ones that did not, redirects, logins, limits and the certificate. With a name of `clusterset.local` it follows the connection [into other clusters](../federation.md#services-across-clusters). The exit code is 0 if a backend answers.',
     text: `
 $ kontiki net why web-1 db:5432
   Service default/db: 10.65.4.7:5432, 1 of 1 endpoints ready

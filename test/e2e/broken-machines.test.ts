@@ -1,6 +1,6 @@
 /**
  * A node on a machine that is broken in one way: the feature works all the same, or every view names the cause, and the problem
- * ends with the repair. That this takes less than a minute is shown in virtual time (test/node/health.test.ts).
+ * ends with the repair. That this takes less than a minute is shown in virtual time (test/node/health/health.test.ts).
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 /**
  * The same series in Prometheus and in our store: every expression must have the same answer, as an instant and as a range query.
- * Debian has Prometheus 2. Where Prometheus 3 differs, the data avoid the case (promql-data.ts), and promql.test.ts has it.
+ * Debian has Prometheus 2. Where Prometheus 3 differs, the data avoid the case (promql-data.ts), and promql/promql.test.ts has it.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

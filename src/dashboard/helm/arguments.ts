@@ -1,6 +1,6 @@
 /**
  * The arguments of chart functions. Go checks their number and types, and so does `typed`. Each reader accepts only the values for which
- * test/dashboard/helm-functions.test.ts finds the same result as Helm; all others are refused.
+ * test/dashboard/helm/functions.test.ts finds the same result as Helm; all others are refused.
  */
 import type { Call } from '#src/base/go-template/go.ts';
 import {

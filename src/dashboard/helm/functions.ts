@@ -1,5 +1,5 @@
 /**
- * The functions that templates of charts can use. Each gives what Helm gives, or refuses: test/dashboard/helm-functions.test.ts compares
+ * The functions that templates of charts can use. Each gives what Helm gives, or refuses: test/dashboard/helm/functions.test.ts compares
  * them with Helm itself. Charts that need others, such as those that make certificates, are left to Helm.
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */

@@ -1,7 +1,7 @@
 /** In-place resize as Kubernetes does it (KEP-1287): on the simulated engine, in virtual time. */
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
-import { app, bench, condition, first, PODS, type Bench } from './bench.ts';
+import { app, bench, condition, first, PODS, type Bench } from '#test/kubelet/bench.ts';
 import { refusalOf } from '#src/kubelet/pod/claimed-resources.ts';
 
 const sized = (cpu: string, memory: string, more: Partial<Container> = {}): Container =>

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { AgentAccess } from '#src/volumes/process/agent-access.ts';
 import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import { byHand } from '../support/hand-clock.ts';
+import { byHand } from '#test/support/hand-clock.ts';
 
 test('while the cluster does not answer that is reported, and every message is refused in the end', async (t) => {
   const { clock, move } = byHand();

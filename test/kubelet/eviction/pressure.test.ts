@@ -8,7 +8,7 @@ import type { Bid } from '#src/kubelet/eviction/local-nodes.ts';
 import { evictionOrder, isDiskNarrow, shortagesOf } from '#src/kubelet/eviction/pressure.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
-import { app, bench, condition, type Bench } from './bench.ts';
+import { app, bench, condition, type Bench } from '#test/kubelet/bench.ts';
 
 const MIB = 1024 * 1024;
 const NODES = { group: '', version: 'v1', resource: 'nodes' };

@@ -11,7 +11,7 @@ import {
   type QueryTime,
 } from '#src/telemetry/promql/promql.ts';
 import type { Labels, Series } from '#src/telemetry/series/series.ts';
-import { memorySource, seriesOf } from './promql-data.ts';
+import { memorySource, seriesOf } from '#test/telemetry/promql-data.ts';
 
 const limits = { ...QUERY_LIMITS, clock: createClock() };
 

@@ -10,7 +10,7 @@ import { createLogRotation } from '#src/drivers/cri/log-rotation.ts';
 import { containerConfig, sandboxConfig } from '#src/drivers/cri/specs.ts';
 import { Fault } from '#src/base/fault.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
-import { containerSpec, sandboxSpec } from './contracts/runtime.ts';
+import { containerSpec, sandboxSpec } from '#test/base/ports/contracts/runtime.ts';
 
 test('a sandbox that a failed try has left does not keep its name from the next', async (t) => {
   const there = new Set(['old']);

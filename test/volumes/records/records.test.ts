@@ -17,9 +17,9 @@ import {
 import { refusalOf } from '#src/volumes/records/allowed-changes.ts';
 import { lostWith, viewOf } from '#src/volumes/records/reports.ts';
 import { Fault } from '#src/base/fault.ts';
-import { byHand } from '../support/hand-clock.ts';
-import { memoryLog } from '../support/memory-log.ts';
-import { memoryReplica } from '../support/memory-replica.ts';
+import { byHand } from '#test/support/hand-clock.ts';
+import { memoryLog } from '#test/support/memory-log.ts';
+import { memoryReplica } from '#test/support/memory-replica.ts';
 import { createAudit } from '#src/volumes/records/audit.ts';
 
 const GB = 1024 ** 3;

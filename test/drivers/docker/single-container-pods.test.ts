@@ -24,7 +24,7 @@ import {
   shell,
   textOf,
   until,
-} from './contracts/runtime.ts';
+} from '#test/base/ports/contracts/runtime.ts';
 
 const engine = connectEngine();
 const isRoot = process.getuid?.() === 0;
