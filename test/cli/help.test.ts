@@ -102,7 +102,7 @@ const check = async (t: ExecutionContext, yaml: string, want: { code: number; te
       text: text
         .replaceAll(`${file}:`, '')
         .replaceAll(file, 'it')
-        .replace(/(has them: ).*/, '$1LABEL'),
+        .replace(/(Kubernetes label: ).*/, '$1LABEL'),
     },
     want,
   );

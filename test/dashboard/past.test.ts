@@ -174,7 +174,7 @@ test('people see the past of what they may list at present, and bad questions ar
   const whole = await f.changed({ since: '2001-01-01T00:00:00Z' });
   t.like(whole, { isShort: true, fromMs: whole.sinceMs });
   t.regex(changesText(whole, true), /ConfigMap default\/notes is new\n(.*\n)*since .*: the history starts there$/);
-  t.notRegex(changesText(await f.changed({ since }), true), /not known/);
+  t.notRegex(changesText(await f.changed({ since }), true), /the history starts there/);
 });
 
 test('a quiet cluster writes nothing: heartbeats, leases and Events are no changes', async (t) => {

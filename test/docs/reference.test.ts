@@ -54,12 +54,15 @@ test('node-settings.md has every setting of a node, and no other', (t) => {
     return listed.includes(path.join('.')) || (below.length > 0 && below.every((name) => isListed([...path, name])));
   };
   t.true(settingsAt([]).length > 20, 'the error lists the settings');
-  for (const name of settingsAt([])) t.true(isListed([name]), `${name} or one of ${settingsAt([name]).join(', ')} is missing`);
+  for (const name of settingsAt([]))
+    t.true(isListed([name]), `${name} or one of ${settingsAt([name]).join(', ')} is missing`);
   for (const path of listed.map((name) => name.split('.')))
     t.true(settingsAt(path.slice(0, -1)).includes(path.at(-1)!), `${path.join('.')} is not a setting`);
 
   // These two hold what a node has read from `caFile` and `clientSecretFile`.
-  const oidc = settingsAt(['authentication', 'oidc']).filter((name) => !['authorityPem', 'clientSecret'].includes(name));
+  const oidc = settingsAt(['authentication', 'oidc']).filter(
+    (name) => !['authorityPem', 'clientSecret'].includes(name),
+  );
   t.deepEqual(sorted(firstColumn('node-settings', 'OpenID').slice(1)), sorted(oidc));
 });
 
@@ -90,11 +93,14 @@ test('ingress.md has every annotation that the proxy reads, and the proxy knows 
       message.includes('is not supported'),
     );
   t.true(isUnknown('no-such-annotation'));
-  t.deepEqual(listed.filter((name) => /^[a-z]+(-[a-z]+)+$/.test(name) && isUnknown(name)), []);
+  t.deepEqual(
+    listed.filter((name) => /^[a-z]+(-[a-z]+)+$/.test(name) && isUnknown(name)),
+    [],
+  );
 });
 
 test('metrics.md has the built-in alerts, and says how long each waits', (t) => {
-  const alerts = OWN_RULES.flatMap(({ rules }) => rules).filter(({ alert }) => alert !== undefined);
+  const alerts = OWN_RULES.flatMap(({ rules }) => rules ?? []).filter(({ alert }) => alert !== undefined);
   t.deepEqual(sorted(firstColumn('metrics', 'Built-in alerts')), sorted(alerts.map(({ alert }) => alert!)));
   const rows = section('metrics', 'Built-in alerts').split('\n');
   for (const rule of alerts) {

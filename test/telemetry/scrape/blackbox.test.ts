@@ -40,35 +40,32 @@ async function startExporter(t: ExecutionContext): Promise<string> {
   throw new Error('the blackbox exporter did not start');
 }
 
-needs(PROGRAM, isThere)(
-  'a Probe tells which server answers',
-  async (t) => {
-    const web = createServer((_request, response) => response.end('hello'));
-    const gone = createTcpServer();
-    for (const server of [web, gone]) await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    const [up, down] = [portOf(web), portOf(gone)].map((port) => `http://127.0.0.1:${port}/`);
-    await new Promise((resolve) => gone.close(resolve));
-    t.teardown(() => web.close());
-    const spec = {
-      ...{ module: 'web', prober: { url: await startExporter(t) } },
-      targets: { staticConfig: { static: [up ?? '', down ?? ''] } },
-    };
-    const { targets } = targetsOf({
-      ...{ pods: [], services: [], slices: () => [], nodes: [], beyond: { ingresses: [] }, readTargets: () => [] },
-      ...{ serviceMonitors: [], podMonitors: [], scrapeConfigs: [] },
-      probes: [{ metadata: { name: 'web', namespace: 'shop' }, spec }],
-    });
-    const fetcher = createPageFetcher({ isForbidden: () => false });
-    t.teardown(() => fetcher.close());
-    const told = await Promise.all(
-      targets.map(async (target) => {
-        const { text } = await fetcher.fetch(target);
-        return [target.labels['instance'], /^probe_success (\d)/m.exec(text)?.[1]];
-      }),
-    );
-    t.deepEqual(told, [
-      [up, '1'],
-      [down, '0'],
-    ]);
-  },
-);
+needs(PROGRAM, isThere)('a Probe tells which server answers', async (t) => {
+  const web = createServer((_request, response) => response.end('hello'));
+  const gone = createTcpServer();
+  for (const server of [web, gone]) await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const [up, down] = [portOf(web), portOf(gone)].map((port) => `http://127.0.0.1:${port}/`);
+  await new Promise((resolve) => gone.close(resolve));
+  t.teardown(() => web.close());
+  const spec = {
+    ...{ module: 'web', prober: { url: await startExporter(t) } },
+    targets: { staticConfig: { static: [up ?? '', down ?? ''] } },
+  };
+  const { targets } = targetsOf({
+    ...{ pods: [], services: [], slices: () => [], nodes: [], beyond: { ingresses: [] }, readTargets: () => [] },
+    ...{ serviceMonitors: [], podMonitors: [], scrapeConfigs: [] },
+    probes: [{ metadata: { name: 'web', namespace: 'shop' }, spec }],
+  });
+  const fetcher = createPageFetcher({ isForbidden: () => false });
+  t.teardown(() => fetcher.close());
+  const told = await Promise.all(
+    targets.map(async (target) => {
+      const { text } = await fetcher.fetch(target);
+      return [target.labels['instance'], /^probe_success (\d)/m.exec(text)?.[1]];
+    }),
+  );
+  t.deepEqual(told, [
+    [up, '1'],
+    [down, '0'],
+  ]);
+});
