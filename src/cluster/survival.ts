@@ -22,7 +22,7 @@ type LeaderStatus = Pick<ReplicaStatus, 'self' | 'voters' | 'votersOutgoing' | '
 const CLOSE_ENTRIES = 64;
 
 /**
- * The troubles of voters as the leader sees them. `told` has the voters' own reports, which are newer and more complete than the
+ * The troubles of voters as the leader sees them. `statements` has the voters' own reports, which are newer and more complete than the
  * last heartbeat. `links` has the members to which each of them is linked.
  */
 export function troublesOf(

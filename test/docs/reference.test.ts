@@ -70,7 +70,9 @@ test('checks.md has every check of doctor, test of check and file of report', (t
   const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
   const others = ['node/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
   const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
-  const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) => name.replace(/\$\{.*/, 'NAME'));
+  const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
+    name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),
+  );
   t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted(checks));
   t.deepEqual(sorted(firstColumn('checks', 'check')), sorted(['pods', ...Object.keys(NODE_TESTS), 'claim/CLASS']));
   const files = all(read('src/cli/report/contents.ts'), /(?:add|files\.set)\(\s*['`](?:\$\{folder\}\/)?([\w.-]+)/g);
@@ -131,7 +133,7 @@ test('clients.md has the versions that the tests install', (t) => {
   );
   const versions = all(
     [...pins, read('package.json')].join('\n'),
-    /(?:kopf==|kubernetes==|^ {6}<version>|^kube = \{ version = "|client-node": ")([\d.]+)/gm,
+    /(?:kopf==|kubernetes==|(?:kubernetes-client|client-java)<\/artifactId>\s+<version>|^kube = \{ version = "|client-node": ")([\d.]+)/gm,
   );
   t.true(versions.length >= 6, 'the pattern finds the versions');
   for (const version of versions)

@@ -100,7 +100,7 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
   );
 }
 
-/** The largest size up to `told` that passes; `told` where not even the smallest one is answered, which says nothing. */
+/** The largest size up to `upperBound` that passes; `upperBound` where not even the smallest one is answered, which says nothing. */
 export async function largest(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
   if (upperBound <= MTU_MIN || (await passesAt(upperBound)) || !(await passesAt(MTU_MIN))) return upperBound;
   let [good, bad] = [MTU_MIN, upperBound];

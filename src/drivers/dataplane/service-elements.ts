@@ -42,7 +42,7 @@ export function containersOf({ address }: Family): readonly Container[] {
 export interface Claim {
   /** The lowest has it: no external address takes a ClusterIP away. */
   rank: 0 | 1;
-  /** Passes each element to `tell`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
+  /** Passes each element to `emit`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
   elements: (emit: EmitElement) => void;
   chains: string[];
 }

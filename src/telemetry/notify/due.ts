@@ -15,7 +15,7 @@ export type NotificationLog = Map<
 export const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
   Object.entries(match ?? {}).every(([name, value]) => labels[name] === value);
 
-/** Makes the next message; undefined when there is no news. `told` is not changed, since only a message that has arrived counts. */
+/** Makes the next message; undefined when there is no news. `notified` is not changed, since only a message that has arrived counts. */
 export function messageFor(
   alerts: readonly Alert[],
   notified: NotificationLog,

@@ -23,7 +23,7 @@ const SMALL_BYTES = 64 * 1024;
 
 /**
  * `note`: on the disk when it has finished, the marks of regions too. Those that are `fresh` had none, and get small writes: the disk may
- * make room for them ahead. With `cut`, the snapshot is made before; its result has data if
+ * make room for them ahead. With `snapshot`, the snapshot is made before; its result has data if
  * the copy keeps it. `sync`: all writes that have finished are on the disk.
  */
 export type DiskWork = { id: number } & (

@@ -113,7 +113,7 @@ export class Core {
   held: Operation[] = [];
   /** Reads that are done, and wait for the promise that no other writer has begun. */
   unleased: Operation[] = [];
-  /** Flushes that all disks have done, while a write that was acknowledged before is still on its way to one, or `evenNeeded` is not reached. */
+  /** Flushes that all disks have done, while a write that was acknowledged before is still on its way to one, or `durableMarkNeeded` is not reached. */
   behindWrites: Operation[] = [];
   /** Not answered yet, and the bytes of writes that copies still need. */
   requests = 0;
@@ -123,7 +123,7 @@ export class Core {
   /** The mark of new writes, and the one below which all regions are equal and durable on all whole copies. */
   mark: number;
   syncedMark = 0;
-  /** The `even` that all counting copies have on their disks, and the least with which a flush may be answered. */
+  /** The `syncedMark` (`even` in messages) that all counting copies have on their disks, and the least with which a flush may be answered. */
   durableMark = 0;
   durableMarkNeeded = 0;
   /** For each region the mark of its last write. */

@@ -72,7 +72,7 @@ export class Leases {
     return true;
   }
 
-  /** Whether this machine, which has the file open, is alone with it from now on. `tell` comes first. */
+  /** Whether this machine, which has the file open, is alone with it from now on. `grant` comes first. */
   leaveAlone(client: string, node: bigint): boolean {
     if (this.#wanted.has(node) || this.#knowing.get(node) !== this.#single.get(client)) return false;
     this.#alone.set(node, client);

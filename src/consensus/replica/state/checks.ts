@@ -18,7 +18,7 @@ import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX } from '../setti
 
 export const CHECK_CHANNEL = 'replica.check';
 
-/** The reports about one checkpoint; `told`: the difference was logged. */
+/** The reports about one checkpoint; `isReported`: the difference was logged. */
 type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; isReported: boolean };
 
 /** The state that is compared and applied to. */
