@@ -24,7 +24,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { constants } from 'node:os';
-import { rotateLog } from '../../base/rotate-log.js';
+import { rotateLog } from '#src/base/rotate-log.js';
 
 const LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LINE_BYTES_MAX = 16 * 1024;
