@@ -6,8 +6,8 @@
  *   npm run bench [-- --seconds 5 --kills 10]      a short look: creates through the API, failover, Pods from create to running
  *   npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]      where it is ahead of its peers, and what fell behind the last
  *     release; at most 10 minutes, --keep writes the figures of a release to summary.json (summary.ts)
- *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kontiki]      rollouts and creates beside a real control
- *     plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts)
+ *   npm run bench -- kubernetes [--quick] [--nodes 200 --pods 3000] [--only kubernetes,kontiki,run,replace,creates]      rollouts
+ *     and creates beside a real control plane, which micromamba fetches if it is not on PATH; 5 minutes, quick 1 (kubernetes.ts)
  *   npm run bench -- consensus [--quick] [--only writes,reads,api,failover,handover,memory,in-process,blocks] [--clients 1,10]
  *     [--bytes 256] [--rounds 3] [--trials 8] [--etcd-tls]      20 minutes, quick 3; needs etcd (consensus.ts)
  *   npm run bench -- api [--quick] [--only work,verbs,lists,watchers,large,deletes,workers]      6 minutes, quick 2 (api.ts)
@@ -97,7 +97,12 @@ if (positionals[0] === 'summary') {
 }
 if (positionals[0] === 'kubernetes') {
   const { quick, only, nodes = quick ? 20 : 200, pods = quick ? 200 : 3000 } = values;
-  await kubernetesBench({ nodes: Number(nodes), pods: Number(pods), createsMs: quick ? 1000 : 4000, only });
+  await kubernetesBench({
+    nodes: Number(nodes),
+    pods: Number(pods),
+    createsMs: quick ? 1000 : 4000,
+    only: only.split(',').filter((part) => part !== ''),
+  });
   process.exit();
 }
 if (positionals[0] === 'consensus') {

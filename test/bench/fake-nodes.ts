@@ -1,38 +1,22 @@
 /** Nodes without machines, for any Kubernetes API: they renew their Leases, report bound Pods as running, and remove deleted ones. */
+import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Connection } from '#test/kubernetes/connection.ts';
+import type { Send } from './patient-sender.ts';
 
 export const FAKE_LABEL = { 'bench/fake': 'yes' };
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const RENEW_MS = 10_000;
 const RETRY_MS = 500;
-const ATTEMPTS_MAX = 120;
 /** Requests about Pods that all nodes together have under way. */
 const LANES = 32;
 
-/** Repeats a request that the server could not take, as clients do. Returns the status code. */
-export type Send = (method: string, path: string, body?: unknown) => Promise<number>;
-
-export function patientSender(connection: Connection, repeated: () => void): Send {
-  return async (method, path, body) => {
-    const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
-    for (let attempt = 1; ; attempt += 1) {
-      const { code, body: answer } = await connection.send(method, path, body, type);
-      // An earlier attempt may have been carried out.
-      if ((code >= 200 && code < 300) || code === 404 || code === 409) return code;
-      if (attempt === ATTEMPTS_MAX || (code >= 300 && code < 500 && code !== 429))
-        throw new Error(`${method} ${path}: ${code} ${JSON.stringify(answer)}`);
-      repeated();
-      await sleep(RETRY_MS);
-    }
-  };
-}
-
 export interface FakeNodes {
-  /** The running Pods, by uid, with their label `version`. Throws when the nodes have failed. */
-  running(): ReadonlyMap<string, string | undefined>;
+  /** Whether exactly `count` Pods run, all with this label `version`. Throws when the nodes have failed. */
+  areRunning(count: number, version: string): boolean;
+  running(): number;
   stop(): void;
 }
 
@@ -93,7 +77,7 @@ export async function startFakeNodes(setup: {
     }
   }
 
-  for (let at = 0; at < count; at += 1) {
+  async function register(at: number): Promise<void> {
     const name = `fake-${at}`;
     await send('POST', LEASES, {
       metadata: { name },
@@ -102,12 +86,20 @@ export async function startFakeNodes(setup: {
     await send('POST', '/api/v1/nodes', nodeOf(name, at));
     renew(name, (at * RENEW_MS) / count).catch(fail);
   }
+
+  setMaxListeners(0, signal);
+  await Promise.all(
+    lanes.map(async (_, lane) => {
+      for (let at = lane; at < count; at += LANES) await register(at);
+    }),
+  );
   watch().catch(fail);
   return {
-    running() {
+    areRunning(wanted, version) {
       signal.throwIfAborted();
-      return running;
+      return running.size === wanted && running.values().every((one) => one === version);
     },
+    running: () => running.size,
     stop: () => stopped.abort(),
   };
 }

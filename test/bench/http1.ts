@@ -9,6 +9,8 @@ export interface Tls {
 }
 
 const HEAD_END = Buffer.from('\r\n\r\n');
+/** JSON has no raw line ends of this kind, so nothing else in a chunked body looks like it. */
+const LAST_CHUNK = '\r\n0\r\n\r\n';
 
 interface Waiting {
   resolve: () => void;
@@ -21,6 +23,8 @@ export class Http1Connection {
   #head: Buffer | undefined;
   /** Bytes of the body still to come. */
   #left = 0;
+  /** The last bytes so far of a chunked body; undefined: none is being read. */
+  #chunked: string | undefined;
   #status = 0;
 
   constructor(port: number, { ca, cert, key }: Tls) {
@@ -46,11 +50,16 @@ export class Http1Connection {
     });
   }
 
+  get isClosed(): boolean {
+    return this.#socket.destroyed;
+  }
+
   close(): void {
     this.#socket.destroy();
   }
 
   #take(chunk: Buffer): void {
+    if (this.#chunked !== undefined) return this.#takeChunked(chunk);
     if (this.#left > 0) {
       this.#left -= chunk.length;
       if (this.#left <= 0) this.#done();
@@ -65,6 +74,10 @@ export class Http1Connection {
     this.#head = undefined;
     const text = head.toString('latin1', 0, end);
     this.#status = Number(text.slice(9, 12));
+    if (/transfer-encoding: chunked/i.test(text)) {
+      this.#chunked = '';
+      return this.#takeChunked(head);
+    }
     const length = /content-length: (\d+)/i.exec(text)?.[1];
     if (length === undefined) {
       this.#fail(new Error('an answer without a length'));
@@ -74,7 +87,14 @@ export class Http1Connection {
     if (this.#left <= 0) this.#done();
   }
 
+  #takeChunked(bytes: Buffer): void {
+    const end = bytes.toString('latin1', Math.max(0, bytes.length - LAST_CHUNK.length));
+    this.#chunked = `${this.#chunked}${end}`.slice(-LAST_CHUNK.length);
+    if (this.#chunked === LAST_CHUNK) this.#done();
+  }
+
   #done(): void {
+    this.#chunked = undefined;
     const waiting = this.#waiting;
     this.#waiting = undefined;
     this.#left = 0;

@@ -47,10 +47,11 @@ export async function startKontiki(
   port: number,
   checkout = project,
   nodes = 3,
+  flags: string[] = [],
 ): Promise<KontikiCluster> {
   const run = (...args: string[]): Promise<unknown> =>
     exec(process.execPath, ['src/main.ts', ...args, '--data', directory], { cwd: checkout, maxBuffer: 1 << 26 });
-  await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process');
+  await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process', ...flags);
   const layout = layoutOf(directory);
   const shape = readShape(layout);
   const clock = createClock();

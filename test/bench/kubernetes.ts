@@ -3,17 +3,24 @@
  * three servers of Kontiki, one after the other. Deployments of 100 Pods with a Service each start on fake nodes and are replaced,
  * while another client writes. Shows; asserts nothing.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import type { Node } from '#src/api/objects/node.ts';
 import { clusterStatus } from '#src/cli/commands/status.ts';
-import { connect } from '#test/kubernetes/connection.ts';
+import { KUBERNETES_TIMES } from '#src/node/times.ts';
+import { connect, type Connection } from '#test/kubernetes/connection.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { CONFIG_MAPS } from './api-cluster.ts';
-import { FAKE_LABEL, patientSender, startFakeNodes, type FakeNodes, type Send } from './fake-nodes.ts';
+import { credentialsOf } from './credentials.ts';
+import { FAKE_LABEL, startFakeNodes, type FakeNodes } from './fake-nodes.ts';
 import { startKontiki } from './kontiki.ts';
 import { closedLoop, percentile, row, titles } from './load.ts';
+import { startOtherWriter } from './other-writer.ts';
+import { patientSender, type Send } from './patient-sender.ts';
 import { cpuOf, familyOf, memoryOf } from './processes.ts';
 
 /** Below the ports that the kernel gives to outgoing connections. */
@@ -22,16 +29,21 @@ const NAMESPACE = 'density';
 const DEPLOYMENTS = `/apis/apps/v1/namespaces/${NAMESPACE}/deployments`;
 const PODS_A_DEPLOYMENT = 100;
 const PHASE_MS_MAX = 900_000;
-const PROBE_PAUSE_MS = 100;
+const LOOK_MS = 50;
+const PROGRESS_MS = 20_000;
+const CONNECTIONS = 100;
+const ROWS = ['run', 'replace', 'creates'];
 
 interface Load {
   nodes: number;
   pods: number;
   createsMs: number;
+  rows: string[];
 }
 
 interface Plane {
   kubeconfig: string;
+  port: number;
   pids: number[];
   /** Absent where it is not measured. */
   term?: () => Promise<number>;
@@ -44,26 +56,37 @@ type Figures = Map<string, string | number>;
 const PLANES: Record<string, (directory: string) => Promise<Plane>> = {
   async Kubernetes(directory) {
     const plane = await startControlPlane(findPrograms(), directory, PORT, { isBenchmark: true });
-    return { ...plane, pids: plane.pids ?? [] };
+    return { ...plane, port: PORT, pids: plane.pids ?? [] };
   },
   async Kontiki(directory) {
-    const cluster = await startKontiki(directory, PORT + 100);
+    // As `npm start` does: servers that run from the sources load modules in the middle of their work.
+    execFileSync(process.execPath, [fileURLToPath(new URL('../../.ci/join.ts', import.meta.url))]);
+    // A local cluster has shorter times than nodes on separate machines.
+    const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
+    const settings = join(directory, 'settings.yaml');
+    writeFileSync(settings, JSON.stringify({ times: { leaseRenewMs, nodeGraceMs, podEvictionMs } }));
+    const cluster = await startKontiki(join(directory, 'data'), PORT + 100, undefined, 3, ['--config', settings]);
     const { layout, shape } = cluster;
     const term = async (): Promise<number> => (await clusterStatus(layout, shape)).term ?? NaN;
-    return { kubeconfig: layout.kubeconfig, pids: cluster.pids(), term, stop: cluster.close };
+    return { kubeconfig: layout.kubeconfig, port: shape.sharedPort, pids: cluster.pids(), term, stop: cluster.close };
   },
 };
 
-export async function kubernetesBench({ only, ...load }: Load & { only: string }): Promise<void> {
-  const { nodes, pods } = load;
+/** `only` names sides and rows. Where it names no side, or no row, all are played. */
+export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { only: string[] }): Promise<void> {
+  const { nodes, pods } = size;
   if (!(pods > 0 && pods % PODS_A_DEPLOYMENT === 0))
     throw new Error(`--pods is ${pods}; give a multiple of ${PODS_A_DEPLOYMENT}`);
   // A rollout has a quarter more Pods for a while, and a node takes 110.
   const nodesMin = Math.ceil((1.25 * pods) / 110);
   if (!(Number.isInteger(nodes) && nodes >= nodesMin))
     throw new Error(`--nodes is ${nodes}; ${pods} Pods need at least ${nodesMin}`);
-  const planes = Object.entries(PLANES).filter(([name]) => only === '' || only === name.toLowerCase());
-  if (planes.length === 0) throw new Error(`--only is '${only}'; give kubernetes or kontiki`);
+  const sides = Object.keys(PLANES).map((name) => name.toLowerCase());
+  const unknown = only.find((one) => ![...sides, ...ROWS].includes(one));
+  if (unknown !== undefined) throw new Error(`--only has '${unknown}'; give some of ${[...sides, ...ROWS].join()}`);
+  const chosen = (all: string[]): string[] => (all.some((one) => only.includes(one)) ? only : all);
+  const planes = Object.entries(PLANES).filter(([name]) => chosen(sides).includes(name.toLowerCase()));
+  const load = { ...size, rows: chosen(ROWS) };
   const columns: Figures[] = [];
   // The servers of Kontiki are detached, and would outlive this program.
   const interrupted = new Promise<never>((_, reject) => {
@@ -87,40 +110,52 @@ export async function kubernetesBench({ only, ...load }: Load & { only: string }
     row([title, ...columns.map((column) => column.get(title) ?? 'not measured')]);
 }
 
-async function measure(plane: Plane, { nodes: count, pods, createsMs }: Load): Promise<Figures> {
+async function measure(plane: Plane, { nodes: count, pods, createsMs, rows }: Load): Promise<Figures> {
   const figures: Figures = new Map();
   const connection = connect(plane.kubeconfig);
   let repeated = 0;
-  const send = patientSender(connection, () => void (repeated += 1));
+  const target = { port: plane.port, tls: credentialsOf(plane.kubeconfig) };
+  const { send, close } = patientSender(target, { connections: CONNECTIONS, repeated: () => void (repeated += 1) });
   let nodes: FakeNodes | undefined;
 
   async function rollOut(title: string, version: string, change: (app: string) => Promise<unknown>): Promise<void> {
+    const endWriter = await startOtherWriter({ ...target, path: `${CONFIG_MAPS}/probe` });
     console.error(`  waiting until ${title}`);
-    const beganMs = performance.now();
     const cpuBefore = cpuOf(familyOf(plane.pids));
+    const beganMs = performance.now();
+    const progress = setInterval(() => console.error(`    ${nodes?.running()} Pods run`), PROGRESS_MS).unref();
     await Promise.all(Array.from({ length: pods / PODS_A_DEPLOYMENT }, (_, at) => change(`app-${at}`)));
-    const waitsMs = await probeUntil(send, () => {
-      const running = nodes?.running();
-      return running?.size === pods && running.values().every((one) => one === version);
-    });
-    figures.set(`${title}, s`, (performance.now() - beganMs) / 1000);
-    figures.set(`${title}: processor time, s`, cpuOf(familyOf(plane.pids)) - cpuBefore);
-    const waits = [0.5, 0.99].map((share) => percentile(waitsMs, share).toFixed(0));
-    figures.set(`${title}: another write meanwhile, p50 / p99 ms`, waits.join(' / '));
+    for (; nodes?.areRunning(pods, version) !== true; await sleep(LOOK_MS))
+      if (performance.now() - beganMs > PHASE_MS_MAX)
+        throw new Error(`the Pods do not all run after ${PHASE_MS_MAX / 1000} s`);
+    clearInterval(progress);
+    note(`${title}, s`, (performance.now() - beganMs) / 1000);
+    note(`${title}: processor time, s`, cpuOf(familyOf(plane.pids)) - cpuBefore);
+    const { waitsMs, repeated: byWriter } = await endWriter();
+    repeated += byWriter;
+    const waits = [0.5, 0.99, 1].map((share) => percentile(waitsMs, share).toFixed(0));
+    note(`${title}: another write, p50 / p99 / most ms`, waits.join(' / '));
+  }
+
+  /** A long run shows its figures as they come. */
+  function note(title: string, figure: string | number): void {
+    figures.set(title, figure);
+    console.error(`    ${title}: ${typeof figure === 'number' ? figure.toFixed(1) : figure}`);
   }
 
   try {
     await send('POST', '/api/v1/namespaces', { metadata: { name: NAMESPACE } });
     await send('POST', CONFIG_MAPS, { metadata: { name: 'probe' } });
     nodes = await startFakeNodes({ connection, send, count, namespace: NAMESPACE });
-    // Controllers make the namespace's ServiceAccount, and remove the taints of new nodes.
-    await sleep(8000);
+    await untilSettled(connection);
     const termBefore = await plane.term?.();
-    await rollOut('all run', '1', (app) => createApp(send, app));
+    if (rows.includes('run') || rows.includes('replace')) await rollOut('all run', '1', (app) => createApp(send, app));
     const patch = { spec: { template: { metadata: { labels: { version: '2' } } } } };
-    await rollOut('all are replaced', '2', (app) => send('PATCH', `${DEPLOYMENTS}/${app}`, patch));
-    figures.set('memory of all processes, MB', memoryOf(familyOf(plane.pids)));
-    for (const clients of [1, 100]) {
+    if (rows.includes('replace'))
+      await rollOut('all are replaced', '2', (app) => send('PATCH', `${DEPLOYMENTS}/${app}`, patch));
+    note('memory of all processes, MB', memoryOf(familyOf(plane.pids)));
+    note('memory of the largest process, MB', Math.max(...familyOf(plane.pids).map((pid) => memoryOf([pid]))));
+    for (const clients of rows.includes('creates') ? [1, CONNECTIONS] : []) {
       const { perSecond, failed } = await closedLoop(clients, createsMs, async (client, n) => {
         await send('POST', CONFIG_MAPS, {
           metadata: { name: `c-${clients}-${client}-${n}` },
@@ -128,32 +163,32 @@ async function measure(plane: Plane, { nodes: count, pods, createsMs }: Load): P
         });
       });
       if (failed > 0) throw new Error(`${failed} creates failed`);
-      figures.set(`creates a second, ${clients} at once`, perSecond);
+      note(`creates a second, ${clients} at once`, perSecond);
     }
     const { body } = await connection.send(
       'GET',
       '/api/v1/events?fieldSelector=reason=NodeNotReady,involvedObject.kind=Node',
     );
-    figures.set('nodes that became NotReady', String((body as { items: unknown[] }).items.length));
-    figures.set('requests that had to be repeated', String(repeated));
-    if (plane.term && termBefore !== undefined) figures.set('elections', String((await plane.term()) - termBefore));
+    note('nodes that became NotReady', String((body as { items: unknown[] }).items.length));
+    note('requests that had to be repeated', String(repeated));
+    if (plane.term && termBefore !== undefined) note('elections', String((await plane.term()) - termBefore));
     return figures;
   } finally {
     nodes?.stop();
+    close();
     connection.close();
   }
 }
 
-/** Returns how long each small write took until then. */
-async function probeUntil(send: Send, isDone: () => boolean): Promise<number[]> {
-  const waitsMs: number[] = [];
-  for (const endMs = performance.now() + PHASE_MS_MAX; !isDone(); await sleep(PROBE_PAUSE_MS)) {
-    const askedMs = performance.now();
-    if (askedMs > endMs) throw new Error(`the Pods do not all run after ${PHASE_MS_MAX / 1000} s`);
-    await send('PATCH', `${CONFIG_MAPS}/probe`, { data: { at: String(askedMs) } });
-    waitsMs.push(performance.now() - askedMs);
+/** Controllers make the namespace's ServiceAccount, and remove the taints of new nodes. */
+async function untilSettled(connection: Connection): Promise<void> {
+  for (const endMs = performance.now() + PHASE_MS_MAX; performance.now() < endMs;) {
+    await sleep(2000);
+    const account = await connection.send('GET', `/api/v1/namespaces/${NAMESPACE}/serviceaccounts/default`);
+    const { items } = (await connection.send('GET', '/api/v1/nodes')).body as { items?: Node[] };
+    if (account.code === 200 && items?.every(({ spec }) => (spec?.taints ?? []).length === 0)) return;
   }
-  return waitsMs;
+  throw new Error(`the nodes are still tainted after ${PHASE_MS_MAX / 1000} s`);
 }
 
 async function createApp(send: Send, app: string): Promise<void> {

@@ -1,0 +1,58 @@
+/** Writes to any Kubernetes API through lean connections, so that the load takes little of the processors that the servers need. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '#src/base/fault.ts';
+import { Http1Connection, type Tls } from './http1.ts';
+
+const RETRY_MS = 500;
+const ATTEMPTS_MAX = 120;
+/** 404 and 409: an earlier attempt may have been carried out. */
+const DONE = /^40[49]$/;
+const REFUSED = /^(3\d\d|4(?!29)\d\d)$/;
+
+/** Repeats a request that the server could not take, as clients do. */
+export type Send = (method: string, path: string, body?: unknown) => Promise<void>;
+
+export interface Target {
+  port: number;
+  tls: Tls;
+}
+
+/** The connections take turns, and so do the servers behind a shared port. */
+export function patientSender(
+  { port, tls }: Target,
+  { connections, repeated }: { connections: number; repeated: () => void },
+): { send: Send; close: () => void } {
+  const all = Array.from({ length: connections }, () => ({ link: new Http1Connection(port, tls) }));
+  const free = [...all];
+  const waiting: ((slot: (typeof all)[number]) => void)[] = [];
+
+  async function once(method: string, path: string, body: string): Promise<void> {
+    const slot = free.shift() ?? (await new Promise<(typeof all)[number]>((resolve) => waiting.push(resolve)));
+    if (slot.link.isClosed) slot.link = new Http1Connection(port, tls);
+    try {
+      await slot.link.send(method, path, body);
+    } finally {
+      const next = waiting.shift();
+      if (next === undefined) free.push(slot);
+      else next(slot);
+    }
+  }
+
+  return {
+    async send(method, path, body) {
+      for (let attempt = 1; ; attempt += 1) {
+        try {
+          return await once(method, path, body === undefined ? '' : JSON.stringify(body));
+        } catch (error) {
+          const why = messageOf(error);
+          if (DONE.test(why)) return;
+          if (attempt === ATTEMPTS_MAX || REFUSED.test(why))
+            throw new Error(`${method} ${path}: ${why}`, { cause: error });
+        }
+        repeated();
+        await sleep(RETRY_MS);
+      }
+    },
+    close: () => all.forEach(({ link }) => link.close()),
+  };
+}
