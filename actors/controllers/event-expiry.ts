@@ -1,7 +1,7 @@
 /** Events that are old go in bounded sweeps; what is left is the next sweep's. */
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS } from '#src/api/resources.ts';
-import type { Client, Write } from '#src/client/client.ts';
+import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, everySweep } from './control-loop.ts';
 
@@ -45,8 +45,9 @@ export function expireEvents(context: ControllerContext): ControlLoop {
     const { events } = oldest;
     const young = events.findIndex(({ seenMs }) => seenMs >= oldMs);
     const due = Math.max(young < 0 ? events.length : young, surplus);
-    for (let left = Math.min(due, events.length, EVENTS_PER_SWEEP); left > 0; left -= EVENTS_PER_PAGE) {
-      const lot = events.slice(0, Math.min(left, EVENTS_PER_PAGE));
+    for (let left = Math.min(due, events.length, EVENTS_PER_SWEEP); left > 0;) {
+      const lot = events.slice(0, batchSizeOf(client, Math.min(left, EVENTS_PER_PAGE)));
+      left -= lot.length;
       const writes = lot.map(({ namespace, name, resourceVersion }): Write => {
         const options = { preconditions: { resourceVersion } };
         return { verb: 'delete', resource: EVENTS, namespace, name, options };

@@ -1,7 +1,7 @@
 /** Writes that many keys ask for at the same time become one proposal, with an answer for each. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Client, Write } from '#src/client/client.ts';
+import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
 import type { WriteInLots } from './context.ts';
 
 /** Writes in one proposal: to apply them and to tell all watches takes a few milliseconds of one turn. */
@@ -35,7 +35,7 @@ export function writeInLots({ client, clock }: { client: Client; clock: Clock })
   const flush = async (term: number): Promise<void> => {
     const all = waiting.get(term) ?? [];
     waiting.delete(term);
-    for (let at = 0; at < all.length; at += LOT_WRITES_MAX) await send(term, all.slice(at, at + LOT_WRITES_MAX));
+    while (all.length > 0) await send(term, all.splice(0, batchSizeOf(client, LOT_WRITES_MAX)));
   };
 
   return (term, write) =>

@@ -14,6 +14,12 @@ import { turnBudgetOf } from './turn-budget.ts';
 export const WORKERS = 16;
 /** A key that keeps changing is handled at most this often: one wave of changes, one write. */
 export const WAVE_MS = 50;
+/**
+ * On a busy thread the key rests longer: so many times the work that the thread did while the key was handled, up to the maximum.
+ * A rollout then writes fewer intermediate statuses and EndpointSlices, each of which would slow it down further.
+ */
+const BUSY_WAVES = 4;
+export const WAVE_MS_MAX = 500;
 /** Keys that were taken stay in the line up to this number before the line is copied. */
 const TAKEN_MAX = 1024;
 export const KEY_RETRY_MIN_MS = 100;
@@ -128,10 +134,11 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
       running += 1;
       const worked = meters.began(key.addedMs);
       const thisRun = run;
+      const busyBeforeMs = clock.busyMs?.() ?? 0;
       const finished = (error?: unknown) => {
         worked();
         running -= 1;
-        if (thisRun === run) settle(name, key, error);
+        if (thisRun === run) settle(name, key, { error, busyMs: (clock.busyMs?.() ?? 0) - busyBeforeMs });
         pump();
       };
       setup.handle(name).then(() => finished(), finished);
@@ -139,11 +146,11 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
   };
 
   /** Puts a key that was handled in line again, if it has changed meanwhile or the work has failed. */
-  const settle = (name: string, key: Key, error: unknown) => {
+  const settle = (name: string, key: Key, { error, busyMs }: { error: unknown; busyMs: number }) => {
     const isDirty = key.state === 'runningDirty';
     if (error === undefined && key.failures > 0) log.problems.ended(problem, name);
     key.failures = error === undefined ? 0 : key.failures + 1;
-    let delayMs = WAVE_MS;
+    let delayMs = Math.min(Math.max(WAVE_MS, BUSY_WAVES * busyMs), WAVE_MS_MAX);
     if (error !== undefined) {
       meters.retried();
       log.problems.failed(problem, messageOf(error), name);

@@ -5,7 +5,7 @@ import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Write, Client } from '#src/client/client.ts';
+import { batchSizeOf, type Write, type Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
@@ -41,6 +41,8 @@ export interface Eviction {
 }
 
 export interface Binder {
+  /** The number of Pods to bind in the next proposal, at most `most`. */
+  batchSize(most: number): number;
   /** Writes all bindings in one proposal. `failed` is called for each binding that was certainly not written. */
   bind(bindings: readonly Binding[], errand: Errand, failed: (binding: Binding) => void): Promise<void>;
   /** Handles a binding that could not be attempted: logs the error and calls `failed`. */
@@ -93,6 +95,7 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       settle(binding, isDone[index] === true ? undefined : error);
   };
   return {
+    batchSize: (most) => batchSizeOf(client, most),
     record,
     report,
     refused,

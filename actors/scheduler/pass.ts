@@ -68,7 +68,8 @@ export function createPass(setup: PassSetup): Pass {
       if (!isSameOffice()) await inFlight.ended();
       isSameOffice = isCurrent;
       while (isCurrent() && queue.hasReady) {
-        const { bindings, notes, evictions } = await decideAll(queue.take(BINDINGS_PER_BATCH), isCurrent);
+        const waiters = queue.take(binder.batchSize(BINDINGS_PER_BATCH));
+        const { bindings, notes, evictions } = await decideAll(waiters, isCurrent);
         send(bindings, { term, isCurrent });
         await binder.report(notes, term);
         if (evictions.length > 0) {

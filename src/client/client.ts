@@ -171,6 +171,8 @@ export interface Client {
   requestToken(account: { namespace: string; name: string }, request: TokenRequest): Promise<TokenRequest>;
   /** Returns the object as it is now, if finalizers hold it, or as it was. */
   delete(resource: ResourceRef, name: string, options?: DeleteOptions & { namespace?: string }): Promise<KubeObject>;
+  /** The writes that a batch should have at most now, so that other clients do not wait (paced-writes.ts). Absent: any number. */
+  batchWritesMax?(): number;
   /** Independent writes in one proposal, with one result for each, in order. */
   batch(
     writes: readonly Write[],
@@ -225,3 +227,7 @@ const NO_LEADER = 'REPLICA_NO_LEADER';
 export const isWithoutServer = (error: unknown): boolean => NO_SERVER.some((code) => isFault(error, code));
 
 export const isUnanswered = (error: unknown): boolean => isWithoutServer(error) || isFault(error, NO_LEADER);
+
+/** The size for the next batch of a caller whose batches have up to `most` writes. */
+export const batchSizeOf = (client: Pick<Client, 'batchWritesMax'>, most: number): number =>
+  Math.min(most, client.batchWritesMax?.() ?? most);

@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { Write, Client } from './client.ts';
+import { batchSizeOf, type Write, type Client } from './client.ts';
 
 export const EVENTS_RESOURCE: ResourceRef = { group: '', version: 'v1', resource: 'events' };
 /** Time for which Events are collected into one batch. */
@@ -101,9 +101,20 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
     return lastStamp;
   };
 
+  /** One batch is under way at a time: Events that the cluster cannot take wait in the queue, which is bounded. */
   const flush = async () => {
+    const due = timer;
+    for (let left = Math.min(queue.size, EVENT_BATCH_MAX); left > 0 && timer === due;) {
+      const size = batchSizeOf(setup.client, left);
+      await write(queue.entries().take(size).toArray());
+      left -= size;
+    }
+    if (timer !== due) return;
     timer = undefined;
-    const batch = [...queue].slice(0, EVENT_BATCH_MAX);
+    if (queue.size > 0) schedule();
+  };
+
+  const write = async (batch: [string, Remembered][]) => {
     for (const [key] of batch) queue.delete(key);
     const writes = batch.map(([, entry]): Write => ({
       verb: entry.stored ? 'update' : 'create',
@@ -126,7 +137,6 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
       for (const [key] of batch) remembered.delete(key);
       log.debug('events were dropped', { count: batch.length, dropped, error: messageOf(error) });
     }
-    if (queue.size > 0) schedule();
   };
 
   const schedule = () => {

@@ -10,6 +10,8 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** Changes within this time become one application. */
 const COALESCE_MS = 5;
+/** After an application, changes wait so many times the work that the thread did meanwhile, up to `restMsMax`. */
+const BUSY_RESTS = 8;
 /** Doubled with each failure, up to the longest. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 10_000;
@@ -36,9 +38,14 @@ export function createApplier(options: {
   apply: () => Promise<void>;
   /** The time without a change after which it is applied again. */
   repairMs: number;
+  /** For a part that a rollout changes all the time: the longest that a busy thread may put changes off. */
+  restMsMax?: number;
 }): Applier {
-  const { clock, log, problem, apply, repairMs } = options;
+  const { clock, log, problem, apply, repairMs, restMsMax = 0 } = options;
   let isStopped = false;
+  let restMs = 0;
+  /** When the last application ended; undefined while one is under way. */
+  let endedMs: number | undefined = 0;
   let awaiting: PromiseWithResolvers<void>[] = [];
 
   const loop = createLoop({
@@ -46,12 +53,17 @@ export function createApplier(options: {
     async look() {
       const mine = awaiting;
       awaiting = [];
+      endedMs = undefined;
+      const busyBeforeMs = clock.busyMs?.() ?? 0;
       try {
         await apply();
         for (const one of mine) one.resolve();
       } catch (error) {
         for (const one of mine) one.reject(error);
         throw error;
+      } finally {
+        restMs = Math.min(BUSY_RESTS * ((clock.busyMs?.() ?? 0) - busyBeforeMs), restMsMax);
+        endedMs = clock.monotonicMs();
       }
     },
     failed: (error: unknown) =>
@@ -61,7 +73,8 @@ export function createApplier(options: {
   // Before the first change there is nothing to apply.
   loop.start(Infinity);
   return {
-    changed: () => loop.soon(COALESCE_MS),
+    changed: () =>
+      loop.soon(Math.max(COALESCE_MS, endedMs === undefined ? restMs : endedMs + restMs - clock.monotonicMs())),
     now() {
       if (isStopped) return Promise.resolve();
       const done = Promise.withResolvers<void>();

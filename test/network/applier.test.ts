@@ -1,9 +1,13 @@
 /** When one part of the data plane is applied. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
+import { pause } from '#src/base/loop.ts';
+import { createWorld } from '#src/lab/sim/clock.ts';
 import { createApplier } from '#src/network/applier.ts';
+import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
+import { runFor } from '#test/support/virtual.ts';
 
 test('what fails is tried again less and less often, and at once after a change', async (t) => {
   const { clock, move } = byHand();
@@ -30,5 +34,33 @@ test('what fails is tried again less and less often, and at once after a change'
   applier.changed();
   move(250);
   t.is(attempts, before + 1);
+  applier.stop();
+});
+
+test('constant changes are applied less often while the thread is busy, and a change after a rest at once', async (t) => {
+  const world = createWorld();
+  const { clock, setBusy } = busyClock(world.clock());
+  let applied = 0;
+  const applier = createApplier({
+    ...{ clock, log: memoryLog(), what: 'a part', problem: { part: 'a-part', effect: 'Nothing works.' } },
+    ...{ repairMs: 60_000, restMsMax: 1000 },
+    async apply() {
+      applied += 1;
+      await pause(clock, 200);
+    },
+  });
+  const changeFor = async (ms: number): Promise<number> => {
+    applied = 0;
+    for (let at = 0; at < ms; at += 50) {
+      applier.changed();
+      await runFor(world, 50);
+    }
+    return applied;
+  };
+  t.true((await changeFor(6000)) > 25);
+  setBusy(true);
+  t.true((await changeFor(6000)) < 8);
+  await runFor(world, 3000);
+  t.is(await changeFor(50), 1);
   applier.stop();
 });

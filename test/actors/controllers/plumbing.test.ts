@@ -4,13 +4,15 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
-import { createWorkQueue, KEY_RETRY_MIN_MS, WAVE_MS } from '#actors/controllers/work-queue.ts';
+import { createWorkQueue, KEY_RETRY_MIN_MS, WAVE_MS, WAVE_MS_MAX } from '#actors/controllers/work-queue.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, EVENT_BURST, EVENT_FLUSH_MS } from '#src/client/event-recorder.ts';
 import { createInformer, RETRY_MIN_MS } from '#src/client/informer.ts';
 import { LABEL_INDICES_MAX, ObjectCopy } from '#src/client/object-copy.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import { busyClock } from '#test/support/busy-clock.ts';
 import { objectsFixture, type ObjectsFixture } from '#test/support/objects-fixture.ts';
 import { drained, runFor } from '#test/support/virtual.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -318,5 +320,26 @@ test('a queue that finds thousands of keys settled gives the event loop back aft
   await runFor(world, 1);
   await added;
   t.deepEqual([found, workedMs, queue.length], [100, 300, 0]);
+  queue.stop();
+});
+
+test('a key that keeps changing rests longer while the thread is busy', async (t) => {
+  const { world, log, ...api } = objectsFixture();
+  const { clock, setBusy } = busyClock(api.clock);
+  const beganMs: number[] = [];
+  const handle = async (key: string): Promise<void> => {
+    beganMs.push(clock.monotonicMs());
+    await pause(clock, 200);
+    queue.add(key);
+  };
+  const queue = createWorkQueue({ name: 'test', clock, log, handle });
+  const lastRestMs = (): number => Math.round(beganMs.at(-1)! - beganMs.at(-2)! - 200);
+  queue.start();
+  queue.add('a');
+  await runFor(world, 2000);
+  t.is(lastRestMs(), WAVE_MS);
+  setBusy(true);
+  await runFor(world, 2000);
+  t.is(lastRestMs(), WAVE_MS_MAX);
   queue.stop();
 });

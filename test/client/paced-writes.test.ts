@@ -1,0 +1,67 @@
+/** How many writes the controllers have under way. */
+import test from 'ava';
+import { writeInLots } from '#actors/controllers/lots.ts';
+import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
+import { pause } from '#src/base/loop.ts';
+import type { Client } from '#src/client/client.ts';
+import { createEventRecorder } from '#src/client/event-recorder.ts';
+import { createWritePacer, WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MIN } from '#src/client/paced-writes.ts';
+import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
+import { apiFixture } from '#test/support/api-fixture.ts';
+import { busyClock } from '#test/support/busy-clock.ts';
+import { runFor } from '#test/support/virtual.ts';
+
+/** Each batch takes 100 ms. */
+async function fixture() {
+  const api = await apiFixture();
+  const { clock, setBusy } = busyClock(api.clock);
+  const sizes: number[] = [];
+  const slow: Client = {
+    ...api.admin,
+    async batch(writes) {
+      sizes.push(writes.length);
+      await pause(clock, 100);
+      return await api.admin.batch(writes);
+    },
+  };
+  const client = createWritePacer(clock)(slow);
+  const write = writeInLots({ client, clock });
+  /** Returns the sizes of the batches. */
+  async function create(count: number): Promise<number[]> {
+    const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'c-' } };
+    const one = () => write(1, { verb: 'create', resource: CONFIG_MAPS, namespace: 'default', object });
+    await api.run(Promise.all(Array.from({ length: count }, one)));
+    return sizes.splice(0);
+  }
+  return { ...api, clock, client, sizes, setBusy, create };
+}
+
+test('batches shrink while writes wait for the thread, and grow again afterwards', async (t) => {
+  const { setBusy, create } = await fixture();
+  setBusy(true);
+  t.deepEqual(await create(192), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MIN, WRITES_UNDER_WAY_MIN]);
+  setBusy(false);
+  t.true((await create(640)).includes(WRITES_UNDER_WAY_MAX));
+});
+
+test('a slow disk or link does not shrink them', async (t) => {
+  const { create } = await fixture();
+  t.deepEqual(await create(256), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MAX]);
+});
+
+test('Events go in small batches on a busy thread, and all of them arrive', async (t) => {
+  const { admin, client, clock, log, run, world, sizes, setBusy, create } = await fixture();
+  setBusy(true);
+  await create(WRITES_UNDER_WAY_MAX);
+  const events = createEventRecorder({ client, clock, log, random: createSimRandom(createPrng(1)), component: 'test' });
+  for (let at = 0; at < 250; at += 1) {
+    const metadata = { name: `c-${at}`, namespace: 'default', uid: `uid-${at}` };
+    events.record(
+      { apiVersion: 'v1', kind: 'ConfigMap', metadata },
+      { type: 'Normal', reason: 'Seen', message: 'seen' },
+    );
+  }
+  await runFor(world, 5000);
+  t.is(Math.max(...sizes), WRITES_UNDER_WAY_MIN);
+  t.is((await run(admin.list(EVENTS))).items.length, 250);
+});
