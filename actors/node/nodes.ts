@@ -105,6 +105,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       const name = node.metadata.name ?? '';
       const silentMs = health.silentMs(name);
       if (isReady(node) && silentMs < graceMs(name)) health.recovered(name);
+      else health.unwell.add(name);
       return {
         node,
         pods: pods.byIndex(NODE, name),
@@ -172,10 +173,7 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
     /** Nodes that waited for their turn may have it now. */
     const wakeUnwell = (): void => {
       health.changed();
-      for (const node of informers.nodes.list()) {
-        const name = node.metadata.name ?? '';
-        if (!isReady(node) || isStale(name)) wake(name);
-      }
+      for (const name of [...health.unwell]) wake(name);
     };
     const heardFrom = (name: string): void => {
       const wasStale = isStale(name);
@@ -250,6 +248,8 @@ interface Turn {
 }
 
 interface NodeHealth {
+  /** The nodes that were silent or not Ready when they were last looked at. */
+  readonly unwell: Set<string>;
   reset(): void;
   forget(name: string): void;
   /** Records that the node's Lease or heartbeat has changed. */
@@ -281,6 +281,7 @@ function createNodeHealth(setup: {
   const { clock, graceMs, nodes } = setup;
   const seen = new Map<string, Seen>();
   const turns = new Map<string, number>();
+  const unwell = new Set<string>();
   const nextTurnMs = new Map<string, number>();
   let judged: { atMs: number; zones: Map<string, Zone> } | undefined;
 
@@ -303,13 +304,16 @@ function createNodeHealth(setup: {
   };
 
   return {
+    unwell,
     reset() {
+      unwell.clear();
       seen.clear();
       turns.clear();
       nextTurnMs.clear();
       judged = undefined;
     },
     forget(name) {
+      unwell.delete(name);
       seen.delete(name);
       turns.delete(name);
     },
@@ -342,6 +346,7 @@ function createNodeHealth(setup: {
       return { isAloneSilent, waitMs: turnMs - nowMs };
     },
     recovered(name) {
+      unwell.delete(name);
       turns.delete(name);
     },
     changed() {

@@ -12,7 +12,7 @@ import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
+import { NODE, SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { Plan } from '../plan.ts';
@@ -80,13 +80,19 @@ function serviceOf({ metadata }: KubeObject): string | undefined {
 function selectedPods(): Wake {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
+      // A Pod without an address is in no slice.
+      if (!hasAddress(pod) && !hasAddress(previous)) return;
       if (type === 'MODIFIED' && previous !== undefined && endpointFacts(pod) === endpointFacts(previous)) return;
-      const versions = [pod, ...(previous === undefined ? [] : [previous])];
-      for (const service of new Set(versions.flatMap((version) => servicesOf(version, informers))))
+      const found = servicesOf(pod, informers);
+      const isRelabelled = previous !== undefined && !deepEqual(pod.metadata.labels, previous.metadata.labels);
+      for (const service of isRelabelled ? new Set([...found, ...servicesOf(previous, informers)]) : found)
         wake(objectKey(service), { resource: PODS, type, object: pod, previous });
     });
   };
 }
+
+const hasAddress = (pod: Pod | undefined): boolean =>
+  (pod?.status?.podIP ?? '') !== '' || (pod?.status?.podIPs ?? []).length > 0;
 
 function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { services: all }: Informers): Service[] {
   return Object.entries(labels)
@@ -96,20 +102,17 @@ function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { servic
 
 const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.labels?.[ZONE_LABEL];
 
-/** A node with another zone wakes the Services whose slices tell of the last one. */
+/** A node with another zone wakes the Services of its Pods, whose slices tell of the last one. */
 function movedNodes(): Wake {
-  return ({ nodes, endpointSlices }, wake) => {
+  return (informers, wake) => {
+    const { nodes, pods } = informers;
     nodes.onChange((type, node, previous) => {
-      const zone = zoneOf(node);
       // During the first list of all nodes this node does not lead yet.
       const isFirstList = previous === undefined && !nodes.isSynced();
-      if (type === 'DELETED' || zone === zoneOf(previous) || isFirstList) return;
-      const { name } = node.metadata;
-      for (const slice of endpointSlices.list()) {
-        const service = serviceOf(slice);
-        const isOld = slice.endpoints?.some((endpoint) => endpoint.nodeName === name && endpoint.zone !== zone);
-        if (service !== undefined && isOld === true) wake(service, { resource: NODES, type, object: node, previous });
-      }
+      if (type === 'DELETED' || zoneOf(node) === zoneOf(previous) || isFirstList) return;
+      const ofPods = pods.byIndex(NODE, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
+      for (const service of new Set(ofPods))
+        wake(objectKey(service), { resource: NODES, type, object: node, previous });
     });
   };
 }

@@ -4,6 +4,7 @@
  * Imports: std, ports, api, registry's Client. Never: the kubelet, controllers, Docker, nft.
  * Read next: service-rules.ts (the pure part), ports/dataplane.ts.
  */
+import { deepEqual } from '#src/api/object.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
 import { blocksTraffic, forTraffic } from '#src/api/node-problems.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
@@ -67,6 +68,9 @@ interface ProxyOptions {
   /** Called when this node has applied a change of the rules. */
   onApplied?: (() => void) | undefined;
 }
+
+/** Each application reads all Services. This is the default of kube-proxy's minSyncPeriod. */
+const RULES_REST_MS_MAX = 1000;
 
 export interface Proxy {
   start(): void;
@@ -134,7 +138,6 @@ export function createProxy(options: ProxyOptions): Proxy {
       const name = slice.metadata.labels?.[SERVICE_NAME_LABEL] ?? '';
       if (services.get(slice.metadata.namespace, name)?.spec?.type === 'LoadBalancer') balancers.changed();
     });
-    // Heartbeats of nodes change none of these facts.
     const onNodes = [
       whenOther(() => JSON.stringify(hostNodesOf(nodes.list(), nodeName)), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
@@ -143,9 +146,18 @@ export function createProxy(options: ProxyOptions): Proxy {
         balancers,
       ),
     ];
-    nodes.onChange(() => {
-      for (const look of onNodes) look();
+    // A look reads all nodes, so the changes of one turn share it, and so do the nodes that are there already.
+    let isLookDue = true;
+    const lookAtNodes = (): void => {
+      isLookDue = false;
+      if (!isStopped) for (const look of onNodes) look();
+    };
+    nodes.onChange((type, node, previous) => {
+      if (isLookDue || (type === 'MODIFIED' && previous && deepEqual(factsOf(node), factsOf(previous)))) return;
+      isLookDue = true;
+      clock.endOfTurn(lookAtNodes);
     });
+    lookAtNodes();
     policies.onChange(whenOther(() => String(policies.list().length > 0), rules));
     rules.changed();
     routes.changed();
@@ -167,6 +179,12 @@ export function createProxy(options: ProxyOptions): Proxy {
       await dataplane.release();
     },
   };
+}
+
+/** All that the data plane reads of a node. Its heartbeats change none of it. */
+function factsOf(node: Node): unknown[] {
+  const { metadata, spec, status } = node;
+  return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), blocksTraffic(node)];
 }
 
 /** Returns a function that tells the part if the text differs from the last one. */
@@ -196,6 +214,7 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
     clock,
     log,
     what: 'the service rules',
+    restMsMax: RULES_REST_MS_MAX,
     repairMs: REPAIR_MS,
     async apply() {
       if (!dataplane.owns()) return;

@@ -1,5 +1,7 @@
 /** When the rules of a host's data plane are made and applied. */
 import test from 'ava';
+import type { KubeObject } from '#src/api/object.ts';
+import { NODES } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createProxy } from '#src/network/proxy.ts';
@@ -48,5 +50,53 @@ test('while the rules of many Services are made the event loop is left to others
   await runFor(world, 1000);
   t.is(host.services.length, count);
   t.is(pauses, 2);
+  await proxy.stop();
+});
+
+test('all nodes are read a few times, however many there are, and not for a heartbeat', async (t) => {
+  const { admin, clock, log, run, world } = await apiFixture();
+  const random = createSimRandom(createPrng(3));
+  const create = (name: string): Write => {
+    return { verb: 'create', resource: NODES, object: { apiVersion: 'v1', kind: 'Node', metadata: { name } } };
+  };
+  await run(admin.batch(Array.from({ length: 100 }, (_, at) => create(`n${at}`))));
+  const dataplane = createSimDataplane(createSimDataplaneHost());
+  await dataplane.prepareNode(NETWORK);
+  const whole = createCache({ client: admin, clock, log, random });
+  let lists = 0;
+  const shared = <T extends KubeObject>(...[name, options]: Parameters<typeof whole.shared<T>>) => {
+    const view = whole.shared<T>(name, options);
+    const list = view.list.bind(view);
+    if (name === 'nodes')
+      view.list = () => {
+        lists += 1;
+        return list();
+      };
+    return view;
+  };
+  const proxy = createProxy({
+    client: admin,
+    clock,
+    log,
+    random,
+    dataplane,
+    nodeName: 'n1',
+    cache: { ...whole, shared },
+  });
+  const listsFor = async (work: Promise<unknown>): Promise<number> => {
+    await run(work);
+    await runFor(world, 100);
+    const count = lists;
+    lists = 0;
+    return count;
+  };
+  const patch = (body: object, subresource = '') =>
+    admin.batch([{ verb: 'patch', resource: NODES, name: 'n2', subresource, patch: { type: 'merge', body } }]);
+  proxy.start();
+  t.true((await listsFor(Promise.resolve())) < 20);
+  t.true((await listsFor(admin.batch(Array.from({ length: 100 }, (_, at) => create(`m${at}`))))) < 20);
+  const conditions = [{ type: 'Ready', status: 'False', lastHeartbeatTime: '2030-01-01T00:00:00Z' }];
+  t.is(await listsFor(patch({ status: { conditions } }, 'status')), 0);
+  t.not(await listsFor(patch({ spec: { podCIDR: '10.1.2.0/24', podCIDRs: ['10.1.2.0/24'] } })), 0);
   await proxy.stop();
 });
