@@ -1,10 +1,11 @@
 /**
- * A controller creates hundreds of objects from one template in a row. Objects that differ only in their names share the result
- * of the first: its spec is valid, and its creator manages the same fields.
+ * A controller creates hundreds of objects from one template in a row. Objects that differ only in their names, and Pods also in
+ * the random name of their token volume, share the result of the first: its spec is valid, and its creator manages the same fields.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { Writer } from '#src/api/managed-fields/managed-fields.ts';
-import type { ManagedFieldsEntry } from '#src/api/object.ts';
+import type { KubeObject, ManagedFieldsEntry } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
 
 /** Larger objects are rare and would only use memory. */
 const ALIKE_CHARS_MAX = 16 * 1024;
@@ -13,32 +14,58 @@ const ALIKE_CHARS_MAX = 16 * 1024;
 export interface Likeness {
   /** JSON of the members beside apiVersion, kind and metadata. */
   readonly content: string;
+  /** The name of a Pod's token volume. */
+  readonly volume: string | undefined;
+  /** `content`, and the JSON of the metadata, with a gap wherever that name stands. */
+  readonly shape: string;
   readonly metadata: string;
 }
 
 interface Last extends Likeness {
   manager: string;
-  managedFields: readonly ManagedFieldsEntry[];
+  /** With a token volume they are JSON with the same gaps. */
+  managedFields: readonly ManagedFieldsEntry[] | string;
+}
+
+/** No JSON text has this character. */
+const GAP = '\0';
+/** Every name of this form is as valid as any other. */
+const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
+
+const withGaps = (text: string, volume: string | undefined): string =>
+  volume === undefined ? text : text.replaceAll(volume, GAP);
+
+export function likenessOf({ apiVersion: _version, kind, metadata, ...members }: KubeObject): Likeness {
+  const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata ?? {};
+  const volumes = kind === 'Pod' ? (members as Pod).spec?.volumes : undefined;
+  const volume = volumes?.find(({ name }) => TOKEN_VOLUME.test(name))?.name;
+  const content = JSON.stringify(members);
+  return { content, volume, shape: withGaps(content, volume), metadata: withGaps(JSON.stringify(others), volume) };
 }
 
 export class Alike {
   readonly #last = new WeakMap<Kind, Last>();
 
   /** Returns true if the last object of the kind had this content, so that it is valid. */
-  isKnown(kind: Kind, { content }: Likeness): boolean {
-    return this.#last.get(kind)?.content === content;
+  isKnown(kind: Kind, { shape }: Likeness): boolean {
+    return this.#last.get(kind)?.shape === shape;
   }
 
   /** The entries for a new object; undefined: they must be computed. */
-  managedFields(kind: Kind, { content, metadata }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
+  managedFields(kind: Kind, { shape, metadata, volume }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
-    if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;
+    if (last === undefined || last.shape !== shape || last.metadata !== metadata) return undefined;
     if (last.manager !== writer.manager) return undefined;
-    return last.managedFields.map((entry) => ({ ...entry, time: writer.time }));
+    const kept = last.managedFields;
+    const entries =
+      typeof kept === 'string' ? (JSON.parse(kept.replaceAll(GAP, volume ?? '')) as ManagedFieldsEntry[]) : kept;
+    return entries.map((entry) => ({ ...entry, time: writer.time }));
   }
 
-  note(kind: Kind, { content, metadata }: Likeness, { manager }: Writer, managedFields: ManagedFieldsEntry[]): void {
-    if (content.length + metadata.length > ALIKE_CHARS_MAX) return;
-    this.#last.set(kind, { content, metadata, manager, managedFields });
+  note(kind: Kind, likeness: Likeness, { manager }: Writer, entries: ManagedFieldsEntry[]): void {
+    if (likeness.content.length + likeness.metadata.length > ALIKE_CHARS_MAX) return;
+    const { volume } = likeness;
+    const managedFields = volume === undefined ? entries : withGaps(JSON.stringify(entries), volume);
+    this.#last.set(kind, { ...likeness, manager, managedFields });
   }
 }

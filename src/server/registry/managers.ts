@@ -9,7 +9,7 @@ import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Draft } from './admission/attributes.ts';
-import type { Likeness } from './alike.ts';
+import { likenessOf, type Likeness } from './alike.ts';
 import { LARGE_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
 import type { NamedObject } from './raw.ts';
@@ -82,9 +82,4 @@ const UNCOMPARED: ReadonlySet<string> = new Set(['resourceVersion', 'managedFiel
 /** managedFields are left out: a write that changes nothing changes nobody's fields either. */
 function saysTheSame(old: NamedObject, result: NamedObject): boolean {
   return equalBut(old, result, METADATA) && equalBut(old.metadata, result.metadata, UNCOMPARED);
-}
-
-function likenessOf({ apiVersion: _version, kind: _kind, metadata, ...content }: NamedObject): Likeness {
-  const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata;
-  return { content: JSON.stringify(content), metadata: JSON.stringify(others) };
 }

@@ -3,7 +3,9 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
+import { likenessOf } from '#src/server/registry/alike.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
+import { tokenKeys } from '#test/support/token-keys.ts';
 import { runFor } from '#test/support/virtual.ts';
 
 const PODS = { group: '', version: 'v1', resource: 'pods' };
@@ -52,4 +54,15 @@ test('what the system finds out about a new object is stored with it', async (t)
   await run(admin.create(POLICIES, policy));
   const stored = (await run(admin.get(POLICIES, 'checked'))) as KubeObject & { status?: object };
   t.like(stored.status, { observedGeneration: 1 });
+});
+
+test('Pods that differ in the name of their token volume are alike, and each manages its own volume', async (t) => {
+  const { admin, run } = await apiFixture({ tokens: await tokenKeys() });
+  const [first, second] = [await run(admin.create(PODS, pod('a'))), await run(admin.create(PODS, pod('b')))];
+  const volumeOf = ({ spec }: Pod): string => spec?.volumes?.[0]?.name ?? '';
+  const fieldsOf = ({ metadata }: Pod): string => JSON.stringify(metadata.managedFields);
+  t.not(volumeOf(first), volumeOf(second));
+  t.is(likenessOf(first).shape, likenessOf(second).shape);
+  t.true(fieldsOf(first).includes(volumeOf(first)));
+  t.is(fieldsOf(second), fieldsOf(first).replaceAll(volumeOf(first), volumeOf(second)));
 });
