@@ -18,6 +18,7 @@ import { keepUnusedCode } from './compiled.ts';
 import { createPageFiles } from './dashboard-files.ts';
 import { explainTexts } from './explain-texts.ts';
 import { keepKubeconfig } from './kubeconfig-keeper.ts';
+import { collectLargeHeapInSteps } from './large-heap.ts';
 import { noteAddresses } from './last-addresses.ts';
 import { processFacts } from './machine.ts';
 import { manifestsVersion, readFederationKinds, readManifests } from './manifests.ts';
@@ -62,6 +63,7 @@ export async function runNode(options: HostOptions): Promise<never> {
       onFatal,
     });
     let hasLed = false;
+    const restoreCollection = collectLargeHeapInSteps();
     return {
       node,
       async started() {
@@ -77,6 +79,7 @@ export async function runNode(options: HostOptions): Promise<never> {
         await node.handOver();
       },
       async stopped() {
+        restoreCollection();
         if (hasLed) await keepCode?.(writeClusterFile);
       },
     };

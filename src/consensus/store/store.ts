@@ -59,6 +59,8 @@ export interface Store extends StoreView {
   corrupt(key: Key, options?: { sealed: boolean }): void;
   /** The index of the newest entry that was applied. */
   readonly appliedIndex: number;
+  /** The number of keys in memory, also of deleted ones that the history still has. */
+  readonly keyCount: number;
   /** The bytes of all events in the history, roughly. */
   readonly historyBytes: number;
   /** The bytes of all events written since this store was made, roughly; it only grows. For retention samples. */
@@ -164,6 +166,10 @@ class MemoryStore implements Store {
 
   get appliedIndex(): number {
     return this.#state.appliedIndex;
+  }
+
+  get keyCount(): number {
+    return this.#state.index.size;
   }
 
   get historyBytes(): number {

@@ -342,6 +342,17 @@ test('a member whose disk is full says so, and sends at once to another whoever 
   t.true(await cluster.converged());
 });
 
+test('a large state stretches the election timeout on every member', async (t) => {
+  const cluster = await new Cluster({ settings: { electionMs: 250 } }).up();
+  const { replica } = await cluster.leader();
+  for (let thousand = 0; thousand < 12; thousand += 1) {
+    const operations = Array.from({ length: 1000 }, (_, at) => put(`k${thousand}-${at}`));
+    await cluster.settle(replica.writes.propose(operations, WAIT));
+  }
+  await cluster.run(1000);
+  for (const member of cluster.members.values()) t.is(member.replica.members.status().electionMs, 360);
+});
+
 test('long round trips to a majority stretch the election timeout within its bound; one far member does not', async (t) => {
   const cluster = await new Cluster({ settings: { electionMs: 250 } }).up();
   const leader = await cluster.leader();

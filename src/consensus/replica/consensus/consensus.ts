@@ -288,7 +288,7 @@ export class Consensus {
 
   #woke(): void {
     this.#logWrites.woke();
-    const ticks = this.#pace.adapted(this.#raft.configuration);
+    const ticks = this.#pace.adapted(this.#raft.configuration, this.#parts.store.keyCount);
     if (ticks !== undefined) {
       this.#parts.mark('replica: election timeout adapted');
       this.#guard(() => this.#raft.setElectionTimeout(ticks));

@@ -1,6 +1,6 @@
 /**
- * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, and a slow
- * network must not look like a lost leader. The core keeps the timeout within its bounds.
+ * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, a slow
+ * network and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its bounds.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -11,6 +11,11 @@ import type { ReplicaSettings } from '../settings.ts';
 const SYNCS_IN_ELECTION = 4;
 /** It also has room for this many round trips to a majority, for several rounds of heartbeats and pre-votes (etcd's tuning guide: ten). */
 const ROUND_TRIPS_IN_ELECTION = 10;
+/**
+ * It is at least so long for each thousand keys. The leader holds the same state, and the pauses of its garbage collector grow with
+ * it: with 35,000 keys on a loaded machine they were up to 500 ms.
+ */
+const PAUSE_MS_PER_THOUSAND_KEYS = 30;
 const SLOW_SYNC_FORGOTTEN_MS = 10_000;
 /** Links measure their round trips once a second. */
 const ROUND_TRIPS_KEPT_MS = 1000;
@@ -18,8 +23,8 @@ const ROUND_TRIPS_KEPT_MS = 1000;
 const SYNCS_KEPT = 15;
 
 /**
- * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, and a slow
- * network must not look like a lost leader. The core keeps the timeout within its bounds.
+ * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, a slow
+ * network and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its bounds.
  */
 export class ElectionPace {
   readonly #clock: Clock;
@@ -63,7 +68,7 @@ export class ElectionPace {
   }
 
   /** The new election timeout in ticks, or undefined when it stays as it is. */
-  adapted(configuration: Configuration): number | undefined {
+  adapted(configuration: Configuration, keyCount: number): number | undefined {
     const now = this.#clock.monotonicMs();
     if (now - this.#slowestNotedMs > SLOW_SYNC_FORGOTTEN_MS) {
       this.#slowestSyncMs /= 2;
@@ -78,6 +83,7 @@ export class ElectionPace {
       electionMs,
       heartbeatMs + SYNCS_IN_ELECTION * this.#slowestSyncMs,
       ROUND_TRIPS_IN_ELECTION * this.#roundTripMs,
+      PAUSE_MS_PER_THOUSAND_KEYS * Math.floor(keyCount / 1000),
     );
     const ticks = Math.max(1, Math.round(wantedMs / tickMs));
     if (ticks === this.#ticks) return undefined;
