@@ -45,16 +45,22 @@ export function isPoorLink({ answers = 0, late = 0 }: LinkFacts): boolean | unde
   return answers < ANSWERS_MIN ? undefined : late > answers * LATE_PART;
 }
 
-/** A sentence for each node with poor links, beginning with the one that has most: the fault is probably there. */
+/**
+ * A sentence for each node with poor links, beginning with the one that has most: the fault is probably there. The late answers of
+ * a leader that reports being busy say nothing about its links.
+ */
 export function poorLinksOf(
   nodes: readonly {
     name: string;
+    problems?: readonly { part: string }[] | undefined;
     peers?: readonly (LinkFacts & { name: string; address: string; connected: boolean })[];
   }[],
 ): string[] {
+  const busy = nodes.filter(({ problems }) => problems?.some(({ part }) => part === 'busy-leader'));
   const pairs = nodes.flatMap(({ name, peers = [] }) =>
     peers
       .filter((peer) => peer.connected && !isLoopbackAddress(peer.address) && isPoorLink(peer) === true)
+      .filter((peer) => !busy.some((one) => one.name === nodeOf(peer.name)))
       .map((peer) => [name, nodeOf(peer.name)] as const),
   );
   const lines: string[] = [];

@@ -28,12 +28,14 @@ export class Heartbeat {
   #dueMs = Infinity;
   #heardMs: number;
   /** The ping that measures the way, until its answer. */
-  #pinged: { id: number; atMs: number } | undefined;
+  #pinged: { id: number; atMs: number; busyMs: number } | undefined;
   /** The caller that waits for a sign of life. */
   #asked: { id: number; answered: () => void } | undefined;
   #rttMs: number | undefined;
   /** The last round trips; the oldest is overwritten. */
   readonly #tookMs: number[] = [];
+  /** The same without the time in which this thread worked, and so could not see the answer. */
+  readonly #waitedMs: number[] = [];
   #answers = 0;
   #late = 0;
   #clockAheadMs: number | undefined;
@@ -93,11 +95,12 @@ export class Heartbeat {
     }
     if (this.#pinged?.id !== id) return;
     const tookMs = this.#clock.monotonicMs() - this.#pinged.atMs;
+    this.#waitedMs[this.#answers % ANSWERS_KEPT] = tookMs - ((this.#clock.busyMs?.() ?? 0) - this.#pinged.busyMs);
     this.#pinged = undefined;
     this.#rttMs = this.#rttMs === undefined ? tookMs : this.#rttMs * 0.8 + tookMs * 0.2;
     this.#tookMs[this.#answers++ % ANSWERS_KEPT] = tookMs;
     const usualMs = Math.min(...this.#tookMs);
-    this.#late = this.#tookMs.filter((ms) => ms - usualMs > LATE_MS).length;
+    this.#late = this.#waitedMs.filter((ms) => ms - usualMs > LATE_MS).length;
     // An answer that took long tells little: it was written at some moment of that time.
     if (wallMs !== undefined && tookMs <= CLOCK_ROUND_TRIP_MAX_MS)
       this.#clockAheadMs = Math.round(wallMs + tookMs / 2 - this.#clock.wallMs());
@@ -135,6 +138,6 @@ export class Heartbeat {
 
   #beat(atMs: number): void {
     this.#dueMs = atMs + PING_INTERVAL_MS;
-    this.#pinged ??= { id: this.#ping(), atMs };
+    this.#pinged ??= { id: this.#ping(), atMs, busyMs: this.#clock.busyMs?.() ?? 0 };
   }
 }

@@ -12,6 +12,7 @@ import type { Link, LinkIdentity } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
 import { decodeBulkFrame, decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
+import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -409,6 +410,25 @@ test('answers that come late are counted against the quickest, however far away 
     heartbeat.stop();
     t.deepEqual(heartbeat.late, { answers: 60, late: 12 });
   }
+});
+
+test('an answer that waited for this thread is not late', (t) => {
+  const { clock: inner, move } = byHand();
+  const { clock, setBusy } = busyClock(inner);
+  let count = 0;
+  const heartbeat: Heartbeat = new Heartbeat(
+    clock,
+    (id) => {
+      count += 1;
+      setBusy(count % 5 === 0);
+      clock.after(count % 5 === 0 ? 220 : 1, () => (heartbeat.heard(), heartbeat.answered(id, undefined)));
+    },
+    () => t.fail('it is not silent'),
+  );
+  heartbeat.start();
+  move(150_500);
+  heartbeat.stop();
+  t.deepEqual(heartbeat.late, { answers: 60, late: 0 });
 });
 
 test('a ping that is due goes with the next frame, and alone when none leaves', (t) => {

@@ -143,6 +143,8 @@ test('people read once of each node whose links lose packets', (t) => {
   t.deepEqual(poorLinksOf(nodes), [
     "a has a poor link to b and c: answers come late, as when packets are lost or a machine is too busy; 'kontiki doctor' says what helps",
   ]);
+  const busy = { name: 'a', problems: [{ part: 'busy-leader' }], peers: [peer('b', 0), peer('c.2', 0)] };
+  t.deepEqual(poorLinksOf([busy, ...nodes.slice(1)]), [], 'a busy leader answers late over good links');
 });
 
 test('the disk is written to a little, and keeps nothing', async (t) => {
