@@ -7,6 +7,7 @@
  */
 import { releaseJobPods } from '#actors/job/job-pods.ts';
 import type { Life } from '#actors/life.ts';
+import { releaseAttributesClasses } from '#actors/volume-claim/attributes-classes.ts';
 import { makeEphemeralClaims } from '#actors/volume-claim/ephemeral-claims.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -113,6 +114,7 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
   'beta-label': keepBetaLabels,
   snapshot: keepSnapshots,
   'ephemeral-claim': makeEphemeralClaims,
+  'attributes-class': releaseAttributesClasses,
 };
 
 export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });

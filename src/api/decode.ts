@@ -23,6 +23,8 @@ export interface DecodeOptions {
    * Makes the error when the refused object is not the body itself, e.g. the result of a patch. Default: 400, as for a body.
    */
   refuse?: (problem: string) => ApiError;
+  /** The value is the whole body of a request, so it has no part that an earlier release stored. */
+  isBody?: boolean;
   /** The program whose words describe a wrong type: Go's JSON decoder (the default), or its converter for decoded values. */
   words?: 'decoder' | 'converter';
 }
@@ -34,12 +36,14 @@ export interface Decoded {
   warnings: string[];
 }
 
+const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps';
+
 /** Problems that one refusal names, or warnings in one answer. */
 export const STRICT_PROBLEMS_MAX = 100;
 
 /** @throws ApiError 400 BadRequest for wrong types, and with Strict for unknown and duplicate fields. */
 export function decodeObject(value: unknown, typeName: string, options: DecodeOptions): Decoded {
-  const decoder = new Decoder(options.asGiven === true, options.words === 'converter');
+  const decoder = new Decoder(options);
   const refuse = options.refuse ?? ((problem: string) => cannotBeHandled(value, typeName, problem));
   let object: Record<string, unknown>;
   try {
@@ -89,14 +93,16 @@ class Decoder {
   readonly unknown: string[] = [];
   readonly #asGiven: boolean;
   readonly #isConverter: boolean;
+  readonly #isBody: boolean;
   /** Names of fields, positions in lists and keys of maps (each in an array of its own) from the root to this place. */
   readonly #path: (string | number | [mapKey: string])[] = [];
   /** The struct whose field is being decoded, for the message. */
   #struct = '';
 
-  constructor(asGiven: boolean, isConverter: boolean) {
+  constructor({ asGiven = false, words, isBody = false }: DecodeOptions) {
     this.#asGiven = asGiven;
-    this.#isConverter = isConverter;
+    this.#isConverter = words === 'converter';
+    this.#isBody = isBody;
   }
 
   struct(type: TypeFacts, value: unknown): Record<string, unknown> {
@@ -112,13 +118,33 @@ class Decoder {
         continue;
       }
       this.#path.push(field.name);
-      const decoded = this.#field(field, given);
+      const decoded = type.name === SCHEMA ? this.#keyword(field, given) : this.#field(field, given);
       if (this.#asGiven || !isOmitted(field, decoded)) result[field.name] = decoded;
       this.#path.pop();
     }
     for (const key of Object.keys(value)) if (!type.byName.has(key)) this.#noteUnknown(key);
     this.#struct = outer;
     return result;
+  }
+
+  /** Some keywords of a schema have two forms. Go decodes them by hand, and drops unknown keywords below them silently. */
+  #keyword(field: FieldFacts, value: unknown): unknown {
+    const { name } = field;
+    if (name !== 'items' && name !== 'additionalProperties' && name !== 'additionalItems')
+      return this.#field(field, value);
+    // Validation refuses a list of schemas.
+    if (name === 'items' ? Array.isArray(value) : typeof value === 'boolean') return value;
+    const [unknown, depth] = [this.unknown.length, this.#path.length];
+    try {
+      return this.struct(typeOf(SCHEMA), value);
+    } catch (error) {
+      // Earlier releases stored any value here, and such a definition must still take a patch. Validation refuses a new one.
+      if (this.#isBody || name === 'items' || !(error instanceof ScalarProblem)) throw error;
+      return value;
+    } finally {
+      this.unknown.length = unknown;
+      this.#path.length = depth;
+    }
   }
 
   #field(field: FieldFacts, value: unknown): unknown {
@@ -244,7 +270,7 @@ export function isOmitted(field: FieldFacts, value: unknown): boolean {
  * absent, since some of them are pointers.
  */
 function zeroOf(field: FieldFacts): unknown {
-  if (!field.required || field.omitEmpty) return undefined;
+  if (!field.required || field.omitEmpty || field.pointer) return undefined;
   if (field.shape === 'list') return [];
   if (field.shape !== 'single') return { __proto__: null };
   if (field.type === 'string') return '';

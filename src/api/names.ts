@@ -200,3 +200,9 @@ export function generatedName(generateName: string, random: Uint8Array): string 
   );
   return generateName.slice(0, GENERATED_BASE_LENGTH_MAX) + suffix.join('');
 }
+
+/** The name of a controller, such as `acme.io/foo`. */
+export function isPrefixedPath(name: string): string[] {
+  const [, domain] = /^([^/]+)\/./s.exec(name) ?? [];
+  return domain === undefined ? ['must be a domain-prefixed path (such as "acme.io/foo")'] : isDns1123Subdomain(domain);
+}

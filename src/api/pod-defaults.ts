@@ -38,6 +38,7 @@ function defaultPodResources(spec: PodSpec): void {
   const resources = spec.resources;
   if (resources?.limits === undefined) return;
   for (const [name, limit] of Object.entries(resources.limits)) {
+    if (name !== 'cpu' && name !== 'memory' && !name.startsWith('hugepages-')) continue;
     resources.requests ??= {};
     resources.requests[name] ??= limit;
   }

@@ -21,6 +21,11 @@ export const SERVICE_ACCOUNTS = core('serviceaccounts');
 export const EVENTS = core('events');
 export const PERSISTENT_VOLUMES = core('persistentvolumes');
 export const VOLUME_CLAIMS = core('persistentvolumeclaims');
+export const ATTRIBUTES_CLASSES: ResourceRef = {
+  group: 'storage.k8s.io',
+  version: 'v1',
+  resource: 'volumeattributesclasses',
+};
 export const STORAGE_CLASSES: ResourceRef = { group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' };
 const storage = (resource: string): ResourceRef => ({ group: 'storage.k8s.io', version: 'v1', resource });
 export const CSI_NODES = storage('csinodes');

@@ -257,6 +257,13 @@ export function parseFieldSelector(kind: Kind, text: string | undefined): FieldM
   };
 }
 
+/** Whether the text is a field selector of some kind. */
+export function isFieldSelector(text: string): boolean {
+  return splitTerms(text).every((term) => FIELD_TERM.test(term));
+}
+
+const FIELD_TERM = /^((?:\\.|[^=!\\])*)(==|!=|=)(.*)$/s;
+
 /** Splits at commas; a backslash protects the next character. */
 function splitTerms(text: string): string[] {
   if (text.length > SELECTOR_LENGTH_MAX)
@@ -265,7 +272,7 @@ function splitTerms(text: string): string[] {
 }
 
 function parseFieldTerm(kind: Kind, term: string, text: string): FieldTerm {
-  const match = /^((?:\\.|[^=!\\])*)(==|!=|=)(.*)$/s.exec(term);
+  const match = FIELD_TERM.exec(term);
   if (match === null) {
     throw new ApiError(400, 'BadRequest', `invalid selector: '${text}'; can't understand '${term}'`);
   }

@@ -11,6 +11,7 @@ import type { Pod } from './objects/pod.ts';
 import { Causes, CAUSES_MAX } from './validation/causes.ts';
 import { validateEphemeralUpdate } from './validation/ephemeral.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
+import { asReported } from './validation/reported.ts';
 import { validateResize } from './validation/resize.ts';
 import { rulesOf } from './validation/rules.ts';
 import { checkChanges } from './validation/fields/changes.ts';
@@ -60,7 +61,9 @@ export function validateFields(
     addNews(causes, rule, object, current);
     checkChanges(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
   }
-  return causes.list.filter((cause) => !known.some(({ field }) => field === cause.field));
+  return causes.list.filter(
+    (cause) => !known.some(({ field, reason }) => field === cause.field && reason === cause.reason),
+  );
 }
 
 /** Autoscalers read these two fields of a custom resource, also where its schema says nothing about them. */
@@ -141,7 +144,7 @@ function addNews(
   rule(before, current);
   const isKnown = (cause: StatusCause): boolean =>
     before.list.some(({ field, message }) => field === cause.field && message === cause.message) &&
-    (!found.isSilent(cause) || deepEqual(valueAt(updated, cause.field), valueAt(current, cause.field)));
+    (!found.isSilent(cause) || deepEqual(valueAt(updated, cause.field) ?? '', valueAt(current, cause.field) ?? ''));
   causes.list.push(...found.list.filter((cause) => !isKnown(cause)));
 }
 
@@ -161,15 +164,21 @@ function valueAt(object: KubeObject, field = ''): unknown {
   return value;
 }
 
-/** The 422 that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. */
-export function invalid(kind: { group: string; kind: string }, name: string, causes: StatusCause[]): ApiError {
+/** The 422 that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. `object` is the refused one. */
+export function invalid(
+  kind: { group: string; kind: string; custom?: unknown },
+  name: string,
+  causes: StatusCause[],
+  object?: object,
+): ApiError {
   const texts = new Set(
     causes.map((cause) => (cause.field === undefined ? cause.message : `${cause.field}: ${cause.message}`)),
   );
   const qualified = kind.group === '' ? kind.kind : `${kind.kind}.${kind.group}`;
   const list = [...texts];
   const text = list.length === 0 ? '' : `: ${list.length === 1 ? list[0] : `[${list.join(', ')}]`}`;
+  const reported = kind.custom === undefined ? asReported(`${kind.group}/${kind.kind}`, causes, object) : causes;
   return new ApiError(422, 'Invalid', `${qualified} "${name}" is invalid${text}`, {
-    details: { name, group: kind.group, kind: kind.kind, causes },
+    details: { name, group: kind.group, kind: kind.kind, causes: reported },
   });
 }

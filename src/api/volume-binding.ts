@@ -26,6 +26,7 @@ export const CLAIM_HANDLE = /^pvc-[a-z0-9-]{1,200}$/;
 /** The name of its directory, below a folder with the name of the handle. */
 export const CLAIM_DIRECTORY = 'data';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
+export const ATTRIBUTES_CLASS_PROTECTION = 'kubernetes.io/vac-protection';
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 /** The scheduler sets this on a claim that waits for its first Pod. */
 export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';

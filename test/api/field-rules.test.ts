@@ -76,7 +76,7 @@ for (const [spec, container, field] of [
     { livenessProbe: { httpGet: { httpHeaders: [{ name: 'a b' }] } } },
     `${C}.livenessProbe.httpGet.httpHeaders[0].name`,
   ],
-  [{ topologySpreadConstraints: [spread, spread] }, {}, 'topologySpreadConstraints[1]'],
+  [{ topologySpreadConstraints: [spread, spread] }, {}, 'topologySpreadConstraints[0]'],
   [
     { topologySpreadConstraints: [{ ...spread, matchLabelKeys: ['a'] }] },
     {},
@@ -106,7 +106,7 @@ for (const [kind, object, fields] of [
   ],
   ['Node', { spec: { podCIDRs: ['x'] } }, 'spec.podCIDRs[0]'],
   ['Deployment', { status: { replicas: 1, readyReplicas: 2 } }, 'status.readyReplicas'],
-  ['Job', { status: { conditions: [{ type: 'Failed', status: 'True' }] } }, 'status.conditions'],
+  ['Job', { status: { conditions: [{ type: 'Failed', status: 'True' }] } }, 'status.conditions status.startTime'],
   [
     'Ingress',
     { status: { loadBalancer: { ingress: [{ hostname: '192.0.2.1' }] } } },
@@ -136,7 +136,7 @@ for (const [kind, object, fields] of [
   [
     'CustomResourceDefinition',
     schema({ properties: { a: { additionalProperties: { items: { additionalProperties: { maximum: 'x' } } } } } }),
-    `${SCHEMA}.properties[a].additionalProperties.additionalProperties`,
+    `${SCHEMA}.properties[a].additionalProperties`,
   ],
 ] as const)
   test(`${kind} with ${JSON.stringify(object)}`, (t) => t.is(fieldsRefused(kind, object), fields));

@@ -132,7 +132,15 @@ const rows: [string, string, Json, string[]][] = [
       'spec.loadBalancerSourceRanges[1]: Invalid value: "here": must be a valid CIDR value, (e.g. 10.9.8.0/24)',
     ],
   ],
-  ['apps/v1', 'StatefulSet', { spec: { template } }, ['spec.selector: Required value']],
+  [
+    'apps/v1',
+    'StatefulSet',
+    { spec: { template } },
+    [
+      'spec.selector: Required value',
+      'spec.template.metadata.labels: Invalid value: {"app":"x"}: `selector` is missing, and must match template `labels`',
+    ],
+  ],
   [
     'apps/v1',
     'StatefulSet',
@@ -357,7 +365,7 @@ const rows: [string, string, Json, string[]][] = [
   [
     NETWORKING,
     'Ingress',
-    ingress({ pathType: '' }),
+    ingress({ pathType: undefined }),
     ['spec.rules[0].http.paths[0].pathType: Required value: pathType must be specified'],
   ],
   [
@@ -541,6 +549,7 @@ const rows: [string, string, Json, string[]][] = [
       'spec.variables[0].name: Invalid value: "1x": name is not a valid CEL identifier',
       'spec.variables[0].expression: Required value: expression is not specified',
       'spec.validations: Required value: validations or auditAnnotations must contain at least one item',
+      'spec.auditAnnotations: Required value: validations or auditAnnotations must contain at least one item',
     ],
   ],
   [

@@ -287,13 +287,13 @@ const refusals: [string, Kind, Json, string][] = [
     'a pod affinity without topology',
     POD,
     spec({ affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{}] } } }),
-    'Pod "x" is invalid: spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Required value: can not be empty',
+    'Pod "x" is invalid: [spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Required value: can not be empty, spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Invalid value: "": must be the key of a label]',
   ],
   [
     'a Deployment of nothing',
     DEPLOYMENT,
     {},
-    'Deployment.apps "x" is invalid: [spec.selector: Required value, spec.template.spec.containers: Required value]',
+    'Deployment.apps "x" is invalid: [spec.selector: Required value, spec.template.metadata.labels: Invalid value: null: `selector` is missing, and must match template `labels`, spec.template.spec.containers: Required value]',
   ],
   [
     'a selector that misses its template',

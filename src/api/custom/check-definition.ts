@@ -30,7 +30,12 @@ export function checkDefinition(causes: Causes, definition: Definition): void {
   checkNames(causes, definition);
   checkVersions(causes, definition);
   checkConversion(causes, definition);
-  for (const [i, version] of (definition.status?.storedVersions ?? []).entries()) {
+  const stored = definition.status?.storedVersions ?? [];
+  // The first storage version is added to the stored ones when the definition is accepted.
+  const [first, ...others] = spec.versions.filter(({ storage }) => storage).map(({ name }) => name);
+  if ((first === undefined && stored.length === 0) || others.some((name) => !stored.includes(name)))
+    causes.invalid('status.storedVersions', stored, 'must have the one storage version');
+  for (const [i, version] of stored.entries()) {
     if (!spec.versions.some(({ name }) => name === version)) {
       causes.invalid(`status.storedVersions[${i}]`, version, 'must appear in spec.versions');
     }
@@ -63,12 +68,12 @@ function checkNames(causes: Causes, { spec: { names } }: Definition): void {
   };
   if (names.plural === '') causes.required('spec.names.plural');
   else causes.invalidEach('spec.names.plural', names.plural, isDns1035Label(names.plural));
-  if ((names.singular ?? '') !== '') {
-    causes.invalidEach('spec.names.singular', names.singular, isDns1035Label(names.singular ?? ''));
-  }
+  if (!names.singular) causes.required('spec.names.singular');
+  else causes.invalidEach('spec.names.singular', names.singular, isDns1035Label(names.singular));
   if (names.kind === '') causes.required('spec.names.kind');
   else label('kind', names.kind);
-  if ((names.listKind ?? '') !== '') label('listKind', names.listKind);
+  if (!names.listKind) causes.required('spec.names.listKind');
+  else label('listKind', names.listKind);
   if (names.kind !== '' && names.kind === names.listKind) {
     causes.invalid('spec.names.listKind', names.listKind, 'kind and listKind may not be the same');
   }
@@ -88,6 +93,8 @@ function checkVersions(causes: Causes, { spec }: Definition): void {
   }
   const storing = versions.filter((version) => version.storage).length;
   const names = versions.map(({ name }) => name);
+  // The name of the first version is also a field of the internal type of Kubernetes.
+  if (names[0]) causes.invalidEach('spec.version', names[0], isDns1035Label(names[0]));
   if (storing !== 1) causes.invalid('spec.versions', names, 'must have exactly one version marked as storage version');
   if (new Set(names).size !== names.length) {
     causes.invalid('spec.versions', names, 'must contain unique version names');
@@ -159,6 +166,10 @@ function checkScale(causes: Causes, version: DefinitionVersion, path: string): v
 
 function checkSelectable(causes: Causes, version: DefinitionVersion, path: string): void {
   const fields = version.selectableFields ?? [];
+  if (fields.length > 0 && version.schema?.openAPIV3Schema === undefined) {
+    causes.invalid(`${path}.selectableFields`, '', 'may only be set when the version has a schema');
+    return;
+  }
   if (fields.length > SELECTABLE_FIELDS_MAX) {
     causes.tooMany(`${path}.selectableFields`, fields.length, SELECTABLE_FIELDS_MAX);
   }

@@ -28,7 +28,9 @@ export function checkSchema(causes: Causes, schema: JsonSchema, path: string): v
     else causes.invalid(`${path}.type`, schema.type, 'must be object at the root');
   }
   for (const problem of compileRules(schema).problems) {
-    causes.invalid(`${path}${problem.path}`, problem.value, problem.message);
+    if (problem.path.endsWith('.rule') && String(problem.value).trim() === '')
+      causes.required(`${path}${problem.path}`, 'rule is not specified');
+    else causes.invalid(`${path}${problem.path}`, problem.value, problem.message);
   }
 }
 
@@ -46,7 +48,8 @@ function checkAt(here: Here, schema: JsonSchema): void {
     if (here.isRoot && name === 'metadata') checkMetadata(inside, property);
     else checkAt({ ...inside, path: `${path}.properties[${name}]` }, property);
   }
-  if (schema.items !== undefined) checkAt({ ...inside, path: `${path}.items` }, schema.items);
+  if (Array.isArray(schema.items)) causes.forbidden(`${path}.items`, 'items must be a schema object and not an array');
+  else if (schema.items !== undefined) checkAt({ ...inside, path: `${path}.items` }, schema.items);
   if (isRecord(schema.additionalProperties)) {
     checkAt({ ...inside, path: `${path}.additionalProperties` }, schema.additionalProperties);
   }
@@ -76,7 +79,7 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   const intOrString = schema['x-kubernetes-int-or-string'] === true;
   // With int-or-string a type says nothing; the definitions of volume snapshots have one.
   if (schema.type !== undefined) causes.oneOf(`${path}.type`, schema.type, TYPES);
-  else if (!intOrString && !keepsUnknown(schema) && !here.isRoot) {
+  else if (!intOrString && !keepsUnknown(schema) && !here.isRoot && !('$ref' in schema)) {
     causes.required(`${path}.type`, 'must not be empty for specified object fields');
   }
   if (schema['x-kubernetes-preserve-unknown-fields'] === false) {
@@ -110,13 +113,9 @@ function checkLists({ causes, path }: Here, schema: JsonSchema): void {
     causes.invalid(`${path}.type`, schema.type ?? '', 'must be array if x-kubernetes-list-type is specified');
   }
   if (listType !== 'map') {
-    if (keys.length > 0) {
-      causes.invalid(
-        `${path}.x-kubernetes-list-type`,
-        listType ?? '',
-        'must be map if x-kubernetes-list-map-keys is non-empty',
-      );
-    }
+    const [at, why] = [`${path}.x-kubernetes-list-type`, 'must be map if x-kubernetes-list-map-keys is non-empty'];
+    if (keys.length > 0 && listType === undefined) causes.required(at, why);
+    else if (keys.length > 0) causes.invalid(at, listType, why);
     return;
   }
   if (keys.length === 0) {

@@ -89,7 +89,18 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   const meta = decodeObject(given, OBJECT_META, { ...options, fieldValidation: 'Warn', duplicates: [] });
   // A copy, since a patched object may share parts with the old one.
   const object = { __proto__: null, apiVersion, kind, metadata: meta.object, ...deepCopy(rest) } as unknown as Json;
-  const unknown = prune(object, schema).map((path) => `unknown field "${path}"`);
+  const cannotBeHandled = (problem: string): ApiError => {
+    const version = String(apiVersion).split('/').at(-1);
+    const text = `${String(kind)} in version "${version}" cannot be handled as a ${String(kind)}: ${problem}`;
+    return new ApiError(400, 'BadRequest', text);
+  };
+  const decodeEmbedded = (embedded: unknown, path: string): void => {
+    const refuse = (problem: string): ApiError => cannotBeHandled(`${path}: ${problem}`);
+    decodeObject(embedded ?? {}, OBJECT_META, { fieldValidation: 'Ignore', refuse });
+  };
+  const unknown = prune(object, schema, options.isBody === true ? decodeEmbedded : undefined).map(
+    (path) => `unknown field "${path}"`,
+  );
   // A manager owns the fields that its configuration names, whatever their values.
   if (options.asGiven !== true) dropNulls(object, schema);
   const inMeta = meta.warnings.map((text) => text.replace('unknown field "', 'unknown field "metadata.'));
@@ -98,10 +109,7 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   if (options.fieldValidation === 'Ignore' || problems.length === 0) return { object, warnings: [] };
   if (options.fieldValidation === 'Warn') return { object, warnings: problems };
   const problem = `strict decoding error: ${problems.join(', ')}`;
-  if (options.refuse !== undefined) throw options.refuse(problem);
-  const version = String(apiVersion).split('/').at(-1);
-  const text = `${String(kind)} in version "${version}" cannot be handled as a ${String(kind)}: ${problem}`;
-  throw new ApiError(400, 'BadRequest', text);
+  throw (options.refuse ?? cannotBeHandled)(problem);
 }
 
 /** The schema for server-side apply. */

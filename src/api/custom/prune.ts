@@ -15,10 +15,10 @@ import {
 /** Paths of removed fields that are remembered. */
 const UNKNOWN_MAX = 100;
 
-/** The paths of the removed fields, for fieldValidation. */
-export function prune(value: unknown, schema: JsonSchema): string[] {
+/** The paths of the removed fields, for fieldValidation. `onMetadata` gets the metadata of each embedded resource. */
+export function prune(value: unknown, schema: JsonSchema, onMetadata?: Here['onMetadata']): string[] {
   const unknown: string[] = [];
-  pruneAt(value, schema, { path: '', isObject: true, kept: false }, unknown);
+  pruneAt(value, schema, { path: '', isObject: true, kept: false, onMetadata }, unknown);
   return unknown;
 }
 
@@ -28,6 +28,7 @@ interface Here {
   isObject: boolean;
   /** Unknown fields stay, since a parent schema preserves them. */
   kept: boolean;
+  onMetadata: ((metadata: unknown, path: string) => void) | undefined;
 }
 
 function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string[]): void {
@@ -43,12 +44,15 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
   // With `false` a member is refused later, not dropped.
   const kept = keepsUnknown(schema) || typeof schema.additionalProperties === 'boolean';
   for (const key of Object.keys(value)) {
-    if (here.isObject && here.path !== '' && key === 'metadata')
+    if (here.isObject && here.path !== '' && key === 'metadata') {
+      here.onMetadata?.(value[key], childPath(here.path, key));
       pruneMetadata(value[key], childPath(here.path, key), unknown);
+    }
     if (here.isObject && OBJECT_FIELDS.has(key)) continue;
     const member = memberOf(schema, key);
     const path = childPath(here.path, key);
-    if (member !== undefined) pruneAt(value[key], member, { path, isObject: isEmbedded(member), kept: false }, unknown);
+    if (member !== undefined)
+      pruneAt(value[key], member, { ...here, path, isObject: isEmbedded(member), kept: false }, unknown);
     else if (!kept) {
       if (unknown.length < UNKNOWN_MAX) unknown.push(path);
       delete value[key];

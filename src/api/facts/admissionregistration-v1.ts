@@ -39,12 +39,12 @@ MutatingWebhookConfigurationList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1
 ValidatingWebhook name:string#1 clientConfig:WebhookClientConfig#2& rules:[]RuleWithOperations#3?@atomic
   failurePolicy:string#4?*|Ignore|Fail matchPolicy:string#9?*|Exact|Equivalent
   namespaceSelector:meta-v1.LabelSelector#5? objectSelector:meta-v1.LabelSelector#10?
-  sideEffects:string#6|Unknown|None|Some|NoneOnDryRun timeoutSeconds:int32#7?*
+  sideEffects:string#6!*|Unknown|None|Some|NoneOnDryRun timeoutSeconds:int32#7?*
   admissionReviewVersions:[]string#8@atomic matchConditions:[]MatchCondition#11?@map(name)^merge:name
 MutatingWebhook name:string#1 clientConfig:WebhookClientConfig#2& rules:[]RuleWithOperations#3?@atomic
   failurePolicy:string#4?*|Ignore|Fail matchPolicy:string#9?*|Exact|Equivalent
   namespaceSelector:meta-v1.LabelSelector#5? objectSelector:meta-v1.LabelSelector#11?
-  sideEffects:string#6|Unknown|None|Some|NoneOnDryRun timeoutSeconds:int32#7?*
+  sideEffects:string#6!*|Unknown|None|Some|NoneOnDryRun timeoutSeconds:int32#7?*
   admissionReviewVersions:[]string#8@atomic reinvocationPolicy:string#10?*|Never|IfNeeded
   matchConditions:[]MatchCondition#12?@map(name)^merge:name
 MutatingAdmissionPolicy +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:MutatingAdmissionPolicySpec#2?&

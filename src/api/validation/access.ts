@@ -11,7 +11,7 @@ import type {
   Subject,
 } from '../objects/access.ts';
 import type { Causes } from './causes.ts';
-import { validateLabelSelector } from './metadata.ts';
+import { validateUsedSelector } from './metadata.ts';
 
 const RBAC_GROUP = 'rbac.authorization.k8s.io';
 const EXPIRATION_SECONDS_MIN = 600;
@@ -30,7 +30,7 @@ export function validateClusterRole(causes: Causes, role: ClusterRole): void {
     causes.required('aggregationRule.clusterRoleSelectors', text);
   }
   for (const [index, selector] of selectors.entries()) {
-    validateLabelSelector(causes, `aggregationRule.clusterRoleSelectors[${index}]`, selector);
+    validateUsedSelector(causes, `aggregationRule.clusterRoleSelectors[${index}]`, selector);
   }
 }
 

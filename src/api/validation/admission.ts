@@ -60,7 +60,7 @@ function validateWebhook(causes: Causes, field: string, webhook: MutatingWebhook
   if (webhook.objectSelector !== undefined) {
     validateLabelSelector(causes, `${field}.objectSelector`, webhook.objectSelector);
   }
-  if (!webhook.sideEffects) {
+  if (webhook.sideEffects === undefined) {
     causes.required(`${field}.sideEffects`, 'must specify one of None, NoneOnDryRun');
   } else causes.oneOf(`${field}.sideEffects`, webhook.sideEffects, ['None', 'NoneOnDryRun']);
   const timeout = webhook.timeoutSeconds;
@@ -133,7 +133,8 @@ export function validateAdmissionPolicy(causes: Causes, policy: ValidatingAdmiss
   const { validations = [], auditAnnotations = [] } = spec;
   validatePolicy(causes, spec);
   if (validations.length === 0 && auditAnnotations.length === 0) {
-    causes.required('spec.validations', 'validations or auditAnnotations must contain at least one item');
+    for (const field of ['spec.validations', 'spec.auditAnnotations'])
+      causes.required(field, 'validations or auditAnnotations must contain at least one item');
   }
   for (const [index, { expression, reason }] of validations.entries()) {
     const field = `spec.validations[${index}]`;
@@ -245,7 +246,8 @@ function validateBinding(
   const { paramRef } = spec;
   if (paramRef !== undefined) {
     if (paramRef.name && paramRef.selector !== undefined) {
-      causes.forbidden('spec.paramRef.name', 'name and selector are mutually exclusive');
+      for (const key of ['name', 'selector'])
+        causes.forbidden(`spec.paramRef.${key}`, 'name and selector are mutually exclusive');
     } else if (!paramRef.name && paramRef.selector === undefined) {
       causes.required('spec.paramRef', 'one of name or selector must be specified');
     }

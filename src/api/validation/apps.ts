@@ -6,7 +6,7 @@ import type { LabelSelector } from '../objects/reference.ts';
 import type { Deployment, DeploymentSpec, ReplicaSet } from '../objects/workloads.ts';
 import { labelSelectorMatcher } from '../selectors.ts';
 import { Causes } from './causes.ts';
-import { validateLabelSelector, validateAnnotations, validateLabels } from './metadata.ts';
+import { validateLabelSelector, validateAnnotations, validateLabels, validateUsedSelector } from './metadata.ts';
 import { validatePodSpec } from './pod.ts';
 
 export function validateDeployment(causes: Causes, deployment: Deployment): void {
@@ -47,7 +47,8 @@ export function validateSelector(causes: Causes, owner: string, selector: LabelS
     causes.required('spec.selector');
     return;
   }
-  validateLabelSelector(causes, 'spec.selector', selector);
+  // Kubernetes has this further cause for all workloads but DaemonSets.
+  (owner === 'daemonset' ? validateLabelSelector : validateUsedSelector)(causes, 'spec.selector', selector);
   if (isEmpty(selector)) causes.invalid('spec.selector', selector, `empty selector is invalid for ${owner}`);
 }
 
@@ -79,7 +80,15 @@ export function validateTemplateLabels(
   template: PodTemplateSpec | undefined,
 ): void {
   const labels = template?.metadata?.labels;
-  if (selector === undefined || isEmpty(selector)) return;
+  if (selector === undefined) {
+    causes.invalid(
+      `${field}.metadata.labels`,
+      labels ?? null,
+      '`selector` is missing, and must match template `labels`',
+    );
+    return;
+  }
+  if (isEmpty(selector)) return;
   // A selector that is wrong in itself has its own cause.
   const own = new Causes();
   validateLabelSelector(own, 'spec.selector', selector);
@@ -115,8 +124,9 @@ function validateStrategy(causes: Causes, spec: Partial<DeploymentSpec>): void {
   }
 }
 
+/** A text that is no percentage counts as 0, as in Kubernetes. */
 export function isZero(value: IntOrString | undefined): boolean {
-  return value === 0 || (typeof value === 'string' && percentOf(value) === 0);
+  return value === 0 || (typeof value === 'string' && !(percentOf(value) ?? Number(value)));
 }
 
 export function validateCountOrPercent(

@@ -34,6 +34,11 @@ export function validateAutoscaler(causes: Causes, object: HorizontalPodAutoscal
   for (const [index, metric] of (spec.metrics ?? []).entries()) {
     validateMetric(causes, `spec.metrics[${index}]`, metric);
   }
+  if (minReplicas === 0 && spec.metrics?.some(({ type }) => type === 'Object' || type === 'External') !== true)
+    causes.forbidden(
+      'spec.metrics',
+      'must specify at least one Object or External metric to support scaling to zero replicas',
+    );
   validateRules(causes, 'spec.behavior.scaleUp', spec.behavior?.scaleUp);
   validateRules(causes, 'spec.behavior.scaleDown', spec.behavior?.scaleDown);
 }
@@ -46,51 +51,44 @@ function validateReference(causes: Causes, field: string, reference: CrossVersio
   }
 }
 
+/** Of several sources in one metric, the first in this order is judged. */
 const SOURCES: Record<string, 'object' | 'pods' | 'resource' | 'containerResource' | 'external'> = {
   Object: 'object',
+  External: 'external',
   Pods: 'pods',
   Resource: 'resource',
   ContainerResource: 'containerResource',
-  External: 'external',
 };
 
 function validateMetric(causes: Causes, field: string, metric: MetricSpec): void {
-  if (!metric.type) {
-    causes.required(`${field}.type`, 'must specify a metric source type');
-    return;
-  }
-  const wanted = Object.hasOwn(SOURCES, metric.type) ? SOURCES[metric.type] : undefined;
-  if (wanted === undefined) {
-    causes.notSupported(`${field}.type`, metric.type, Object.keys(SOURCES).sort());
-    return;
-  }
-  for (const source of Object.values(SOURCES)) {
-    if (metric[source] !== undefined && source !== wanted) {
-      causes.forbidden(`${field}.${source}`, 'must populate the given metric source only');
-    }
-  }
-  if (metric[wanted] === undefined) {
+  const { type } = metric;
+  if (type === '') causes.required(`${field}.type`, 'must specify a metric source type');
+  const wanted = Object.hasOwn(SOURCES, type) ? SOURCES[type] : undefined;
+  if (wanted === undefined) causes.notSupported(`${field}.type`, type, Object.keys(SOURCES).sort());
+  const given = Object.values(SOURCES).filter((source) => metric[source] !== undefined);
+  const [first] = given;
+  if (first !== undefined) validateSource(causes, `${field}.${first}`, { [first]: metric[first] });
+  if (wanted !== undefined && metric[wanted] === undefined)
     causes.required(`${field}.${wanted}`, 'must populate information for the given metric source');
-    return;
-  }
-  validateSource(causes, `${field}.${wanted}`, metric);
+  for (const source of given.length > 1 ? given : [])
+    if (source !== wanted) causes.forbidden(`${field}.${source}`, 'must populate the given metric source only');
 }
 
-function validateSource(causes: Causes, field: string, metric: MetricSpec): void {
+function validateSource(causes: Causes, field: string, metric: Partial<MetricSpec>): void {
   const { resource, containerResource, pods, object, external } = metric;
-  if (metric.type === 'Resource' && resource !== undefined) validateResource(causes, field, resource);
-  if (metric.type === 'ContainerResource' && containerResource !== undefined) {
+  if (resource !== undefined) validateResource(causes, field, resource);
+  if (containerResource !== undefined) {
     if (!containerResource.container) causes.required(`${field}.container`, 'must specify a container');
     validateResource(causes, field, containerResource);
   }
-  if (metric.type === 'Pods' && pods !== undefined) {
+  if (pods !== undefined) {
     validateIdentifier(causes, `${field}.metric`, pods.metric);
     validateTarget(causes, `${field}.target`, pods.target);
-    if (pods.target?.averageValue === undefined || !isPositive(pods.target.averageValue)) {
+    if (pods.target?.averageValue === undefined) {
       causes.required(`${field}.target.averageValue`, 'must specify a positive target averageValue');
     }
   }
-  if (metric.type === 'Object' && object !== undefined) {
+  if (object !== undefined) {
     validateReference(causes, `${field}.describedObject`, object.describedObject);
     validateIdentifier(causes, `${field}.metric`, object.metric);
     validateTarget(causes, `${field}.target`, object.target);
@@ -98,7 +96,7 @@ function validateSource(causes: Causes, field: string, metric: MetricSpec): void
       causes.required(`${field}.target.averageValue`, 'must set either a target value or averageValue');
     }
   }
-  if (metric.type === 'External' && external !== undefined) {
+  if (external !== undefined) {
     validateIdentifier(causes, `${field}.metric`, external.metric);
     validateTarget(causes, `${field}.target`, external.target);
     const { value, averageValue } = external.target ?? {};
@@ -131,7 +129,7 @@ function validateIdentifier(causes: Causes, field: string, metric: MetricIdentif
 function validateTarget(causes: Causes, field: string, target: MetricTarget | undefined): void {
   const type = target?.type ?? '';
   if (type === '') causes.required(`${field}.type`, 'must specify a metric target type');
-  else if (!['Utilization', 'Value', 'AverageValue'].includes(type)) {
+  if (!['Utilization', 'Value', 'AverageValue'].includes(type)) {
     causes.invalid(`${field}.type`, type, 'must be either Utilization, Value, or AverageValue');
   }
   if (target?.averageUtilization !== undefined && target.averageUtilization < 1) {

@@ -2,7 +2,7 @@
 import { isFault } from '#src/base/fault.ts';
 import { isTimeZone } from '../cron-times.ts';
 import { parseCron } from '../cron.ts';
-import { isDns1123Label, isQualifiedName } from '../names.ts';
+import { isDns1123Label, isPrefixedPath, isQualifiedName } from '../names.ts';
 import { deepCopy, deepEqual, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';
 import type { Affinity } from '../objects/placement.ts';
@@ -27,10 +27,10 @@ export function validateJob(causes: Causes, job: Job): void {
   const spec = job.spec ?? ({} as Partial<JobSpec>);
   validateJobSpec(causes, 'spec', spec);
   validateHostnames(causes, job);
+  validateTemplateLabels(causes, 'spec.template', spec.selector, spec.template);
   if (spec.selector === undefined) causes.required('spec.selector');
   else {
     validateLabelSelector(causes, 'spec.selector', spec.selector);
-    validateTemplateLabels(causes, 'spec.template', spec.selector, spec.template);
     if (spec.manualSelector !== true) validateGeneratedSelector(causes, job);
   }
 }
@@ -51,14 +51,6 @@ function validateGeneratedSelector(causes: Causes, job: Job): void {
   if (uid === '') return;
   const labels = job.spec?.template?.metadata?.labels ?? {};
   const expected = { [JOB_UID_LABEL]: uid, 'controller-uid': uid };
-  for (const [key, value] of Object.entries({
-    [JOB_UID_LABEL]: uid,
-    [JOB_NAME_LABEL]: job.metadata?.name ?? '',
-  })) {
-    const field = `spec.template.metadata.labels[${key}]`;
-    if (labels[key] === undefined) causes.required(field, `must be '${value}'`);
-    else if (labels[key] !== value) causes.invalid(field, labels[key], `must be '${value}'`);
-  }
   const selector = job.spec?.selector;
   const known = selector?.matchExpressions?.every(({ operator }) => isSelectorOperator(operator));
   if (
@@ -68,6 +60,25 @@ function validateGeneratedSelector(causes: Causes, job: Job): void {
   ) {
     causes.invalid('spec.selector', selector, '`selector` not auto-generated');
   }
+}
+
+export function validateOwnLabels(
+  causes: Causes,
+  { metadata, spec }: Job,
+  { uidKey, nameKey }: { uidKey: string; nameKey: string },
+): void {
+  const labels = spec?.template?.metadata?.labels ?? {};
+  for (const [key, value] of Object.entries({ [uidKey]: metadata?.uid ?? '', [nameKey]: metadata?.name ?? '' })) {
+    const field = `spec.template.metadata.labels[${key}]`;
+    if (labels[key] === undefined) causes.required(field, `must be '${value}'`);
+    else if (labels[key] !== value) causes.invalid(field, labels[key], `must be '${value}'`);
+  }
+}
+
+/** For a new Job, and for a changed one that had these labels. */
+export function validatePrefixedLabels(causes: Causes, job: Job): void {
+  if (job.spec?.manualSelector !== true && job.spec?.selector !== undefined && job.metadata?.uid)
+    validateOwnLabels(causes, job, { uidKey: JOB_UID_LABEL, nameKey: JOB_NAME_LABEL });
 }
 
 function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>): void {
@@ -84,11 +95,9 @@ function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>):
   }
   causes.oneOf(`${field}.completionMode`, spec.completionMode, ['Indexed', 'NonIndexed']);
   if (spec.completionMode === 'Indexed') validateIndexed(causes, field, spec);
-  else if (spec.backoffLimitPerIndex !== undefined) {
-    causes.invalid(`${field}.backoffLimitPerIndex`, spec.backoffLimitPerIndex, 'requires indexed completion mode');
-  }
-  if (spec.completionMode !== 'Indexed' && spec.maxFailedIndexes !== undefined)
-    causes.invalid(`${field}.maxFailedIndexes`, spec.maxFailedIndexes, 'requires indexed completion mode');
+  for (const key of ['backoffLimitPerIndex', 'maxFailedIndexes'] as const)
+    if ((spec.completionMode ?? 'NonIndexed') === 'NonIndexed' && spec[key] !== undefined)
+      causes.invalid(`${field}.${key}`, spec[key], 'requires indexed completion mode');
   if (spec.maxFailedIndexes !== undefined && spec.backoffLimitPerIndex === undefined) {
     causes.required(`${field}.backoffLimitPerIndex`, 'when maxFailedIndexes is specified');
   }
@@ -98,15 +107,11 @@ function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>):
   }
   if (spec.managedBy === '') causes.required(`${field}.managedBy`);
   else if (spec.managedBy !== undefined)
-    causes.invalidEach(`${field}.managedBy`, spec.managedBy, managerProblems(spec.managedBy));
+    causes.invalidEach(`${field}.managedBy`, spec.managedBy, isPrefixedPath(spec.managedBy));
   validateFailurePolicy(causes, `${field}.podFailurePolicy`, spec);
   validateSuccessPolicy(causes, `${field}.successPolicy`, spec);
   validatePodTemplate(causes, `${field}.template`, spec.template);
   validateRestartPolicy(causes, `${field}.template.spec.restartPolicy`, spec);
-}
-
-function managerProblems(name: string): string[] {
-  return name.includes('/') ? isQualifiedName(name) : ['must be a domain-prefixed path (such as "acme.io/foo")'];
 }
 
 function validateIndexed(causes: Causes, field: string, spec: Partial<JobSpec>): void {
@@ -261,6 +266,7 @@ const IMMUTABLE = [
 export function validateJobUpdate(causes: Causes, updated: Job, current: Job): void {
   const [after, before] = [updated.spec, current.spec];
   if (after === undefined || before === undefined) return;
+  if (before.template?.metadata?.labels?.[JOB_UID_LABEL] !== undefined) validatePrefixedLabels(causes, updated);
   const elastic = after.completionMode === 'Indexed' && after.completions === after.parallelism;
   if (after.completions !== before.completions) {
     if (after.completionMode !== 'Indexed') causes.immutable('spec.completions', after.completions ?? null);

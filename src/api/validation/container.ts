@@ -42,7 +42,7 @@ export function validateContainer(
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
     const path = `${field}.volumeMounts[${index}]`;
     if (!mount.name) causes.required(`${path}.name`);
-    else if (!volumes.has(mount.name)) causes.notFound(`${path}.name`, mount.name);
+    if (!volumes.has(mount.name)) causes.notFound(`${path}.name`, mount.name);
     if (!mount.mountPath) causes.required(`${path}.mountPath`);
     else if (paths.has(mount.mountPath)) causes.invalid(`${path}.mountPath`, mount.mountPath, 'must be unique');
     paths.add(mount.mountPath);
@@ -75,7 +75,7 @@ function validateDevices(
   for (const [index, { name, devicePath }] of volumeDevices.entries()) {
     const path = `${field}.volumeDevices[${index}]`;
     if (!name) causes.required(`${path}.name`);
-    else if (!volumes.has(name)) causes.notFound(`${path}.name`, name);
+    if (!volumes.has(name)) causes.notFound(`${path}.name`, name);
     else if (names.has(name)) causes.invalid(`${path}.name`, name, 'must be unique');
     if (volumeMounts.some((mount) => mount.name === name))
       causes.invalid(`${path}.name`, name, 'must not already exist in volumeMounts');

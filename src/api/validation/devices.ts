@@ -15,6 +15,7 @@ import type {
   ResourceSlice,
 } from '../objects/devices.ts';
 import type { Causes } from './causes.ts';
+import { validateDriverName } from './storage.ts';
 
 const REQUESTS_MAX = 32;
 const SELECTORS_MAX = 32;
@@ -25,7 +26,6 @@ const TOLERATIONS_MAX = 16;
 const RESERVATIONS_MAX = 256;
 const DEVICES_MAX = 128;
 const ATTRIBUTES_MAX = 32;
-const DRIVER_LENGTH_MAX = 63;
 const MODES = ['All', 'ExactCount'];
 const ONE_REQUEST = 'exactly one of `exactly` or `firstAvailable` is required';
 const ONE_PLACE = 'exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required';
@@ -84,7 +84,7 @@ export function validateResourceClaimTemplateUpdate(
 
 export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): void {
   const { driver, pool, devices = [] } = spec;
-  validateDriver(causes, 'spec.driver', driver);
+  validateDriverName(causes, 'spec.driver', driver ?? '');
   if (!pool?.name) causes.required('spec.pool.name');
   else
     for (const part of pool.name.split('/')) causes.invalidEach('spec.pool.name', pool.name, isDns1123Subdomain(part));
@@ -147,10 +147,12 @@ function validateDeviceClaim(causes: Causes, field: string, claim: DeviceClaim):
   for (const [index, { requests: given, matchAttribute, distinctAttribute }] of constraints.entries()) {
     const at = `${field}.constraints[${index}]`;
     validateNames(at, given);
-    if (!matchAttribute && !distinctAttribute)
+    if (matchAttribute === undefined && distinctAttribute === undefined)
       causes.required(at, 'exactly one of `matchAttribute` or `distinctAttribute` is required');
     for (const [name, attribute] of Object.entries({ matchAttribute, distinctAttribute }))
-      if (attribute && !attribute.includes('/')) causes.invalid(`${at}.${name}`, attribute, 'must include a domain');
+      if (attribute === '' && !matchAttribute) causes.required(`${at}.${name}`, 'name required');
+      else if (attribute && !attribute.includes('/'))
+        causes.invalid(`${at}.${name}`, attribute, 'must include a domain');
   }
   validateConfigs(causes, `${field}.config`, config);
   for (const [index, { requests: given }] of config.entries()) validateNames(`${field}.config[${index}]`, given);
@@ -210,7 +212,7 @@ function validateConfigs(causes: Causes, field: string, configs: readonly Device
       causes.required(at);
       continue;
     }
-    validateDriver(causes, `${at}.driver`, opaque.driver);
+    validateDriverName(causes, `${at}.driver`, opaque.driver ?? '');
     if (opaque.parameters === undefined) causes.required(`${at}.parameters`);
   }
 }
@@ -224,12 +226,6 @@ function namesOf({ requests = [] }: DeviceClaim): Set<string> {
 
 function validateLabel(causes: Causes, field: string, name: string | undefined): void {
   causes.invalidEach(field, name ?? '', isDns1123Label(name ?? ''));
-}
-
-function validateDriver(causes: Causes, field: string, name: string | undefined): void {
-  if (!name) causes.required(field);
-  else if (name.length > DRIVER_LENGTH_MAX) causes.tooLong(field, DRIVER_LENGTH_MAX);
-  else causes.invalidEach(field, name, isDns1123Subdomain(name));
 }
 
 function tooMany(causes: Causes, field: string, list: readonly unknown[], most: number): void {

@@ -61,7 +61,13 @@ export function validateResourceFieldRef(
   else if (!resource) causes.required(`${field}.resource`);
   else if (!RESOURCES.includes(resource) && !HUGE_PAGES.test(resource))
     causes.notSupported(`${field}.resource`, resource, RESOURCES);
-  if (!resource || divisor === undefined || divisor === '0') return;
+  if (
+    !resource ||
+    !(RESOURCES.includes(resource) || HUGE_PAGES.test(resource)) ||
+    divisor === undefined ||
+    divisor === '0'
+  )
+    return;
   const name = resource.replace(/^\w+\./, '').replace(/^hugepages-.*/, 'hugepages');
   const units = name === 'cpu' ? ['1m', '1'] : BYTE_UNITS;
   if (units.includes(divisor)) return;

@@ -149,6 +149,13 @@ export function validateLabelSelector(causes: Causes, field: string, selector: L
   validateRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
 }
 
+/** For a selector that a controller must be able to use: Kubernetes also refuses it as a whole. */
+export function validateUsedSelector(causes: Causes, field: string, selector: LabelSelector): void {
+  const before = causes.list.length;
+  validateLabelSelector(causes, field, selector);
+  if (causes.list.length > before) causes.invalid(field, selector, 'invalid label selector');
+}
+
 export function validateRequirements(
   causes: Causes,
   field: string,

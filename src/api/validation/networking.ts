@@ -8,6 +8,7 @@ import {
   isIpv6,
   isPortName,
   isPortNumber,
+  isPrefixedPath,
   isPathSegmentName,
 } from '../names.ts';
 import { deepEqual } from '../object.ts';
@@ -81,8 +82,11 @@ const INVALID_SUFFIXES = ['/..', '/.'];
 
 function validatePath(causes: Causes, field: string, path: HTTPIngressPath): void {
   const text = path.path ?? '';
-  if (!path.pathType) causes.required(`${field}.pathType`, 'pathType must be specified');
-  else if (path.pathType === 'Exact' || path.pathType === 'Prefix') {
+  if (path.pathType === undefined) {
+    causes.required(`${field}.pathType`, 'pathType must be specified');
+    return;
+  }
+  if (path.pathType === 'Exact' || path.pathType === 'Prefix') {
     if (!text.startsWith('/')) causes.invalid(`${field}.path`, text, 'must be an absolute path');
     for (const part of INVALID_SEQUENCES) {
       if (text.includes(part)) causes.invalid(`${field}.path`, text, `must not contain '${part}'`);
@@ -119,7 +123,7 @@ export function validateIngressClass(causes: Causes, ingressClass: IngressClass)
   const { controller = '', parameters } = ingressClass.spec ?? {};
   if (controller.length > CONTROLLER_LENGTH_MAX) causes.tooLong('spec.controller', CONTROLLER_LENGTH_MAX);
   if (controller === '') causes.required('spec.controller');
-  else causes.invalidEach('spec.controller', controller, prefixedPathProblems(controller));
+  else causes.invalidEach('spec.controller', controller, isPrefixedPath(controller));
   if (parameters === undefined) return;
   const field = 'spec.parameters';
   if (!parameters.kind) causes.required(`${field}.kind`, 'kind is required');
@@ -131,14 +135,6 @@ export function validateIngressClass(causes: Causes, ingressClass: IngressClass)
   if (parameters.scope === 'Cluster' && parameters.namespace !== undefined) {
     causes.forbidden(`${field}.namespace`, "`parameters.scope` is set to 'Cluster'");
   }
-}
-
-function prefixedPathProblems(path: string): string[] {
-  const slash = path.indexOf('/');
-  if (slash <= 0 || slash === path.length - 1) {
-    return ['must be a domain-prefixed path (such as "acme.io/foo")'];
-  }
-  return isDns1123Subdomain(path.slice(0, slash));
 }
 
 export function validateIngressClassUpdate(causes: Causes, updated: IngressClass, current: IngressClass): void {
@@ -238,7 +234,7 @@ export function validateServiceCidr(causes: Causes, serviceCidr: ServiceCIDR): v
   const cidrs = serviceCidr.spec?.cidrs ?? [];
   if (cidrs.length === 0) causes.required('spec.cidrs', 'at least one CIDR required');
   if (cidrs.length > 2) {
-    causes.invalid('spec', cidrs, 'may only hold up to 2 values');
+    causes.invalid('spec.cidrs', cidrs, 'may only hold up to 2 values');
     return;
   }
   for (const [index, cidr] of cidrs.entries()) {
@@ -254,7 +250,9 @@ export function validateServiceCidr(causes: Causes, serviceCidr: ServiceCIDR): v
 }
 
 export function validateServiceCidrUpdate(causes: Causes, updated: ServiceCIDR, current: ServiceCIDR): void {
-  if (!deepEqual(updated.spec?.cidrs, current.spec?.cidrs)) {
+  const [after = [], before = []] = [updated.spec?.cidrs, current.spec?.cidrs];
+  // A range of the second IP family may be added.
+  if (!deepEqual(before.length === 1 && after.length === 2 ? after.slice(0, 1) : after, before)) {
     causes.immutable('spec.cidrs', updated.spec?.cidrs ?? null);
   }
 }

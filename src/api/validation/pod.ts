@@ -17,6 +17,7 @@ import { validateContainer } from './container.ts';
 import { FILE_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
 import { validateEphemeralContainers } from './ephemeral.ts';
 import { validateLabels, validateLabelSelector } from './metadata.ts';
+import { POD_SOURCES, validateOneSource } from './volume-sources.ts';
 
 const UPDATABLE =
   'pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,' +
@@ -94,14 +95,12 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
 }
 
 function validateVolume(causes: Causes, field: string, volume: Volume, names: Set<string>): void {
-  const { name, ...sources } = volume;
+  const { name } = volume;
   if (!name) causes.required(`${field}.name`);
   else causes.invalidEach(`${field}.name`, name, isDns1123Label(name));
   if (names.has(name)) causes.duplicate(`${field}.name`, name);
   names.add(name);
-  const given = Object.keys(sources).filter((key) => sources[key as keyof typeof sources] !== undefined);
-  if (given.length === 0) causes.required(field, 'must specify a volume type');
-  for (const extra of given.slice(1)) causes.forbidden(`${field}.${extra}`, 'may not specify more than 1 volume type');
+  validateOneSource(causes, field, volume, POD_SOURCES);
   if (volume.hostPath !== undefined && !volume.hostPath.path) causes.required(`${field}.hostPath.path`);
   if (volume.hostPath?.path.split('/').includes('..') === true) {
     causes.invalid(`${field}.hostPath.path`, volume.hostPath.path, "must not contain '..'");
@@ -172,6 +171,13 @@ export function validatePodUpdate(causes: Causes, updated: Pod, current: Pod): v
   const kept = (before.tolerations ?? []).every((toleration) => present.has(tolerationIdentity(toleration)));
   if (!kept)
     causes.forbidden('spec.tolerations', 'existing toleration can not be modified except its tolerationSeconds');
+  // Scheduling gates can only be removed (KEP-3521).
+  for (const [index, { name }] of (after.schedulingGates ?? []).entries())
+    if (before.schedulingGates?.some((gate) => gate.name === name) !== true)
+      causes.forbidden(
+        `spec.schedulingGates[${index}].name`,
+        `only deletion is allowed, but found new scheduling gate '${name}'`,
+      );
   if (isGated(before)) validateNarrowing(causes, after, before);
   if (!deepEqual(fixedPart(after, before), before)) causes.forbidden('spec', UPDATABLE);
 }
@@ -222,10 +228,7 @@ function fixedPart(spec: PodSpec, before: PodSpec): PodSpec {
     const { nodeAffinity: _old, ...oldOthers } = before.affinity ?? {};
     if (deepEqual(others, oldOthers)) part.affinity = before.affinity;
   }
-  // Scheduling gates can only be removed (KEP-3521).
-  if (part.schedulingGates?.every((gate) => before.schedulingGates?.some(({ name }) => name === gate.name)) !== false) {
-    part.schedulingGates = before.schedulingGates;
-  }
+  part.schedulingGates = before.schedulingGates;
   return part;
 }
 
@@ -304,8 +307,7 @@ function validateVolumeFiles(causes: Causes, field: string, volume: Volume): voi
 
 function validateSource(causes: Causes, field: string, source: VolumeProjection): void {
   const [, second] = Object.entries(source).filter(([, value]) => value !== undefined);
-  if (second !== undefined)
-    causes.forbidden(`${field}.${second[0]}`, 'may not specify more than 1 volume type per source');
+  if (second !== undefined) causes.forbidden(field, 'may not specify more than 1 volume type per source');
   for (const key of ['secret', 'configMap'] as const) {
     const named = source[key];
     if (named === undefined) continue;
@@ -451,8 +453,13 @@ function validatePodAffinity(causes: Causes, field: string, affinity: PodAffinit
 }
 
 function validatePodTerm(causes: Causes, field: string, term: Partial<PodAffinityTerm>): void {
-  if (!term.topologyKey) causes.required(`${field}.topologyKey`, 'can not be empty');
-  else causes.invalidEach(`${field}.topologyKey`, term.topologyKey, isQualifiedName(term.topologyKey));
+  const { topologyKey = '' } = term;
+  if (topologyKey === '') causes.required(`${field}.topologyKey`, 'can not be empty');
+  causes.invalidEach(
+    `${field}.topologyKey`,
+    topologyKey,
+    topologyKey === '' ? ['must be the key of a label'] : isQualifiedName(topologyKey),
+  );
   if (term.labelSelector !== undefined) validateLabelSelector(causes, `${field}.labelSelector`, term.labelSelector);
   if (term.namespaceSelector !== undefined)
     validateLabelSelector(causes, `${field}.namespaceSelector`, term.namespaceSelector);

@@ -77,7 +77,7 @@ export const KIND_RULES: Record<string, KindRules> = {
     always: workloads.validateControllerRevision,
     update: workloads.validateControllerRevisionUpdate,
   },
-  'batch/v1 Job': { always: batch.validateJob, update: batch.validateJobUpdate },
+  'batch/v1 Job': { always: batch.validateJob, create: batch.validatePrefixedLabels, update: batch.validateJobUpdate },
   'batch/v1 CronJob': { always: batch.validateCronJob },
   'autoscaling/v1 HorizontalPodAutoscaler': { always: autoscaling.validateAutoscalerV1 },
   'autoscaling/v2 HorizontalPodAutoscaler': { always: autoscaling.validateAutoscaler },
@@ -109,7 +109,11 @@ export const KIND_RULES: Record<string, KindRules> = {
   [`${STORAGE} CSIDriver`]: { always: storage.validateCsiDriver, update: storage.validateCsiDriverUpdate },
   [`${STORAGE} CSINode`]: { always: storage.validateCsiNode },
   [`${STORAGE} CSIStorageCapacity`]: { always: storage.validateCapacity, update: storage.validateCapacityUpdate },
-  [`${STORAGE} VolumeAttachment`]: { always: storage.validateAttachment, update: storage.validateAttachmentUpdate },
+  [`${STORAGE} VolumeAttachment`]: {
+    always: storage.validateAttachment,
+    create: storage.validateAttacher,
+    update: storage.validateAttachmentUpdate,
+  },
   [`${STORAGE} VolumeAttributesClass`]: {
     always: storage.validateAttributesClass,
     update: storage.validateAttributesClassUpdate,

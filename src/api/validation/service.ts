@@ -33,14 +33,13 @@ export function validateService(causes: Causes, service: Service): void {
     const field = 'spec.sessionAffinityConfig.clientIP.timeoutSeconds';
     causes.invalid(field, timeout, 'must be greater than 0 and less than 86400');
   }
-  causes.oneOf('spec.externalTrafficPolicy', spec.externalTrafficPolicy, ['Cluster', 'Local']);
   causes.oneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']);
-  if (
-    spec.externalTrafficPolicy !== undefined &&
-    type !== 'NodePort' &&
-    type !== 'LoadBalancer' &&
-    !spec.externalIPs?.length
-  ) {
+  const isExternal =
+    type === 'NodePort' ||
+    type === 'LoadBalancer' ||
+    (!!spec.externalIPs?.length && (type === 'ClusterIP' || type === 'ExternalName'));
+  if (isExternal) causes.oneOf('spec.externalTrafficPolicy', spec.externalTrafficPolicy, ['Cluster', 'Local']);
+  else if (spec.externalTrafficPolicy !== undefined) {
     causes.invalid(
       'spec.externalTrafficPolicy',
       spec.externalTrafficPolicy,
@@ -80,18 +79,18 @@ export function validateService(causes: Causes, service: Service): void {
 }
 
 function validateExternalName(causes: Causes, spec: ServiceSpec): void {
-  if (spec.clusterIP) causes.forbidden('spec.clusterIPs[0]', 'may not be set for ExternalName services');
+  if (spec.clusterIP) causes.forbidden('spec.clusterIPs', 'may not be set for ExternalName services');
   const name = spec.externalName?.replace(/\.$/, '') ?? '';
   if (name === '') causes.required('spec.externalName');
   else causes.invalidEach('spec.externalName', spec.externalName, isDns1123Subdomain(name));
 }
 
 function validateClusterIps(causes: Causes, spec: ServiceSpec): void {
-  for (const [index, ip] of (spec.clusterIPs ?? []).entries()) {
+  for (const [index, ip] of (spec.clusterIPs ?? [spec.clusterIP ?? '']).entries()) {
     if (ip !== 'None' && ip !== '') causes.invalidEach(`spec.clusterIPs[${index}]`, ip, isIp(ip));
   }
   if (spec.clusterIP !== undefined && spec.clusterIPs !== undefined && spec.clusterIPs[0] !== spec.clusterIP) {
-    causes.invalid('spec.clusterIPs[0]', spec.clusterIPs, 'first value must match `clusterIP`');
+    causes.invalid('spec.clusterIPs', spec.clusterIPs, 'first value must match `clusterIP`');
   }
 }
 

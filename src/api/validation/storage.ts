@@ -1,5 +1,5 @@
 /** Rules of volumes and storage.k8s.io. Source: Kubernetes 1.36 pkg/apis/{core,storage}/validation/validation.go. */
-import { deepEqual } from '../object.ts';
+import { deepCopy, deepEqual } from '../object.ts';
 import { isDns1123Subdomain, isQualifiedName } from '../names.ts';
 import type { PersistentVolumeClaimSpec } from '../objects/volume.ts';
 import type {
@@ -16,6 +16,7 @@ import type {
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import type { Causes } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
+import { PERSISTENT_SOURCES, validateOneSource } from './volume-sources.ts';
 
 export const ACCESS_MODES = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
 const DRIVER_NAME_LENGTH_MAX = 63;
@@ -51,10 +52,10 @@ export function validateClaimSpec(causes: Causes, field: string, spec: Persisten
     if (source === undefined) continue;
     if (!source.name) causes.required(`${field}.${key}.name`);
     if (!source.kind) causes.required(`${field}.${key}.kind`);
-    if (!source.apiGroup && source.kind && source.kind !== 'PersistentVolumeClaim') {
+    if (!source.apiGroup && source.kind !== 'PersistentVolumeClaim') {
       causes.invalid(
         `${field}.${key}`,
-        source.kind,
+        source.kind ?? '',
         "must be 'PersistentVolumeClaim' when referencing the default apiGroup",
       );
     }
@@ -83,31 +84,15 @@ export function validateClaimUpdate(
       'spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
     causes.forbidden('spec', text);
   }
-  const [size, oldSize] = [after.resources?.requests?.['storage'], before.resources?.requests?.['storage']];
-  if (size === undefined || oldSize === undefined || !isQuantity(size) || !isQuantity(oldSize)) return;
+  if (after.volumeMode !== before.volumeMode) causes.immutable('spec.volumeMode', after.volumeMode ?? null);
+  const [size, oldSize] = [after.resources?.requests?.['storage'] ?? '0', before.resources?.requests?.['storage']];
+  if (oldSize === undefined || !isQuantity(size) || !isQuantity(oldSize)) return;
   if (compareQuantity(parseQuantity(size), parseQuantity(oldSize)) < 0) {
     causes.forbidden('spec.resources.requests.storage', 'field can not be less than previous value');
   }
 }
 
-/** Fields of PersistentVolumeSpec that are not the volume source. */
-const NOT_A_SOURCE: ReadonlySet<string> = new Set([
-  'capacity',
-  'accessModes',
-  'claimRef',
-  'persistentVolumeReclaimPolicy',
-  'storageClassName',
-  'mountOptions',
-  'volumeMode',
-  'nodeAffinity',
-  'volumeAttributesClassName',
-]);
-
-function sourceOf(spec: PersistentVolumeSpec): Record<string, unknown> {
-  return Object.fromEntries(
-    Object.entries(spec).filter(([key, value]) => !NOT_A_SOURCE.has(key) && value !== undefined),
-  );
-}
+const sourceOf = (spec: object): unknown[] => PERSISTENT_SOURCES.map((name) => (spec as Record<string, unknown>)[name]);
 
 export function validateVolume(causes: Causes, volume: PersistentVolume): void {
   const spec = volume.spec ?? {};
@@ -123,40 +108,59 @@ export function validateVolume(causes: Causes, volume: PersistentVolume): void {
     'Recycle',
     'Retain',
   ]);
-  const sources = Object.keys(sourceOf(spec));
-  if (sources.length === 0) causes.required('spec', 'must specify a volume type');
-  for (const extra of sources.slice(1)) causes.forbidden(`spec.${extra}`, 'may not specify more than 1 volume type');
-  validateVolumeSource(causes, spec);
+  validateVolumeSource(causes, 'spec', spec);
   if (spec.storageClassName) {
     causes.invalidEach('spec.storageClassName', spec.storageClassName, isDns1123Subdomain(spec.storageClassName));
   }
   causes.oneOf('spec.volumeMode', spec.volumeMode, ['Block', 'Filesystem']);
 }
 
-function validateVolumeSource(causes: Causes, spec: PersistentVolumeSpec): void {
+export function validateVolumeSource(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
+  const source = validateOneSource(causes, field, spec, PERSISTENT_SOURCES);
   const { hostPath, nfs, local, csi } = spec;
-  if (hostPath !== undefined && !hostPath.path) causes.required('spec.hostPath.path');
+  if (hostPath !== undefined && !hostPath.path) causes.required(`${field}.hostPath.path`);
   if (hostPath?.path?.split('/').includes('..') === true) {
-    causes.invalid('spec.hostPath.path', hostPath.path, "must not contain '..'");
+    causes.invalid(`${field}.hostPath.path`, hostPath.path, "must not contain '..'");
   }
   if (hostPath?.path === '/' && spec.persistentVolumeReclaimPolicy === 'Recycle') {
-    causes.forbidden('spec.persistentVolumeReclaimPolicy', "may not be 'recycle' for a hostPath mount of '/'");
+    causes.forbidden(`${field}.persistentVolumeReclaimPolicy`, "may not be 'recycle' for a hostPath mount of '/'");
   }
   if (nfs !== undefined) {
-    if (!nfs.server) causes.required('spec.nfs.server');
-    if (!nfs.path) causes.required('spec.nfs.path');
-    else if (!nfs.path.startsWith('/')) causes.invalid('spec.nfs.path', nfs.path, 'must be an absolute path');
+    if (!nfs.server) causes.required(`${field}.nfs.server`);
+    if (!nfs.path) causes.required(`${field}.nfs.path`);
+    if (!nfs.path?.startsWith('/')) causes.invalid(`${field}.nfs.path`, nfs.path ?? '', 'must be an absolute path');
   }
-  if (local !== undefined) {
-    if (!local.path) causes.required('spec.local.path');
-    if (spec.nodeAffinity?.required === undefined) {
-      causes.required('spec.nodeAffinity', 'Local volume requires node affinity');
-    }
+  if (source === 'local') {
+    if (!local?.path) causes.required(`${field}.local.path`);
+    if (spec.nodeAffinity === undefined)
+      causes.required(`${field}.nodeAffinity`, 'Local volume requires node affinity');
   }
   if (csi !== undefined) {
-    if (!csi.driver) causes.required('spec.csi.driver');
-    if (!csi.volumeHandle) causes.required('spec.csi.volumeHandle');
+    if (!csi.driver) causes.required(`${field}.csi.driver`);
+    if (!csi.volumeHandle) causes.required(`${field}.csi.volumeHandle`);
   }
+}
+
+const SUCCESSORS = new Map([
+  ['failure-domain.beta.kubernetes.io/zone', 'topology.kubernetes.io/zone'],
+  ['failure-domain.beta.kubernetes.io/region', 'topology.kubernetes.io/region'],
+  ['beta.kubernetes.io/instance-type', 'node.kubernetes.io/instance-type'],
+  ['beta.kubernetes.io/arch', 'kubernetes.io/arch'],
+  ['beta.kubernetes.io/os', 'kubernetes.io/os'],
+]);
+
+/** A deprecated label may be replaced by its successor. */
+function isSameAffinity(
+  { nodeAffinity: after }: PersistentVolumeSpec,
+  { nodeAffinity }: PersistentVolumeSpec,
+): boolean {
+  const before = deepCopy(nodeAffinity);
+  for (const [index, { matchExpressions = [] }] of (before?.required?.nodeSelectorTerms ?? []).entries())
+    for (const [at, requirement] of matchExpressions.entries()) {
+      const key = after?.required?.nodeSelectorTerms?.[index]?.matchExpressions?.[at]?.key;
+      if (key !== undefined && key === SUCCESSORS.get(requirement.key)) requirement.key = key;
+    }
+  return deepEqual(after, before);
 }
 
 export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, current: PersistentVolume): void {
@@ -165,7 +169,7 @@ export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, 
     causes.forbidden('spec.persistentvolumesource', 'spec.persistentvolumesource is immutable after creation');
   }
   if (after.volumeMode !== before.volumeMode) causes.immutable('spec.volumeMode', after.volumeMode ?? null);
-  if (before.nodeAffinity !== undefined && !deepEqual(after.nodeAffinity, before.nodeAffinity)) {
+  if (before.nodeAffinity !== undefined && !isSameAffinity(after, before)) {
     causes.invalid(
       'spec.nodeAffinity',
       after.nodeAffinity ?? null,
@@ -174,10 +178,13 @@ export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, 
   }
 }
 
+function validateProvisioner(causes: Causes, field: string, name = ''): void {
+  if (name === '') causes.required(field);
+  else causes.invalidEach(field, name, isQualifiedName(name.toLowerCase()));
+}
+
 export function validateStorageClass(causes: Causes, storageClass: StorageClass): void {
-  const provisioner = storageClass.provisioner ?? '';
-  if (provisioner === '') causes.required('provisioner');
-  else causes.invalidEach('provisioner', provisioner, isQualifiedName(provisioner.toLowerCase()));
+  validateProvisioner(causes, 'provisioner', storageClass.provisioner);
   causes.oneOf('reclaimPolicy', storageClass.reclaimPolicy, ['Delete', 'Retain']);
   causes.oneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']);
   if (Object.hasOwn(storageClass.parameters ?? {}, '')) {
@@ -196,7 +203,7 @@ export function validateStorageClassUpdate(causes: Causes, updated: StorageClass
 export function validateDriverName(causes: Causes, field: string, name: string): void {
   if (name === '') causes.required(field);
   if (name.length > DRIVER_NAME_LENGTH_MAX) causes.tooLong(field, DRIVER_NAME_LENGTH_MAX);
-  if (name !== '') causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
+  causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
 }
 
 export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
@@ -245,7 +252,7 @@ export function validateCsiNode(causes: Causes, node: CSINode): void {
 
 export function validateAttachment(causes: Causes, attachment: VolumeAttachment): void {
   const spec: Partial<VolumeAttachment['spec']> = attachment.spec ?? {};
-  validateDriverName(causes, 'spec.attacher', spec.attacher ?? '');
+  if (!spec.attacher) causes.required('spec.attacher');
   const { persistentVolumeName: name, inlineVolumeSpec: inline } = spec.source ?? {};
   if (!name && inline === undefined) {
     causes.required('spec.source', 'must specify one of inlineVolumeSpec and persistentVolumeName');
@@ -253,6 +260,10 @@ export function validateAttachment(causes: Causes, attachment: VolumeAttachment)
     causes.forbidden('spec.source', 'must specify exactly one of inlineVolumeSpec and persistentVolumeName');
   }
   causes.invalidEach('spec.nodeName', spec.nodeName ?? '', isDns1123Subdomain(spec.nodeName ?? ''));
+}
+
+export function validateAttacher(causes: Causes, { spec }: Partial<VolumeAttachment>): void {
+  validateDriverName(causes, 'spec.attacher', spec?.attacher ?? '');
 }
 
 export function validateAttachmentUpdate(causes: Causes, updated: VolumeAttachment, current: VolumeAttachment): void {
@@ -278,7 +289,7 @@ export function validateCapacityUpdate(causes: Causes, updated: CSIStorageCapaci
 }
 
 export function validateAttributesClass(causes: Causes, attributesClass: VolumeAttributesClass): void {
-  validateDriverName(causes, 'driverName', attributesClass.driverName ?? '');
+  validateProvisioner(causes, 'driverName', attributesClass.driverName);
   if (Object.keys(attributesClass.parameters ?? {}).length === 0) {
     causes.required('parameters', 'must contain at least one key/value pair');
   }

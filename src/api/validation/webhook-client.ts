@@ -23,6 +23,7 @@ export function validateClientConfig(causes: Causes, field: string, config: Webh
   const { url, service } = config;
   if ((url === undefined) === (service === undefined)) {
     causes.required(field, 'exactly one of url or service is required');
+    return;
   }
   if (url !== undefined) validateUrl(causes, `${field}.url`, url);
   if (service === undefined) return;

@@ -9,16 +9,8 @@ import type {
   StatefulSet,
   StatefulSetSpec,
 } from '../objects/workloads.ts';
-import {
-  isZero,
-  validateCountOrPercent,
-  validatePodTemplate,
-  validateSelector,
-  validateTemplate,
-  validateTemplateLabels,
-} from './apps.ts';
+import { isZero, validateCountOrPercent, validatePodTemplate, validateSelector, validateTemplate } from './apps.ts';
 import type { Causes } from './causes.ts';
-import { validateLabels } from './metadata.ts';
 
 export function validateStatefulSet(causes: Causes, object: StatefulSet): void {
   const spec = object.spec ?? ({} as Partial<StatefulSetSpec>);
@@ -80,7 +72,7 @@ export function validateStatefulSetUpdate(causes: Causes, updated: StatefulSet, 
 
 export function validateDaemonSet(causes: Causes, object: DaemonSet): void {
   const spec: Partial<NonNullable<DaemonSet['spec']>> = object.spec ?? {};
-  validateSelector(causes, 'daemonset', spec.selector);
+  if (spec.selector !== undefined) validateSelector(causes, 'daemonset', spec.selector);
   validateTemplate(causes, 'DaemonSet', spec.selector, spec.template);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   causes.nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit);
@@ -103,13 +95,14 @@ export function validateReplicationController(causes: Causes, object: Replicatio
   causes.nonNegative('spec.replicas', spec.replicas);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   const selector = spec.selector ?? {};
-  validateLabels(causes, 'spec.selector', selector);
   if (Object.keys(selector).length === 0) causes.required('spec.selector');
   if (spec.template === undefined) {
     causes.required('spec.template');
     return;
   }
-  validateTemplateLabels(causes, 'spec.template', { matchLabels: selector }, spec.template);
+  const labels = spec.template.metadata?.labels;
+  if (Object.entries(selector).some(([key, value]) => labels?.[key] !== value))
+    causes.invalid('spec.template.metadata.labels', labels ?? null, '`selector` does not match template `labels`');
   validatePodTemplate(causes, 'spec.template', spec.template);
   causes.oneOf('spec.template.spec.restartPolicy', spec.template.spec?.restartPolicy, ['Always']);
 }

@@ -76,7 +76,8 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
   function refused({ causes, message, reason }: Refusal): void {
     const { document } = parseText(editor.current?.text() ?? '');
     const marks = causes.map(({ field = '', message: why = message }) => ({
-      ...placeOf(document, field),
+      // Where Kubernetes has another name for a field, the message ends with its path in the object.
+      ...placeOf(document, / \(at (\S+)\)$/.exec(why)?.[1] ?? field),
       message: why,
     }));
     editor.current?.mark(marks);

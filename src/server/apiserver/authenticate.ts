@@ -32,7 +32,11 @@ export function authenticate(registry: Registry, request: HttpRequest): Caller |
 export function certifiedIdentity(request: HttpRequest): Identity | undefined {
   const { client, headers } = request;
   if (client === undefined || client.commonName === '' || isFromOtherSite(request)) return undefined;
-  return withAgent({ user: client.commonName, groups: [...client.organizations, 'system:authenticated'] }, headers);
+  const identity: Identity = { user: client.commonName, groups: [...client.organizations, 'system:authenticated'] };
+  if (!client.fingerprint) return withAgent(identity, headers);
+  // Audit logs and webhooks can tell two certificates of one user apart.
+  const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${client.fingerprint}`] };
+  return withAgent({ ...identity, extra }, headers);
 }
 
 /**

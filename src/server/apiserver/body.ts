@@ -140,6 +140,7 @@ export async function readObjectBody(
   const decoded: Decoded = decodeKind(withKind(parsed.value as KubeObject, expected), expected, {
     fieldValidation,
     duplicates: parsed.duplicates,
+    isBody: true,
   });
   return { object: decoded.object, warnings: decoded.warnings, bodyBytes: bytes.length };
 }

@@ -50,10 +50,15 @@ export async function sendList(exchange: Exchange, presenter: Presenter, list: R
 }
 
 /** Objects that are not stored are encoded while they are sent. */
-export async function sendObjects(exchange: Exchange, presenter: Presenter, objects: KubeObject[]): Promise<void> {
+export async function sendObjects(
+  exchange: Exchange,
+  presenter: Presenter,
+  objects: KubeObject[],
+  metadata: object = {},
+): Promise<void> {
   const { items: _none, rows: _nor, ...head } = presentMany(presenter, []) as Record<string, unknown>;
   const member = presenter.presentation.form === 'table' ? 'rows' : 'items';
-  const start = `${JSON.stringify(head).slice(0, -1)},"${member}":[`;
+  const start = `${JSON.stringify({ ...head, metadata }).slice(0, -1)},"${member}":[`;
   await sendJoined({ exchange, clock: presenter.clock }, utf8(start), presentedOf(presenter, objects), utf8(']}\n'));
 }
 

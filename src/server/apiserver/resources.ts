@@ -105,8 +105,8 @@ async function handleCollection(call: Call): Promise<void> {
       const options = deleteOptions(exchange.query, await readDeleteBody(exchange.request));
       const selection = listOptions(exchange.query, route.namespace);
       const presenter = presenterOf(call, ['table', 'metadataList']);
-      const items = await verbs.deleteCollection(kind, selection, options);
-      await sendObjects(exchange, presenter, items);
+      const { items, revision } = await verbs.deleteCollection(kind, selection, options);
+      await sendObjects(exchange, presenter, items, { resourceVersion: String(revision) });
       return;
     }
     default:

@@ -2,6 +2,7 @@
 import { addressText } from '#src/api/address-pool.ts';
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import { parseCidr } from '#src/api/cidr.ts';
+import { isIp } from '#src/api/names.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { baseOf } from '#src/api/second-family.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
@@ -60,8 +61,8 @@ export function fillClusterIps(
   const all = (spec.ipFamilies ?? ['IPv4']).map((family, i) => {
     const ip = given[i] ?? '';
     if (ip === '') return pickIp(place, family, taken, refuse);
-    // An address that must not change is refused by validation, whatever the new value is.
-    if (before[i] === undefined) checkIp(place, ip, taken, refuse);
+    // An address that must not change is refused by validation, whatever the new value is. So is a text that is no address.
+    if (before[i] === undefined && isIp(ip).length === 0) checkIp(place, ip, taken, refuse);
     return ip;
   });
   spec.clusterIPs = all;

@@ -13,11 +13,16 @@ import type { NamedObject, RawObject } from './raw.ts';
 const DELETE_LOT_OBJECTS = 128;
 const DELETE_LOTS_AT_ONCE = 3;
 
-/** DELETE of a collection: lists what is selected and deletes it in lots. */
+export interface Deleted {
+  items: NamedObject[];
+  /** Of the list that chose them. */
+  revision: number;
+}
+
 export async function deleteCollection(
   core: RegistryCore,
   what: { kind: Kind; selection: ListOptions; identity: Identity; options: DeleteOptions },
-): Promise<NamedObject[]> {
+): Promise<Deleted> {
   const { kind, identity, options } = what;
   const found = await listConverted(core, kind, what.selection);
   const deleteLot = async (raws: readonly RawObject[]): Promise<NamedObject[]> => {
@@ -52,7 +57,7 @@ export async function deleteCollection(
       deleted.push(...outcome.value);
     }
   }
-  return deleted;
+  return { items: deleted, revision: found.revision };
 }
 
 async function objectsOf(core: RegistryCore, raws: readonly RawObject[]): Promise<NamedObject[]> {

@@ -2,8 +2,9 @@
  * Kinds that are questions: the caller's name, permissions, and the owner of a token. The same authorizer answers them as
  * judges requests, so that the answer fits what a request would get. Reviews are never stored.
  */
+import { isApiError } from '#src/api/api-error.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
-import type { KubeObject } from '#src/api/object.ts';
+import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type {
   LocalSubjectAccessReview,
   NonResourceAttributes,
@@ -15,8 +16,10 @@ import type {
   SubjectAccessReviewStatus,
   TokenReview,
 } from '#src/api/objects/access.ts';
+import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { invalid, validateFields } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
+import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
 import type { AccessQuestion, Rbac } from './access-questions.ts';
 import { pathGrantOf } from './authorize-path.ts';
 import { grantOf, hasFixedRules, isAllowed } from './authorize.ts';
@@ -52,13 +55,14 @@ export function isReview(kind: Kind): boolean {
 }
 
 /** The question with its answer in `status`. @throws ApiError 400, 422 for a question that cannot be answered. */
-export async function answerReview(question: Question): Promise<NamedObject> {
+export async function answerReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
   const causes = validateFields(kind, object);
   if (causes.length > 0) throw invalid(kind, '', causes);
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);
   const status = await (answer as Promise<unknown>);
   const { managedFields: _none, ...metadata } = object.metadata ?? {};
+  if (kind.kind === 'SelfSubjectReview') metadata.creationTimestamp = formatTime(nowMs);
   if (kind.namespaced && question.namespace !== undefined) metadata.namespace = question.namespace;
   return { ...object, apiVersion: kind.apiVersion, kind: kind.kind, metadata, status } as NamedObject;
 }
@@ -141,7 +145,37 @@ function identityIn(spec: SubjectAccessReview['spec'] | undefined): Identity {
   };
 }
 
-async function verdict(
+async function verdict(...asked: Parameters<typeof decision>): Promise<SubjectAccessReviewStatus> {
+  const ignored = ignoredSelectors(asked[2] ?? {}).map(
+    (name) => `spec.resourceAttributes.${name} ignored due to parse error`,
+  );
+  return { ...(await decision(...asked)), ...(ignored.length > 0 && { evaluationError: ignored.join('; ') }) };
+}
+
+/** A selector only narrows the question, so one that cannot be read is left out, and the answer says so. */
+function ignoredSelectors({ fieldSelector: fields, labelSelector: labels }: ResourceAttributes): string[] {
+  const isWholeFields =
+    isFieldSelector(fields?.rawSelector ?? '') &&
+    (fields?.requirements ?? []).every(
+      ({ operator, values }) => /^(?:In|NotIn)$/.test(operator) && values?.length === 1,
+    );
+  const isWholeLabels =
+    isLabelSelector(labels?.rawSelector) &&
+    (labels?.requirements ?? []).every(({ operator }) => isSelectorOperator(operator));
+  return [...(isWholeFields ? [] : ['fieldSelector']), ...(isWholeLabels ? [] : ['labelSelector'])];
+}
+
+function isLabelSelector(text: string | undefined): boolean {
+  try {
+    parseLabelSelector(text);
+    return true;
+  } catch (error) {
+    if (isApiError(error)) return false;
+    throw error;
+  }
+}
+
+async function decision(
   { rbac }: Question,
   identity: Identity,
   resource: ResourceAttributes | undefined,

@@ -222,7 +222,9 @@ function dropForeignFields(service: ServiceObject, old: ServiceObject | undefine
   if (spec.allocateLoadBalancerNodePorts === oldSpec.allocateLoadBalancerNodePorts)
     delete spec.allocateLoadBalancerNodePorts;
   if (spec.loadBalancerClass === oldSpec.loadBalancerClass) delete spec.loadBalancerClass;
-  if (deepEqual(spec.loadBalancerSourceRanges, oldSpec.loadBalancerSourceRanges)) delete spec.loadBalancerSourceRanges;
+  // The ranges of a load balancer restrict access, so they never go silently.
+  if (oldSpec.type !== 'LoadBalancer' && deepEqual(spec.loadBalancerSourceRanges, oldSpec.loadBalancerSourceRanges))
+    delete spec.loadBalancerSourceRanges;
 }
 
 type Refuse = (cause: StatusCause) => ApiError;

@@ -15,11 +15,11 @@ import { commit, commitAll, type Committed, DELETIONS_AT_ONCE } from './commit.t
 import { getComponentStatus, isComponentStatus, listComponentStatuses } from './component-statuses.ts';
 import { listConverted, readConverted, watchConverted } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
-import { deleteCollection } from './delete-collection.ts';
+import { deleteCollection, type Deleted } from './delete-collection.ts';
 import { isNamespaceKind } from './namespaces.ts';
 import type { Place, Planner, WriteAnswer } from './plan.ts';
 import { plannerOf, type RequirePermission } from './planners.ts';
-import type { NamedObject, RawObject } from './raw.ts';
+import type { RawObject } from './raw.ts';
 import type { RawList } from './read.ts';
 import { answerReview, isReview } from './reviews.ts';
 import { scaleOf } from './scale.ts';
@@ -52,7 +52,7 @@ export interface Verbs {
     options: WriteOptions,
   ): Promise<TokenRequest & { warnings: string[] }>;
   /** Returns the deleted objects as they were, without those that others deleted meanwhile. */
-  deleteCollection(kind: Kind, selection: ListOptions, options: DeleteOptions): Promise<NamedObject[]>;
+  deleteCollection(kind: Kind, selection: ListOptions, options: DeleteOptions): Promise<Deleted>;
 }
 
 /** As in Kubernetes, a Namespace is in itself: a RoleBinding there may give rights on it. Lists of namespaces are nowhere. */
@@ -173,5 +173,5 @@ async function answered(
   requireVerb(kind, 'create');
   require(kind, 'create', { namespace });
   const question = { kind, identity, namespace, object, judgeToken: core.judgeToken, rbac: core.rbac };
-  return { object: await answerReview(question), outcome: 'created', warnings: [] };
+  return { object: await answerReview(question, core.clock.wallMs()), outcome: 'created', warnings: [] };
 }

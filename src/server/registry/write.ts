@@ -78,7 +78,7 @@ function judge(draft: Draft): void {
   ];
   if (isFromOutside(draft))
     causes.push(...validateFields(kind, result, { current: old, subresource: draft.subresource, known: causes }));
-  if (causes.length > 0) throw invalid(kind, draft.name, causes);
+  if (causes.length > 0) throw invalid(kind, draft.name, causes, result);
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
 }
 

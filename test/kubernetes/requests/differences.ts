@@ -68,52 +68,19 @@ function walk(path: string, was: Json, is: Json, add: Add): void {
     walk(Array.isArray(was) ? `${path}[${key}]` : `${path}.${key}`, was[key], is[key], add);
 }
 
-interface Cause {
-  field: string;
-  reason: string;
-}
-
-/**
- * The fields and reasons that only one side names. The path says how far apart the sides are:
- * - `causes (place)`: the same reason, at a field that lies inside the other one, or differs in capitals or positions only.
- * - `causes (fewer)`, `causes (more)`: the sides agree on a cause, and Kubernetes, or Kontiki, names further ones.
- * - `causes`: they agree on none.
- */
+/** The fields and reasons that only one side names. */
 function compareCauses(real: Answer, ours: Answer, add: Add): void {
-  const causesOf = ({ body }: Answer): Cause[] =>
-    (body?.details?.causes ?? []).map(({ field = '', reason = '' }) => ({
-      field,
-      reason: reason.replace('FieldValue', ''),
-    }));
+  const causesOf = ({ body }: Answer): Set<string> =>
+    new Set(
+      (body?.details?.causes ?? []).map(
+        ({ field = '', reason = '' }) => `${field} ${reason.replace('FieldValue', '')}`,
+      ),
+    );
   const [was, is] = [causesOf(real), causesOf(ours)];
-  const without = (some: Cause[], others: Cause[], isAlike: (a: Cause, b: Cause) => boolean): Cause[] =>
-    some.filter((one) => !others.some((other) => isAlike(one, other)));
-  const listed = (some: Cause[]): string | undefined =>
-    [...new Set(some.map(({ field, reason }) => `${field} ${reason}`))].sort().join(', ') || undefined;
-  const [gone, more] = [without(was, is, isSame), without(is, was, isSame)];
-  if (gone.length + more.length === 0) return;
-  const [farGone, farMore] = [without(gone, is, isNear), without(more, was, isNear)];
-  if (farGone.length === was.length) add('causes', listed(was), listed(is));
-  else if (farMore.length > 0) add('causes (more)', listed(farGone), listed(farMore));
-  else if (farGone.length > 0) add('causes (fewer)', listed(farGone), undefined);
-  else add('causes (place)', listed(gone), listed(more));
+  const listed = (some: Set<string>): string | undefined => [...some].sort().join(', ') || undefined;
+  const [gone, more] = [listed(was.difference(is)), listed(is.difference(was))];
+  if (gone !== more) add('causes', gone, more);
 }
-
-const isSame = (a: Cause, b: Cause): boolean => a.field === b.field && a.reason === b.reason;
-
-function isNear(a: Cause, b: Cause): boolean {
-  const [left, right] = [stepsOf(a.field), stepsOf(b.field)];
-  return a.reason === b.reason && (left.startsWith(right) || right.startsWith(left));
-}
-
-/** Kubernetes reports what all versions of a definition share at a place of its internal type. */
-const stepsOf = (field: string): string =>
-  `${field}.`
-    .replace(/^spec\.versions\[\d+\]\.schema\b/, 'spec.validation')
-    .replace(/^spec\.versions\[\d+\]\.(?=additionalPrinterColumns|selectableFields|subresources)/, 'spec.')
-    .replace(/\[\d+\]/g, '')
-    .replace(/\[([^\]]*)\]/g, '.$1')
-    .toLowerCase();
 
 const sentence = (item: Json): string =>
   typeof item === 'string' ? item : `${item.field ?? ''}: ${item.message} (${item.reason ?? ''})`;

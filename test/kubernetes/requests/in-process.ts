@@ -5,6 +5,9 @@ import { requestOf, type Played } from './play.ts';
 import { resultsOf, type Result } from './results.ts';
 import { parsed } from './server.ts';
 
+/** One request for each different refusal, written by test/scripts/refusals.ts. */
+export const REFUSALS = new URL('../../fixtures/kubernetes-refusals.json.br', import.meta.url);
+
 /** A case of `compare.ts --record`. */
 export interface Recorded extends Case {
   steps: (Step & { real: Answer })[];

@@ -1,21 +1,27 @@
 /**
  * Requests on which Kontiki once differed, with the answers that kube-apiserver 1.34.3 gave to them. The fixture is a part of what
- * `test/kubernetes/requests/compare.ts --record` writes: a list of cases, as gzipped JSON.
+ * `test/kubernetes/requests/compare.ts --record` writes: a list of cases, as gzipped JSON. A second one has each different refusal.
  */
 import { readFileSync } from 'node:fs';
-import { gunzipSync } from 'node:zlib';
+import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import test from 'ava';
-import { replay, type Recorded } from '#test/kubernetes/requests/in-process.ts';
+import { REFUSALS, replay, type Recorded } from '#test/kubernetes/requests/in-process.ts';
 import { summaryOf } from '#test/kubernetes/requests/results.ts';
 
 const FIXTURE = new URL('../../fixtures/kubernetes-answers.json.gz', import.meta.url);
 
+async function differencesOf(example: Recorded): Promise<string[]> {
+  const { groups } = summaryOf(await replay(example));
+  return groups
+    .filter((group) => group.class !== 'wording')
+    .map(({ text, examples }) => `${examples[0]?.case}: ${text}`);
+}
+
 for (const example of JSON.parse(gunzipSync(readFileSync(FIXTURE)).toString()) as Recorded[])
-  test(`as recorded: ${example.name}`, async (t) => {
-    const { groups } = summaryOf(await replay(example));
-    const found = groups.filter((group) => group.class !== 'wording');
-    t.deepEqual(
-      found.map(({ text, examples }) => `${examples[0]?.case}: ${text}`),
-      [],
-    );
+  test(`as recorded: ${example.name}`, async (t) => t.deepEqual(await differencesOf(example), []));
+
+const refusals = JSON.parse(brotliDecompressSync(readFileSync(REFUSALS)).toString()) as Recorded[];
+for (const [name, examples] of Map.groupBy(refusals, (example) => example.name))
+  test(`the same status, fields and reasons: ${name}`, async (t) => {
+    for (const example of examples) t.deepEqual(await differencesOf(example), []);
   });

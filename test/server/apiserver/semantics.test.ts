@@ -470,7 +470,8 @@ test('bodies that do not come: their sender gets 429 with Retry-After, everybody
 test('a collection that is deleted is answered with what it held, in the form that was asked for', async (t) => {
   const f = await withMaps(300);
   const answer = await f.ask({ method: 'DELETE', url: `${MAPS}?fieldSelector=metadata.name=m7` });
-  t.like(answer.json, { kind: 'ConfigMapList', apiVersion: 'v1', metadata: {}, items: [{ metadata: { name: 'm7' } }] });
+  t.like(answer.json, { kind: 'ConfigMapList', apiVersion: 'v1', items: [{ metadata: { name: 'm7' } }] });
+  t.regex(answer.text, /^[^[]*"metadata":\{"resourceVersion":"\d+"\}/);
   const table = await f.ask({
     method: 'DELETE',
     url: `${MAPS}?fieldSelector=metadata.name=m8`,

@@ -364,6 +364,8 @@ test('Services own their addresses: allocated, refused when taken, kept, release
   const limited = { ...balanced, spec: { ...balanced.spec, loadBalancerSourceRanges: ['10.0.0.0/8'] } } as Service;
   const { spec = {}, ...rest } = (await f.run(f.admin.update(SERVICES, limited))) as Service;
   const internal = { ...rest, spec: { ...spec, type: 'ClusterIP' } } as Service;
+  await t.throwsAsync(f.run(f.admin.update(SERVICES, internal)), { message: /loadBalancerSourceRanges: Forbidden/ });
+  delete internal.spec?.loadBalancerSourceRanges;
   const { spec: after } = (await f.run(f.admin.update(SERVICES, internal))) as Service;
   t.deepEqual([after?.loadBalancerSourceRanges, after?.allocateLoadBalancerNodePorts], [undefined, undefined]);
   const headless = (await f.run(f.admin.create(SERVICES, service('h', { clusterIP: 'None' })))) as Service;
@@ -822,7 +824,7 @@ test('deletecollection takes what the selector names, and only that', async (t) 
   const verbs = f.registry.verbsFor(f.admin.identity);
   const deleted = await f.run(verbs.deleteCollection(kind, { namespace: 'default', labelSelector: 'keep=false' }, {}));
   t.deepEqual(
-    deleted.map((object) => object.metadata.name),
+    deleted.items.map((object) => object.metadata.name),
     ['a', 'c'],
   );
   t.deepEqual(

@@ -90,6 +90,27 @@ for (const [kindName, refusal, fields] of [
     /undefined field 'none'/,
     { spec: { matchConstraints: { resourceRules: rules }, validations: [{ expression: 'variables.none' }] } },
   ],
+  [
+    'CustomResourceDefinition',
+    /must be a boolean or a schema/,
+    definition('example.com', { type: 'object', additionalProperties: 'text' }),
+  ],
+  ['IngressClass', /path of a URL/, { spec: { controller: 'example.com/a b' } }],
+  ['Job', /labels\[job-name\]/, { spec: { template: { metadata: { labels: { 'job-name': 'other' } }, spec: never } } }],
+  ['Pod', /volumeID/, { spec: { ...never, volumes: [{ name: 'v', cinder: { volumeID: '' } }] } }],
+  ['Pod', /schedulingGates/, { spec: { ...never, nodeName: 'a', schedulingGates: [{ name: 'a' }] } }],
+  [
+    'Pod',
+    /overcommitted/,
+    {
+      spec: { ...never, containers: [{ name: 'c', image: 'i', resources: { requests: { 'example.com/gpu': '1' } } }] },
+    },
+  ],
+  [
+    'PodTemplate',
+    /ephemeral containers/,
+    { template: { spec: { ...never, ephemeralContainers: [{ name: 'e', image: 'i' }] } } },
+  ],
   ['Pod', /overhead/, { spec: { ...never, overhead: { cpu: '1' } } }],
   [
     'Job',

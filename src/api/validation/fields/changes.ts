@@ -6,7 +6,6 @@ import type { CSINode } from '../../objects/storage.ts';
 /** Paths from the root, by apiVersion and kind. With `?`, only a change from one value to another is refused. */
 const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
   'v1 Pod': ['status.qosClass?'],
-  'v1 Node': ['spec.podCIDR?'],
   'events.k8s.io/v1 Event':
     'action eventTime note reason regarding related reportingController reportingInstance type'.split(' '),
 };

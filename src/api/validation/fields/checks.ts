@@ -31,6 +31,11 @@ export const text =
   (causes, field, value: string) =>
     causes.invalidEach(field, value, problemsOf(value));
 
+/** With EVEN_EMPTY: an empty text is reported as missing, and the further checks judge it too. */
+export const filled: Check = (causes, field, value: string) => {
+  if (value === '') causes.required(field);
+};
+
 export const label = text(isDns1123Label);
 export const subdomain = text(isDns1123Subdomain);
 export const qualified = text(isQualifiedName);
@@ -42,6 +47,11 @@ export const must =
   (causes, field, value: T) => {
     if (!holds(value)) causes.invalid(field, value, detail);
   };
+
+export const urlPath = must(
+  (path: string) => /^[\w/\-.~%!$&'()*+,;=:]*$/.test(path),
+  'may only have the characters of the path of a URL',
+);
 
 export const between = (least: number, most: number): Check =>
   must((value: number) => value >= least && value <= most, `must be between ${least} and ${most}, inclusive`);
@@ -100,6 +110,17 @@ export const unique =
       const identity = JSON.stringify(parts);
       if (seen.has(identity)) causes.duplicate(`${field}[${index}]`, parts.length === 1 ? parts[0] : parts);
       seen.add(identity);
+    }
+  };
+
+/** No two items have the same `member`, which is the field that is reported. */
+export const uniqueBy =
+  (member: string): Check =>
+  (causes, field, items: Record<string, unknown>[]) => {
+    const seen = new Set<unknown>();
+    for (const [index, { [member]: key }] of items.entries()) {
+      if (seen.has(key)) causes.duplicate(`${field}[${index}].${member}`, key);
+      seen.add(key);
     }
   };
 

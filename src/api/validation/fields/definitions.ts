@@ -24,9 +24,9 @@ export const DEFINITION_RULES: RuleTable = {
   },
 };
 
-/** These judge the object as a whole, while a write of the status subresource is judged by its part of the schema alone. */
-const NOT_BESIDE_STATUS =
-  'allOf anyOf oneOf not enum default minProperties maxProperties additionalProperties x-kubernetes-embedded-resource x-kubernetes-int-or-string x-kubernetes-map-type'.split(
+/** Other keywords judge the object as a whole, while a write of the status subresource is judged by its part of the schema alone. */
+const BESIDE_STATUS =
+  'description type format title maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf required items properties externalDocs example x-kubernetes-preserve-unknown-fields x-kubernetes-validations'.split(
     ' ',
   );
 
@@ -34,9 +34,12 @@ function schemaRoot(causes: Causes, field: string, { schema, subresources }: Def
   const root: Record<string, unknown> = { ...schema?.openAPIV3Schema };
   const path = `${field}.schema.openAPIV3Schema`;
   if (root['nullable'] === true) causes.forbidden(`${path}.nullable`, 'nullable cannot be true at the root');
-  for (const word of subresources?.status === undefined ? [] : NOT_BESIDE_STATUS)
-    if (root[word] !== undefined)
-      causes.forbidden(`${path}.${word}`, 'cannot be set at the root if the status subresource is enabled');
+  const others = Object.keys(root).filter((word) => root[word] !== undefined && !BESIDE_STATUS.includes(word));
+  if (subresources?.status !== undefined && others.length > 0)
+    causes.invalidTogether(path, `${others.join(', ')} cannot be set at the root if the status subresource is enabled`);
+  const whole = root['default'];
+  for (const name of ['apiVersion', 'kind'])
+    if (isRecord(whole) && !whole[name]) causes.required(`${path}.default.${name}`);
   checkParts(causes, { path, isCorrelated: true }, root);
 }
 
@@ -113,18 +116,9 @@ function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
 function schemaOrBoolean(causes: Causes, field: string, value: unknown): void {
   if (typeof value === 'boolean') return;
   try {
-    nestedSchemas(causes, field, decodeObject(value, SCHEMA, { fieldValidation: 'Ignore' }).object);
+    decodeObject(value, SCHEMA, { fieldValidation: 'Ignore', isBody: true });
   } catch (error) {
     if (!isApiError(error)) throw error;
     causes.invalidTogether(field, `must be a boolean or a schema: ${error.message.replace(/^.*?\): /, '')}`);
   }
-}
-
-function nestedSchemas(causes: Causes, field: string, schema: Record<string, unknown>): void {
-  const { additionalProperties, items, not, properties = {}, allOf = [], anyOf = [], oneOf: choices = [] } = schema;
-  if (additionalProperties !== undefined)
-    schemaOrBoolean(causes, `${field}.additionalProperties`, additionalProperties);
-  const lists = [properties, allOf, anyOf, choices].flatMap((parts) => Object.values(parts as object) as unknown[]);
-  for (const part of [items, not, ...lists])
-    if (part !== undefined) nestedSchemas(causes, field, part as typeof schema);
 }

@@ -5,7 +5,9 @@ import type { Causes } from '../causes.ts';
 import { validateAnnotations, validateLabels } from '../metadata.ts';
 import { isExtendedResource } from '../vocabulary.ts';
 import {
+  atMostBytes,
   each,
+  filled,
   EVEN_EMPTY,
   jsonObject,
   known,
@@ -14,8 +16,10 @@ import {
   must,
   qualified,
   REQUIRED,
+  subdomain,
   text,
   unique,
+  uniqueBy,
   type RuleTable,
 } from './checks.ts';
 
@@ -30,7 +34,8 @@ export const DEVICE_RULES: RuleTable = {
   'resource.v1.DeviceClassSpec': { fields: { extendedResourceName: [extendedResource] } },
   'resource.v1.OpaqueDeviceConfiguration': { fields: { parameters: [jsonObject] } },
   'resource.v1.DeviceClaimConfiguration': { fields: { requests: [unique()] } },
-  'resource.v1.DeviceConstraint': { fields: { requests: [unique()] } },
+  'resource.v1.DeviceConstraint': { fields: { requests: [unique()], matchAttribute: [attributeName] } },
+  'resource.v1.ResourcePool': { fields: { name: [atMostBytes(253)] } },
   'resource.v1.DeviceToleration': { fields: { key: [qualified], effect: [known] } },
   'resource.v1.DeviceTaint': {
     fields: { key: [EVEN_EMPTY, qualified], value: [labelValue], effect: [REQUIRED, known] },
@@ -39,9 +44,10 @@ export const DEVICE_RULES: RuleTable = {
   'core.v1.PersistentVolumeClaimTemplate': { fields: { metadata: [templateMetadata] } },
   'resource.v1.ResourceSliceSpec': {
     fields: {
-      nodeName: [must((name: string) => name !== '', 'must be either unset or set to a non-empty string')],
-      perDeviceNodeSelection: [trueOrUnset],
-      sharedCounters: [unique('name')],
+      nodeName: [must((name: string) => name !== '', 'must be either unset or set to a non-empty string'), subdomain],
+      nodeSelector: [oneTerm],
+      'allNodes perDeviceNodeSelection': [trueOrUnset],
+      sharedCounters: [uniqueBy('name')],
     },
     whole: [nodesOfDevices],
   },
@@ -50,8 +56,21 @@ export const DEVICE_RULES: RuleTable = {
     whole: [bothConditions],
   },
   'resource.v1.CounterSet': { fields: { name: [REQUIRED, label], counters: [REQUIRED] } },
-  'resource.v1.DeviceCounterConsumption': { fields: { counterSet: [REQUIRED, label], counters: [REQUIRED] } },
+  'resource.v1.DeviceCounterConsumption': { fields: { counterSet: [EVEN_EMPTY, filled, label], counters: [REQUIRED] } },
 };
+
+/** `domain/name`; the rules of the kind report a missing domain. */
+function attributeName(causes: Causes, field: string, attribute: string): void {
+  const name = attribute.slice(attribute.indexOf('/') + 1);
+  if (name.length > 32) causes.tooLong(field, 32);
+  if (attribute !== '' && !/^[A-Za-z_]\w*$/.test(name))
+    causes.invalid(field, attribute, 'the name must be a C identifier');
+}
+
+function oneTerm(causes: Causes, field: string, { nodeSelectorTerms = [] }: { nodeSelectorTerms?: unknown[] }): void {
+  if (nodeSelectorTerms.length !== 1)
+    causes.invalid(`${field}.nodeSelectorTerms`, nodeSelectorTerms, 'must have exactly one node selector term');
+}
 
 /** The object that is made from a template gets only its labels and annotations. */
 function templateMetadata(causes: Causes, field: string, { labels, annotations, ...others }: ObjectMeta): void {
@@ -66,16 +85,20 @@ function nodesOfDevices(
   field: string,
   spec: { perDeviceNodeSelection?: boolean; devices?: Fields[] },
 ): void {
-  if (spec.perDeviceNodeSelection === true) return;
-  for (const [index, device] of (spec.devices ?? []).entries())
-    if ((device['nodeName'] ?? device['nodeSelector'] ?? device['allNodes']) !== undefined)
-      causes.invalidTogether(
-        `${field}.devices[${index}]`,
-        '`nodeName`, `nodeSelector` and `allNodes` can only be set if `perDeviceNodeSelection` is true',
-      );
+  const places = '`nodeName`, `nodeSelector` and `allNodes`';
+  for (const [index, device] of (spec.devices ?? []).entries()) {
+    const at = `${field}.devices[${index}]`;
+    const given = ['nodeName', 'nodeSelector', 'allNodes'].filter((name) => device[name] !== undefined).length;
+    if (spec.perDeviceNodeSelection !== true) {
+      if (given > 0) causes.invalidTogether(at, `${places} can only be set if \`perDeviceNodeSelection\` is true`);
+    } else if (given === 0) causes.required(at, `exactly one of ${places} is required`);
+    else if (given > 1) causes.invalidTogether(at, `exactly one of ${places} is required`);
+  }
 }
 
 function bothConditions(causes: Causes, field: string, device: Fields): void {
-  if ((device['bindingConditions'] === undefined) !== (device['bindingFailureConditions'] === undefined))
-    causes.invalidTogether(field, 'bindingConditions and bindingFailureConditions must be set together');
+  const pair = ['bindingConditions', 'bindingFailureConditions'];
+  const missing = pair.filter((name) => device[name] === undefined);
+  if (missing.length === 1)
+    causes.invalid(`${field}.${missing[0]}`, null, `${pair.join(' and ')} must be set together`);
 }

@@ -14,6 +14,8 @@ import {
   qualified,
   subdomain,
   unique,
+  uniqueBy,
+  urlPath,
   type Check,
   type RuleTable,
 } from './checks.ts';
@@ -33,15 +35,16 @@ const clusterIp: Check = (causes, field, value: string, facts) => {
 export const NETWORK_RULES: RuleTable = {
   'core.v1.ServiceSpec': {
     fields: { loadBalancerClass: [qualified], clusterIPs: [each(clusterIp)], ipFamilies: [unique()] },
-    whole: [noAddresses],
+    whole: [noAddresses, emptyFirstAddress],
   },
   'core.v1.ServicePort': { fields: { appProtocol: [qualified] } },
   'core.v1.EndpointPort': { fields: { name: [label], protocol: [known], appProtocol: [qualified] } },
-  'core.v1.NodeSpec': { fields: { podCIDR: [cidr], podCIDRs: [each(cidr), onePerFamily] } },
+  'core.v1.NodeSpec': { fields: { podCIDRs: [each(cidr), onePerFamily] } },
   'discovery.v1.EndpointPort': { fields: { appProtocol: [qualified] } },
-  'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [unique('name')] } },
+  'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [uniqueBy('name')] } },
   'discovery.v1.ForZone': { fields: { name: [labelValue] } },
   'discovery.v1.ForNode': { fields: { name: [EVEN_EMPTY, subdomain] } },
+  'networking.v1.IngressClassSpec': { fields: { controller: [urlPath] } },
   'networking.v1.IngressTLS': { fields: { secretName: [subdomain] } },
   'networking.v1.IngressClassParametersReference': {
     fields: { apiGroup: [subdomain], scope: [oneOf('Cluster', 'Namespace')] },
@@ -50,6 +53,17 @@ export const NETWORK_RULES: RuleTable = {
 };
 
 function noAddresses(causes: Causes, field: string, spec: ServiceSpec): void {
+  if (spec.type === 'ExternalName' && spec.externalTrafficPolicy !== undefined)
+    causes.invalid(
+      `${field}.externalTrafficPolicy`,
+      spec.externalTrafficPolicy,
+      'may only be set for externally-accessible services',
+    );
   for (const name of spec.type === 'ExternalName' ? (['clusterIPs', 'ipFamilies', 'ipFamilyPolicy'] as const) : [])
     if (spec[name] !== undefined) causes.forbidden(`${field}.${name}`, 'may not be set for ExternalName services');
+}
+
+function emptyFirstAddress(causes: Causes, field: string, { clusterIP, clusterIPs }: ServiceSpec): void {
+  if (!clusterIP && clusterIPs?.[0] === '')
+    causes.invalid(`${field}.clusterIPs`, clusterIPs, 'must be empty when `clusterIP` is not specified');
 }

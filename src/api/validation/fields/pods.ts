@@ -1,11 +1,13 @@
 /** Rules of the fields of Pods and their containers. Those of users and profiles are in security.ts, those of volumes in storage.ts. */
 import { isConfigMapKey, isDns1123Subdomain, isLabelValue } from '../../names.ts';
-import type { Container, Probe, VolumeMount } from '../../objects/container.ts';
+import type { Container, Probe, ResourceRequirements, VolumeMount } from '../../objects/container.ts';
 import type { NodeSelectorTerm, TopologySpreadConstraint } from '../../objects/placement.ts';
-import type { PodSpec } from '../../objects/pod.ts';
+import type { Pod, PodSpec, PodTemplateSpec } from '../../objects/pod.ts';
+import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
+import { validateResources } from '../container.ts';
 import { validateNodeSelector, validateToleration } from '../pod.ts';
-import { isLocalPath } from '../vocabulary.ts';
+import { isExtendedResource, isLocalPath } from '../vocabulary.ts';
 import {
   atLeast,
   atMostBytes,
@@ -25,6 +27,7 @@ import {
   subdomain,
   text,
   unique,
+  uniqueBy,
   values,
   type RuleTable,
   type TypeRules,
@@ -43,11 +46,13 @@ export const POD_RULES: RuleTable = {
       hostnameOverride: [atMostBytes(64), subdomain],
       priorityClassName: [subdomain],
       overhead: [keys(containerResource), values(nonNegativeQuantity)],
-      resourceClaims: [unique('name')],
-      topologySpreadConstraints: [unique('topologyKey', 'whenUnsatisfiable')],
+      resourceClaims: [uniqueBy('name')],
+      topologySpreadConstraints: [spreadOnce],
     },
     whole: [hostNames, hostPorts, ownResources, references, sleeps],
   },
+  'core.v1.Pod': { whole: [gatesBeforeNode] },
+  'core.v1.PodTemplateSpec': { whole: [noEphemeralContainers] },
   'core.v1.PodOS': { fields: { name: [REQUIRED, oneOf('linux', 'windows')] } },
   'core.v1.PodResourceClaim': {
     fields: { name: [REQUIRED, label], 'resourceClaimName resourceClaimTemplateName': [subdomain] },
@@ -57,6 +62,7 @@ export const POD_RULES: RuleTable = {
     fields: {
       restartPolicy: [oneOf('Always', 'Never', 'OnFailure')],
       resizePolicy: [unique('resourceName')],
+      resources: [notOvercommitted],
       readinessProbe: [noGraceOfItsOwn],
     },
     whole: [restartRules],
@@ -142,9 +148,33 @@ function hostPorts(causes: Causes, field: string, spec: PodSpec): void {
 function ownResources(causes: Causes, field: string, { resources }: PodSpec): void {
   if (resources?.claims !== undefined)
     causes.forbidden(`${field}.resources.claims`, 'claims may not be set for Resources at pod-level');
+  validateResources(causes, `${field}.resources`, resources ?? {});
   for (const sort of ['limits', 'requests'] as const)
     for (const name of Object.keys(resources?.[sort] ?? {}))
-      if (!name.startsWith('hugepages-')) causes.oneOf(`${field}.resources.${sort}[${name}]`, name, ['cpu', 'memory']);
+      if (name.includes('/') || name.endsWith('storage'))
+        causes.notSupported(`${field}.resources.${sort}[${name}]`, name, ['cpu', 'hugepages-', 'memory']);
+}
+
+/** Devices and huge pages cannot be shared, so a request for them equals its limit. */
+function notOvercommitted(causes: Causes, field: string, { requests = {}, limits = {} }: ResourceRequirements): void {
+  for (const [name, request] of Object.entries(requests)) {
+    if (!isExtendedResource(name) && !name.startsWith('hugepages-')) continue;
+    const limit = limits[name];
+    if (limit === undefined)
+      causes.required(`${field}.limits`, `must be set for ${name}, which cannot be overcommitted`);
+    else if (isQuantity(limit) && isQuantity(request) && parseQuantity(limit).nano !== parseQuantity(request).nano)
+      causes.invalid(`${field}.requests`, request, `must be equal to ${name} limit of ${limit}`);
+  }
+}
+
+function gatesBeforeNode(causes: Causes, _root: string, { spec }: Pod): void {
+  if (spec?.nodeName && spec.schedulingGates?.length)
+    causes.forbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared');
+}
+
+function noEphemeralContainers(causes: Causes, field: string, { spec }: PodTemplateSpec): void {
+  if (spec?.ephemeralContainers?.length)
+    causes.forbidden(`${field}.spec.ephemeralContainers`, 'ephemeral containers not allowed in pod template');
 }
 
 /** What containers name must be in their Pod. */
@@ -156,7 +186,7 @@ function references(causes: Causes, field: string, spec: PodSpec): void {
         causes.notFound(`${path}.resources.claims[${index}]`, name);
     for (const [index, { valueFrom }] of env.entries()) {
       const name = valueFrom?.fileKeyRef?.volumeName;
-      if (!name) continue;
+      if (name === undefined) continue;
       const [at, volume] = [`${path}.env[${index}].valueFrom.fileKeyRef.volumeName`, volumeNamed(name)];
       if (volume === undefined) causes.notFound(at, name);
       else if (volume.emptyDir === undefined) causes.invalid(at, name, 'must name a volume of type emptyDir');
@@ -230,6 +260,14 @@ function keysNeedSelector(causes: Causes, field: string, term: Record<string, un
   for (const list of ['matchLabelKeys', 'mismatchLabelKeys'])
     if (term[list] !== undefined && term['labelSelector'] === undefined)
       causes.forbidden(`${field}.${list}`, 'must not be specified when labelSelector is not set');
+}
+
+/** Of two equal constraints Kubernetes names the earlier one. */
+function spreadOnce(causes: Causes, field: string, constraints: TopologySpreadConstraint[]): void {
+  const pairs = constraints.map(({ topologyKey, whenUnsatisfiable }) => `{${topologyKey}, ${whenUnsatisfiable}}`);
+  const last = new Map(pairs.map((pair, index) => [pair, index]));
+  for (const [index, pair] of pairs.entries())
+    if (last.get(pair) !== index) causes.duplicate(`${field}[${index}]`, pair);
 }
 
 function domainsAreRequired(

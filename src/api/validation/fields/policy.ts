@@ -6,10 +6,10 @@ import { validateRequirements } from '../metadata.ts';
 import { CONTAINER_RESOURCE, isSelectorOperator } from '../vocabulary.ts';
 import {
   atLeast,
-  atMostBytes,
   containerResource,
   EVEN_EMPTY,
   each,
+  filled,
   keys,
   must,
   oneOf,
@@ -70,6 +70,10 @@ export const POLICY_RULES: RuleTable = {
       nonResourceURLs: [each(must((url: string) => url === '*' || url.startsWith('/'), 'must start with slash'))],
     },
   },
+  'apiregistration.v1.APIServiceSpec': {
+    fields: { group: [subdomain], version: [text(isDns1035Label)] },
+    whole: [groupOfApi],
+  },
   'admissionregistration.v1.ParamKind': {
     fields: {
       apiVersion: [text((both) => isDns1035Label(both.split('/').at(-1) ?? ''))],
@@ -89,18 +93,22 @@ export const POLICY_RULES: RuleTable = {
     fields: {
       eventTime: [REQUIRED],
       type: [EVEN_EMPTY, must((type: string) => type === 'Normal' || type === 'Warning', 'must be Normal or Warning')],
-      reportingController: [REQUIRED, qualified],
+      reportingController: [EVEN_EMPTY, filled, qualified],
       'reportingInstance action reason': [
         REQUIRED,
         must((value: string) => value.length <= 128, 'can have at most 128 characters'),
       ],
-      note: [atMostBytes(1024)],
+      note: [must((note: string) => note.length <= 1024, 'can have at most 1024 characters')],
       'deprecatedCount deprecatedFirstTimestamp deprecatedLastTimestamp': [unset],
     },
     whole: [regardsItsNamespace],
   },
   'events.v1.EventSeries': { fields: { count: [atLeast(2)], lastObservedTime: [REQUIRED] } },
 };
+
+function groupOfApi(causes: Causes, field: string, { group, version }: { group?: string; version?: string }): void {
+  if (!group && version !== 'v1') causes.required(`${field}.group`, 'only v1 may have an empty group');
+}
 
 function oneSelector(
   causes: Causes,

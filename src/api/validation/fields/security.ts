@@ -32,7 +32,8 @@ export const SECURITY_RULES: RuleTable = {
 function localProfile(causes: Causes, field: string, { type, localhostProfile: name }: SeccompProfile): void {
   const path = `${field}.localhostProfile`;
   if (type !== 'Localhost') {
-    if (name !== undefined) causes.invalid(path, name, 'can only be set when type is Localhost');
+    const isJudged = type === 'RuntimeDefault' || type === 'Unconfined' || field.endsWith('seccompProfile');
+    if (name !== undefined && isJudged) causes.invalid(path, name, 'can only be set when type is Localhost');
   } else if (name === undefined || (name === '' && field.endsWith('appArmorProfile')))
     causes.required(path, 'must be set when type is Localhost');
   else if (field.endsWith('seccompProfile') && !isLocalPath(name))

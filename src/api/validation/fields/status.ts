@@ -5,6 +5,7 @@ import type { Job } from '../../objects/jobs.ts';
 import type { Namespace } from '../../objects/namespace.ts';
 import type { Pod } from '../../objects/pod.ts';
 import type { Causes } from '../causes.ts';
+import { validateDriverName } from '../storage.ts';
 import { hasFraction, isExtendedResource } from '../vocabulary.ts';
 import {
   atLeast,
@@ -70,6 +71,7 @@ export const STATUS_RULES: RuleTable = {
       nominatedNodeName: [subdomain],
       observedGeneration: count,
     },
+    whole: [firstHostIp],
   },
   'core.v1.PodIP': { fields: { ip: [EVEN_EMPTY, ip] } },
   'core.v1.HostIP': { fields: { ip: [EVEN_EMPTY, ip] } },
@@ -90,7 +92,8 @@ export const STATUS_RULES: RuleTable = {
   'core.v1.PersistentVolumeClaimStatus': {
     fields: {
       'capacity allocatedResources': [values(nonNegativeQuantity)],
-      allocatedResourceStatuses: [values(oneOf(...RESIZE_STATES))],
+      allocatedResources: [keys(qualified)],
+      allocatedResourceStatuses: [keys(qualified), values(oneOf(...RESIZE_STATES))],
     },
   },
   'core.v1.ResourceQuotaStatus': { fields: { 'hard used': [keys(qualified), values(nonNegativeQuantity)] } },
@@ -113,7 +116,7 @@ export const STATUS_RULES: RuleTable = {
   'batch.v1.Job': { whole: [jobStatus] },
   'batch.v1.JobStatus': {
     fields: { 'active succeeded failed ready terminating': count, 'completedIndexes failedIndexes': [indexes] },
-    whole: [within('active', 'ready')],
+    whole: [readyAreActive],
   },
   'policy.v1.PodDisruptionBudgetStatus': {
     fields: { 'disruptionsAllowed currentHealthy desiredHealthy expectedPods': count, conditions: [conditions] },
@@ -128,7 +131,17 @@ export const STATUS_RULES: RuleTable = {
   'admissionregistration.v1.ExpressionWarning': { fields: { 'fieldRef warning': [REQUIRED] } },
   'apiextensions.v1.CustomResourceDefinitionStatus': { fields: { acceptedNames: [acceptedNames] } },
   'resource.v1.ResourceClaimStatus': { whole: [allocatedDevices] },
-  'resource.v1.AllocatedDeviceStatus': { fields: { conditions: [conditions] } },
+  'resource.v1.AllocatedDeviceStatus': {
+    fields: {
+      driver: [EVEN_EMPTY, validateDriverName],
+      pool: [REQUIRED, text((name) => name.split('/').flatMap(isDns1123Subdomain))],
+      device: [EVEN_EMPTY, label],
+      shareID: [
+        must((id: string) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/.test(id), 'must be a UUID in lower case'),
+      ],
+      conditions: [conditions],
+    },
+  },
 };
 
 function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
@@ -147,6 +160,15 @@ function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
       );
 }
 
+function readyAreActive(causes: Causes, field: string, { ready = 0, active = 0 }: NonNullable<Job['status']>): void {
+  if (ready > Math.max(active, 0)) causes.invalid(`${field}.ready`, ready, 'cannot be greater than status.active');
+}
+
+function firstHostIp(causes: Causes, field: string, { hostIP = '', hostIPs }: NonNullable<Pod['status']>): void {
+  const first = hostIPs?.[0]?.ip ?? hostIP;
+  if (first !== hostIP) causes.invalid(`${field}.hostIPs[0].ip`, first, 'must be equal to `hostIP`');
+}
+
 function namespacePhase(causes: Causes, _root: string, { metadata, status }: Namespace): void {
   const phase = metadata.deletionTimestamp === undefined ? 'Active' : 'Terminating';
   if (status?.phase !== undefined && status.phase !== phase)
@@ -156,8 +178,12 @@ function namespacePhase(causes: Causes, _root: string, { metadata, status }: Nam
 /** Discovery serves these names. */
 function acceptedNames(causes: Causes, field: string, names: Record<string, string | string[]>): void {
   for (const [sort, given] of Object.entries(names))
-    for (const name of given === '' ? [] : [given].flat())
-      causes.invalidEach(`${field}.${sort}`, name, isDns1035Label(/kind$/i.test(sort) ? name.toLowerCase() : name));
+    for (const [index, name] of (given === '' ? [] : [given].flat()).entries())
+      causes.invalidEach(
+        `${field}.${sort}${Array.isArray(given) ? `[${index}]` : ''}`,
+        name,
+        isDns1035Label(/kind$/i.test(sort) ? name.toLowerCase() : name),
+      );
 }
 
 function allocatedDevices(
@@ -212,6 +238,10 @@ function jobStatus(causes: Causes, _root: string, { spec, status = {} }: Job): v
   ] as const)
     if (has(end) && !has(before))
       causes.invalid('status.conditions', end, `cannot set ${end}=True condition without the ${before}=true condition`);
+  // A suspended Job without completions is complete before it has started.
+  const needsStart = (has('Complete') || has('Failed')) && !(spec?.suspend === true && spec.completions === 0);
+  if (needsStart && status.startTime === undefined)
+    causes.required('status.startTime', 'startTime is required for finished job');
   if (status.completionTime !== undefined && !has('Complete'))
     causes.invalid(
       'status.completionTime',

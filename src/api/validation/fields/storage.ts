@@ -1,15 +1,16 @@
 /** Rules of the fields of volumes, in Pods and as objects of their own. */
 import { isDns1123Subdomain } from '../../names.ts';
-import type { PersistentVolumeSpec } from '../../objects/storage.ts';
-import type { ProjectedVolumeSource } from '../../objects/volume.ts';
+import type { PersistentVolume, PersistentVolumeSpec } from '../../objects/storage.ts';
+import type { PersistentVolumeClaimSpec, ProjectedVolumeSource } from '../../objects/volume.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { Causes } from '../causes.ts';
-import { ACCESS_MODES, validateClaimSpec, validateDriverName } from '../storage.ts';
+import { ACCESS_MODES, validateClaimSpec, validateDriverName, validateVolumeSource } from '../storage.ts';
 import {
   atLeast,
   between,
   each,
   EVEN_EMPTY,
+  filled,
   known,
   label,
   must,
@@ -18,6 +19,7 @@ import {
   subdomain,
   text,
   unique,
+  uniqueBy,
   type RuleTable,
   type TypeRules,
 } from './checks.ts';
@@ -32,14 +34,7 @@ const ISCSI: TypeRules = {
   fields: { targetPortal: [REQUIRED], iqn: [REQUIRED, iqn], initiatorName: [iqn], lun: [between(0, 255)] },
   whole: [chapSecret],
 };
-const INLINE_FIELDS = [
-  'csi',
-  'accessModes',
-  'mountOptions',
-  'persistentVolumeReclaimPolicy',
-  'volumeMode',
-  'volumeAttributesClassName',
-];
+const NOT_INLINE = ['capacity', 'claimRef', 'nodeAffinity', 'storageClassName'] as const;
 
 export const STORAGE_RULES: RuleTable = {
   'core.v1.EmptyDirVolumeSource': { fields: { sizeLimit: [sizeLimit] } },
@@ -48,17 +43,19 @@ export const STORAGE_RULES: RuleTable = {
   'core.v1.NFSVolumeSource': {
     fields: {
       server: [REQUIRED],
-      path: [REQUIRED, must((path: string) => path.startsWith('/'), 'must be an absolute path')],
+      path: [EVEN_EMPTY, filled, must((path: string) => path.startsWith('/'), 'must be an absolute path')],
     },
   },
   'core.v1.ISCSIVolumeSource': ISCSI,
   'core.v1.ISCSIPersistentVolumeSource': ISCSI,
   'core.v1.ProjectedVolumeSource': { whole: [distinctPaths] },
   'core.v1.EphemeralVolumeSource': { fields: { volumeClaimTemplate: [REQUIRED] } },
-  'core.v1.CSIVolumeSource': { fields: { driver: [REQUIRED, validateDriverName], nodePublishSecretRef: [secretName] } },
+  'core.v1.CSIVolumeSource': {
+    fields: { driver: [EVEN_EMPTY, validateDriverName], nodePublishSecretRef: [secretName] },
+  },
   'core.v1.CSIPersistentVolumeSource': {
     fields: {
-      driver: [REQUIRED, validateDriverName],
+      driver: [EVEN_EMPTY, validateDriverName],
       volumeHandle: [REQUIRED],
       'controllerExpandSecretRef controllerPublishSecretRef nodeExpandSecretRef nodePublishSecretRef': [
         secretName,
@@ -68,16 +65,13 @@ export const STORAGE_RULES: RuleTable = {
   },
   'core.v1.PersistentVolumeClaimSpec': {
     fields: { volumeAttributesClassName: [subdomainOrEmpty] },
-    whole: [validateClaimSpec],
+    whole: [validateClaimSpec, oneDataSource],
   },
   'core.v1.TypedLocalObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
   'core.v1.TypedObjectReference': { fields: { apiGroup: [subdomainOrEmpty] } },
-  'core.v1.PersistentVolumeSpec': {
-    fields: { volumeAttributesClassName: [attributesClass] },
-    whole: [attributesNeedDriver],
-  },
+  'core.v1.PersistentVolume': { whole: [attributesClass] },
   'core.v1.VolumeNodeAffinity': { fields: { required: [REQUIRED] } },
-  'core.v1.TopologySelectorTerm': { fields: { matchLabelExpressions: [REQUIRED, unique('key')] } },
+  'core.v1.TopologySelectorTerm': { fields: { matchLabelExpressions: [REQUIRED, uniqueBy('key')] } },
   'core.v1.TopologySelectorLabelRequirement': {
     fields: { key: [EVEN_EMPTY, qualified], values: [REQUIRED, unique()] },
   },
@@ -86,7 +80,7 @@ export const STORAGE_RULES: RuleTable = {
   'storage.v1.CSINodeDriver': {
     fields: {
       nodeID: [must((id: string) => id.length <= NODE_ID_MAX, `must be ${NODE_ID_MAX} characters or less`)],
-      topologyKeys: [unique(), each(qualified)],
+      topologyKeys: [unique(), each(filled), each(qualified)],
     },
   },
   'storage.v1.VolumeAttachmentSource': {
@@ -98,9 +92,18 @@ function sizeLimit(causes: Causes, field: string, size: string): void {
   if (isQuantity(size) && parseQuantity(size).nano < 0n) causes.forbidden(field, 'must not be negative');
 }
 
-function attributesClass(causes: Causes, field: string, name: string): void {
+function attributesClass(causes: Causes, _root: string, { spec = {} }: PersistentVolume): void {
+  const [field, name] = ['spec.volumeAttributesClassName', spec.volumeAttributesClassName];
+  if (name === undefined) return;
   if (name === '') causes.required(field, 'an empty text is not allowed: leave the field out');
   else causes.invalidEach(field, name, isDns1123Subdomain(name));
+  if (spec.csi === undefined) causes.required('spec.csi', 'has to be specified when using volumeAttributesClassName');
+}
+
+function oneDataSource(causes: Causes, field: string, { dataSource, dataSourceRef }: PersistentVolumeClaimSpec): void {
+  if (dataSource === undefined || dataSourceRef === undefined) return;
+  if ((['apiGroup', 'kind', 'name'] as const).some((key) => (dataSource[key] ?? '') !== (dataSourceRef[key] ?? '')))
+    causes.invalidTogether(field, 'dataSource must match dataSourceRef');
 }
 
 function secretName(causes: Causes, field: string, { name }: { name?: string }): void {
@@ -130,18 +133,14 @@ function distinctPaths(causes: Causes, field: string, { sources = [] }: Projecte
     }
 }
 
-function attributesNeedDriver(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
-  if (spec.volumeAttributesClassName !== undefined && spec.csi === undefined)
-    causes.required(`${field}.csi`, 'has to be specified when using volumeAttributesClassName');
-}
-
 function inlineVolume(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
   const where = 'in the context of inline volumes';
   if (spec.csi === undefined) causes.required(`${field}.csi`, `has to be specified ${where}`);
   if ((spec.accessModes ?? []).length === 0) causes.required(`${field}.accessModes`);
   for (const mode of spec.accessModes ?? []) causes.oneOf(`${field}.accessModes`, mode, ACCESS_MODES);
-  for (const name of Object.keys(spec))
-    if (!INLINE_FIELDS.includes(name)) causes.forbidden(`${field}.${name}`, `may not be specified ${where}`);
+  validateVolumeSource(causes, field, spec);
+  for (const name of NOT_INLINE)
+    if (spec[name] !== undefined) causes.forbidden(`${field}.${name}`, `may not be specified ${where}`);
   for (const [name, only] of [
     ['persistentVolumeReclaimPolicy', 'Retain'],
     ['volumeMode', 'Filesystem'],

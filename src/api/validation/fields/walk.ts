@@ -14,10 +14,11 @@ import { POLICY_RULES } from './policy.ts';
 import { SECURITY_RULES } from './security.ts';
 import { STATUS_RULES } from './status.ts';
 import { STORAGE_RULES } from './storage.ts';
+import { VENDOR_VOLUME_RULES } from './vendor-volumes.ts';
 import { WORKLOAD_RULES } from './workloads.ts';
 
 export const RULE_TABLES: readonly RuleTable[] = [
-  ...[POD_RULES, SECURITY_RULES, WORKLOAD_RULES, STORAGE_RULES, NETWORK_RULES],
+  ...[POD_RULES, SECURITY_RULES, WORKLOAD_RULES, STORAGE_RULES, VENDOR_VOLUME_RULES, NETWORK_RULES],
   ...[POLICY_RULES, DEVICE_RULES, DEFINITION_RULES, STATUS_RULES],
 ];
 

@@ -5,8 +5,18 @@ import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.t
 import type { Job } from '../../objects/jobs.ts';
 import type { ReplicationController, StatefulSet } from '../../objects/workloads.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../../well-known.ts';
+import { validateOwnLabels } from '../batch.ts';
 import type { Causes } from '../causes.ts';
-import { containerResource, label, nonNegativeQuantity, type RuleTable, type TypeRules, must } from './checks.ts';
+import {
+  atMostBytes,
+  containerResource,
+  label,
+  nonNegativeQuantity,
+  urlPath,
+  type RuleTable,
+  type TypeRules,
+  must,
+} from './checks.ts';
 
 const AUTOSCALER: TypeRules = { fields: { scaleTargetRef: [targetGroup] } };
 
@@ -14,6 +24,7 @@ export const WORKLOAD_RULES: RuleTable = {
   'apps.v1.StatefulSet': { whole: [memberNames] },
   'apps.v1.ControllerRevision': { fields: { data: [revisionData] } },
   'batch.v1.Job': { whole: [generatedSelector] },
+  'batch.v1.JobSpec': { fields: { managedBy: [atMostBytes(63), urlPath] } },
   'batch.v1.CronJobSpec': {
     fields: { timeZone: [must(hasExactCase, 'unknown time zone: capital letters matter, as in Europe/Berlin')] },
   },
@@ -34,7 +45,10 @@ function memberNames(causes: Causes, _root: string, { metadata, spec }: Stateful
 }
 
 /** Any other label could select the Pods of another Job. */
-function generatedSelector(causes: Causes, _root: string, { spec }: Job): void {
+function generatedSelector(causes: Causes, _root: string, job: Job): void {
+  const { metadata, spec } = job;
+  if (spec?.manualSelector !== true && spec?.selector !== undefined && metadata.uid)
+    validateOwnLabels(causes, job, { uidKey: 'controller-uid', nameKey: 'job-name' });
   const generated = [JOB_UID_LABEL, JOB_NAME_LABEL, 'controller-uid', 'job-name'];
   if (
     spec?.manualSelector !== true &&

@@ -1,14 +1,15 @@
 /**
- * StorageObjectInUseProtection: a claim or volume has its finalizer from its first moment, so that a delete which comes before the
+ * StorageObjectInUseProtection: a claim, volume or class of attributes has its finalizer from its first moment, so that a delete which comes before the
  * controller has seen the object cannot take it from a Pod. The controllers remove the finalizers.
  */
 import type { Kind } from '#src/api/kinds.ts';
-import { CLAIM_PROTECTION, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import { ATTRIBUTES_CLASS_PROTECTION, CLAIM_PROTECTION, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { fixedKind, type AdmissionPlugin } from './attributes.ts';
 
 const FINALIZERS = new Map<Kind, string>([
   [fixedKind('', 'v1', 'persistentvolumeclaims'), CLAIM_PROTECTION],
   [fixedKind('', 'v1', 'persistentvolumes'), VOLUME_PROTECTION],
+  [fixedKind('storage.k8s.io', 'v1', 'volumeattributesclasses'), ATTRIBUTES_CLASS_PROTECTION],
 ]);
 
 export const storageProtection: AdmissionPlugin = {

@@ -61,7 +61,12 @@ export async function requestToken(
   if (core.annotations !== undefined) core.annotations[ISSUED] = `JTI=${id}`;
   const token = await encodeJwt(claims, { id: tokens.publicKey.keyId, sign: (bytes) => tokens.sign(bytes) });
   const expirationTimestamp = formatTime((nowSeconds + (wanted.spec?.expirationSeconds ?? 0)) * 1000);
-  return { ...wanted, status: { token, expirationTimestamp }, warnings };
+  const metadata = {
+    ...wanted.metadata,
+    uid: found.account.metadata.uid ?? '',
+    creationTimestamp: formatTime(nowSeconds * 1000),
+  };
+  return { ...wanted, metadata, status: { token, expirationTimestamp }, warnings };
 }
 
 /** A copy with defaults, which admission may change. @throws ApiError 422. */

@@ -1,0 +1,44 @@
+/** A deleted VolumeAttributesClass keeps its finalizer until no claim and no volume names it. */
+import type { ControllerContext } from '#actors/controllers/context.ts';
+import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import { ATTRIBUTES_CLASSES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { ATTRIBUTES_CLASS_PROTECTION } from '#src/api/volume-binding.ts';
+
+/** A claim or a volume. */
+interface User extends KubeObject {
+  spec?: { volumeAttributesClassName?: string };
+  status?: {
+    currentVolumeAttributesClassName?: string;
+    modifyVolumeStatus?: { targetVolumeAttributesClassName?: string };
+  };
+}
+
+const classesOf = ({ spec, status }: User): (string | undefined)[] => [
+  spec?.volumeAttributesClassName,
+  status?.currentVolumeAttributesClassName,
+  status?.modifyVolumeStatus?.targetVolumeAttributesClassName,
+];
+
+export function releaseAttributesClasses(context: ControllerContext): ControlLoop {
+  const classes = context.informers.metadata(ATTRIBUTES_CLASSES);
+  const users = [VOLUME_CLAIMS, PERSISTENT_VOLUMES].map((resource) => context.informers.whole<User>(resource));
+  const deleted = (): string[] =>
+    (classes?.list() ?? []).flatMap(({ metadata }) => (metadata?.deletionTimestamp ? [metadata.name ?? ''] : []));
+  const loop = keyedLoop(context, {
+    name: 'attributes-classes',
+    keys: deleted,
+    async handle(name, term) {
+      const { finalizers = [], deletionTimestamp, resourceVersion } = classes?.get(undefined, name)?.metadata ?? {};
+      if (deletionTimestamp === undefined || !finalizers.includes(ATTRIBUTES_CLASS_PROTECTION)) return;
+      await Promise.all(users.map((informer) => informer.caughtUp()));
+      if (users.some((informer) => informer.list().some((user) => classesOf(user).includes(name)))) return;
+      const body = {
+        metadata: { resourceVersion, finalizers: finalizers.filter((one) => one !== ATTRIBUTES_CLASS_PROTECTION) },
+      };
+      await context.write(term, { verb: 'patch', resource: ATTRIBUTES_CLASSES, name, patch: { type: 'merge', body } });
+    },
+  });
+  for (const informer of [classes, ...users]) informer?.onChange(() => deleted().forEach((name) => loop.look(name)));
+  return loop;
+}

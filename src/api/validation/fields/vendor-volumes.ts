@@ -1,0 +1,62 @@
+/** Rules of the volume sources of vendors. Kontiki mounts none of them, but stores them as Kubernetes does. */
+import type { Causes } from '../causes.ts';
+import { isLocalPath } from '../vocabulary.ts';
+import { between, known, label, must, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
+
+type Source = Record<string, unknown>;
+
+const needs = (names: string, fields: TypeRules['fields'] = {}): TypeRules => ({
+  fields: { [names]: [REQUIRED], ...fields },
+});
+const partition = [between(0, 255)];
+
+/** These have a second type for PersistentVolumes. */
+const TWICE: Record<string, TypeRules> = {
+  AzureFile: needs('secretName shareName'),
+  CephFS: needs('monitors'),
+  Cinder: needs('volumeID'),
+  Flex: needs('driver'),
+  Glusterfs: needs('endpoints path'),
+  RBD: needs('monitors image'),
+  ScaleIO: needs('gateway system volumeName'),
+  StorageOS: needs('volumeName', { 'volumeName volumeNamespace': [label] }),
+};
+
+export const VENDOR_VOLUME_RULES: RuleTable = {
+  ...Object.fromEntries(
+    Object.entries(TWICE).flatMap(([name, rules]) => [
+      [`core.v1.${name}VolumeSource`, rules],
+      [`core.v1.${name}PersistentVolumeSource`, rules],
+    ]),
+  ),
+  'core.v1.AWSElasticBlockStoreVolumeSource': needs('volumeID', { partition }),
+  'core.v1.AzureDiskVolumeSource': { ...needs('diskName diskURI', { 'cachingMode kind': [known] }), whole: [diskUri] },
+  'core.v1.FCVolumeSource': { fields: { lun: partition }, whole: [fibreChannel] },
+  'core.v1.FlockerVolumeSource': { whole: [dataset] },
+  'core.v1.GCEPersistentDiskVolumeSource': needs('pdName', { partition }),
+  'core.v1.GitRepoVolumeSource': needs('repository', {
+    directory: [must(isLocalPath, "must be a relative path without '..'")],
+  }),
+  'core.v1.PhotonPersistentDiskVolumeSource': needs('pdID'),
+  'core.v1.PortworxVolumeSource': needs('volumeID'),
+  'core.v1.QuobyteVolumeSource': needs('registry volume'),
+  'core.v1.VsphereVirtualDiskVolumeSource': needs('volumePath'),
+};
+
+function diskUri(causes: Causes, field: string, { kind, diskURI = '' }: { kind?: string; diskURI?: string }): void {
+  const start = kind === 'Managed' ? '/subscriptions/' : 'https://';
+  if (!diskURI.startsWith(start)) causes.notSupported(`${field}.diskURI`, diskURI, [`${start}…`]);
+}
+
+function fibreChannel(causes: Causes, field: string, { targetWWNs, wwids, lun }: Source): void {
+  const why = 'must specify either targetWWNs or wwids, but not both';
+  if (targetWWNs === undefined && wwids === undefined) causes.required(`${field}.targetWWNs`, why);
+  if (targetWWNs !== undefined && wwids !== undefined) causes.invalid(`${field}.targetWWNs`, targetWWNs, why);
+  if (targetWWNs !== undefined && lun === undefined) causes.required(`${field}.lun`, 'is needed with targetWWNs');
+}
+
+function dataset(causes: Causes, field: string, { datasetName, datasetUUID }: Source): void {
+  const why = 'must specify either datasetName or datasetUUID, but not both';
+  if (!datasetName && !datasetUUID) causes.required(field, why);
+  if (datasetName && datasetUUID) causes.invalidTogether(field, why);
+}

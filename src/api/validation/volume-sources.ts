@@ -1,0 +1,25 @@
+/** A volume has exactly one source. Of several, the first in these orders counts, as in Kubernetes. */
+import type { Causes } from './causes.ts';
+
+export const POD_SOURCES =
+  'emptyDir hostPath gitRepo gcePersistentDisk awsElasticBlockStore secret nfs iscsi glusterfs flocker persistentVolumeClaim rbd cinder cephfs quobyte downwardAPI fc flexVolume configMap azureFile vsphereVolume photonPersistentDisk portworxVolume azureDisk storageos projected scaleIO csi ephemeral image'.split(
+    ' ',
+  );
+
+export const PERSISTENT_SOURCES =
+  'hostPath gcePersistentDisk awsElasticBlockStore glusterfs flocker nfs rbd quobyte cephfs iscsi cinder fc flexVolume azureFile vsphereVolume photonPersistentDisk portworxVolume azureDisk scaleIO local storageos csi'.split(
+    ' ',
+  );
+
+/** Returns the source that counts. */
+export function validateOneSource(
+  causes: Causes,
+  field: string,
+  volume: object,
+  order: readonly string[],
+): string | undefined {
+  const [first, ...others] = order.filter((source) => (volume as Record<string, unknown>)[source] !== undefined);
+  if (first === undefined) causes.required(field, 'must specify a volume type');
+  for (const other of others) causes.forbidden(`${field}.${other}`, 'may not specify more than 1 volume type');
+  return first;
+}
