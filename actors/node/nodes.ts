@@ -1,7 +1,8 @@
 /**
  * Nodes: finds silent ones, and evicts their Pods. actors/node/plan.ts plans each of them; this file is the leader's
- * memory of them.
+ * memory of them, and silence-meter.ts measures their silence.
  */
+import { createSilenceMeter, type SilenceMeter } from '#actors/node/silence-meter.ts';
 import type { Wake } from '#actors/controllers/wakes.ts';
 import {
   nodeMachine,
@@ -37,7 +38,8 @@ export const nodes: Controller = {
     const { informers, clock, config } = context;
     const graceMs = (name: string): number =>
       graceOf(informers.leases.get(LEASE_NAMESPACE, name), config.nodeMonitorGraceMs);
-    const health = createNodeHealth({ clock, graceMs, nodes: informers.nodes });
+    const silence = createSilenceMeter({ ...context, graceMs });
+    const health = createNodeHealth({ clock, graceMs, silence, nodes: informers.nodes });
     const { host, keys } = controllerOf(context, health, graceMs).host(context);
     const start = host.start.bind(host);
     const stop = host.stop.bind(host);
@@ -45,11 +47,13 @@ export const nodes: Controller = {
     host.start = (term) => {
       // Full grace from taking office.
       health.reset();
+      silence.start();
       isLeading = true;
       start(term);
     };
     host.stop = () => {
       isLeading = false;
+      silence.stop();
       stop();
     };
     informers.nodes.onChange((type, node, previous) => {
@@ -264,11 +268,6 @@ interface NodeHealth {
   changed(): void;
 }
 
-interface Seen {
-  heardMs: number;
-  readonly taints: Map<string, number>;
-}
-
 /**
  * The leader's memory of nodes: since when each is silent, since when it has its taints, and which nodes may lose their Pods
  * next. All times are monotonic and begin when the leader takes office: it has not seen what was before.
@@ -276,22 +275,18 @@ interface Seen {
 function createNodeHealth(setup: {
   clock: Clock;
   graceMs: (name: string) => number;
-  nodes: { get: (namespace: undefined, name: string) => Node | undefined; list: () => Node[] };
+  silence: SilenceMeter;
+  nodes: { list: () => Node[] };
 }): NodeHealth {
-  const { clock, graceMs, nodes } = setup;
-  const seen = new Map<string, Seen>();
+  const { clock, graceMs, silence, nodes } = setup;
+  /** When this leader first saw each taint, by node. */
+  const seen = new Map<string, Map<string, number>>();
   const turns = new Map<string, number>();
   const unwell = new Set<string>();
   const nextTurnMs = new Map<string, number>();
   let judged: { atMs: number; zones: Map<string, Zone> } | undefined;
 
-  const look = (name: string): Seen => {
-    const known = seen.get(name) ?? { heardMs: clock.monotonicMs(), taints: new Map() };
-    // Pods and Leases may name any node, so only existing nodes are remembered.
-    if (nodes.get(undefined, name) !== undefined) seen.set(name, known);
-    return known;
-  };
-  const silentMs = (name: string): number => clock.monotonicMs() - look(name).heardMs;
+  const silentMs = (name: string): number => silence.silentMs(name);
 
   const zones = (): Map<string, Zone> => {
     const nowMs = clock.monotonicMs();
@@ -314,16 +309,16 @@ function createNodeHealth(setup: {
     },
     forget(name) {
       unwell.delete(name);
+      silence.forget(name);
       seen.delete(name);
       turns.delete(name);
     },
-    heardFrom(name) {
-      look(name).heardMs = clock.monotonicMs();
-    },
+    heardFrom: (name) => silence.heardFrom(name),
     silentMs,
     taintedMs({ metadata, spec }, taint) {
       const nowMs = clock.monotonicMs();
-      const { taints } = look(metadata.name ?? '');
+      const taints = seen.get(metadata.name ?? '') ?? new Map<string, number>();
+      seen.set(metadata.name ?? '', taints);
       const keys = new Set((spec?.taints ?? []).map(keyOf));
       for (const key of taints.keys()) if (!keys.has(key)) taints.delete(key);
       const sinceMs = taints.get(keyOf(taint)) ?? nowMs;

@@ -18,7 +18,7 @@ import type { KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import type { Evictor } from './eviction/evictor.ts';
 import type { NodeImageList } from './node-images.ts';
-import { createLeaseRenewal } from './node-lease.ts';
+import { createLeaseLoop } from './node-lease.ts';
 import { isNodeReady, isSameBesideStatus, isStatusChanged, type NodeFacts, nodeOf, shapeOf } from './node-shape.ts';
 
 const PRESSURE: ProblemKind = {
@@ -71,52 +71,44 @@ export interface NodeKeeperOptions {
 export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
   const { client, clock, log, config } = options;
   const report = createReport(options);
-  const renewLease = createLeaseRenewal(client, clock, config);
   let ready = false;
   let isWriting = false;
+  // The status is looked at after each renewal, so that an idle node wakes once for both.
+  const lease = createLeaseLoop({ client, clock, log, config, renewed: () => loop.soon() });
+  let isStopped = true;
   const loop = createLoop({
-    ...{ clock, pauseMs: config.leaseRenewMs, retryMs: RETRY_MS },
+    ...{ clock, pauseMs: 2 * config.leaseRenewMs, retryMs: RETRY_MS },
     async look() {
       isWriting = true;
       try {
-        // The Leases of a machine's nodes share an entry of the log if they are renewed at one moment. A new node has no Node object yet.
-        if (ready) await renewLease();
-        const wasReady = ready;
         ready = await report();
-        if (!wasReady) await renewLease();
-        return pauseOf(config, clock.wallMs());
       } finally {
         isWriting = false;
       }
+      // A node whose status was never accepted sends no heartbeats.
+      if (!isStopped) lease.start(0);
     },
     failed: (error) => log.debug('the node status waits for the API', { error: messageOf(error) }),
     log,
     problem: {
       part: 'node-status',
-      effect: 'The node will count as not ready, and its Pods will be replaced.',
+      effect: 'The Node object is out of date. A node that has just started will count as not ready.',
       needsLeader: true,
     },
   });
   return {
-    start: () => loop.start(0),
+    start() {
+      isStopped = false;
+      loop.start(0);
+    },
     isReady: () => ready,
     requestUpdate: () => loop.soon(isWriting ? RETRY_MS : 0),
-    stop: () => loop.stop(),
+    stop() {
+      isStopped = true;
+      loop.stop();
+      lease.stop();
+    },
   };
-}
-
-/**
- * The pause until the next renewal. Nodes of one machine have the same clock: at common moments their writes share frames and syncs, and the
- * leader's heartbeats can be rare in between. Nodes of many machines at once would hold up other writes.
- */
-export function pauseOf(
-  { leaseRenewMs, isOneOfMany }: Pick<KubeletConfig, 'leaseRenewMs' | 'isOneOfMany'>,
-  wallMs: number,
-): number {
-  if (isOneOfMany !== true) return leaseRenewMs;
-  const leftMs = leaseRenewMs - (wallMs % leaseRenewMs);
-  // The moment that has just passed, or comes right now, counts as this one.
-  return leftMs < leaseRenewMs / 4 ? leftMs + leaseRenewMs : leftMs;
 }
 
 /** Returns the function that writes the Node where it is due, and returns whether the Node in the API says Ready. */
@@ -162,7 +154,7 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   };
 }
 
-/** What the engine said last. One that hangs is asked nothing more, since the heartbeat would wait for the answer. */
+/** What the engine said last. One that hangs is asked nothing more, since the status would wait for the answer. */
 interface EngineFacts {
   info?: RuntimeInfo;
   images: NodeFacts['images'];

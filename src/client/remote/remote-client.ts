@@ -53,13 +53,13 @@ interface Place {
 
 export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Identity }): Client {
   async function call<T>(method: string, url: string, given: { body?: unknown; type?: string } = {}): Promise<T> {
-    const isEmpty = given.body === undefined;
-    const answer = await ask({
-      method,
-      url,
-      headers: { ...headersOf(identity), ...(isEmpty ? {} : { 'content-type': given.type ?? 'application/json' }) },
-      ...(isEmpty ? {} : { body: new TextEncoder().encode(JSON.stringify(given.body)) }),
-    });
+    const headers = headersOf(identity);
+    const body = given.body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(given.body));
+    // A server reserves the largest size for a body of unknown length, and has room for only 85 of those.
+    const about = { 'content-type': given.type ?? 'application/json', 'content-length': String(body?.length) };
+    const answer = await ask(
+      body ? { method, url, headers: { ...headers, ...about }, body } : { method, url, headers },
+    );
     const value = parseExactJson(await wholeOf(answer));
     if (answer.status >= 300) throw refusalIn(answer.status, value);
     return value as T;

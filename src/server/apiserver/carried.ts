@@ -21,12 +21,13 @@ export function serveCarried(options: {
   const { peers, clock, nodeOf, handle } = options;
   peers.onStream(AGENT_API, (from, header, stream) => {
     const { method, url, headers } = checked(header);
+    const announced = Number(headers['content-length'] ?? Infinity) || 0;
     const request: HttpRequest = {
       ...{ method, url, headers },
       httpVersion: '2',
       remoteAddress: from,
       client: { commonName: `system:node:${nodeOf(from)}`, organizations: ['system:nodes'] },
-      body: (limits) => bodyOf(stream, clock, limits),
+      body: (limits) => bodyOf(stream, clock, { ...limits, bytesMax: Math.min(limits.bytesMax, announced) }),
     };
     handle(request, responseTo(stream));
     return Promise.resolve();

@@ -14,6 +14,8 @@ export const READING_BYTES_PER_USER_MAX = 64 * 1024 * 1024;
 /** The same for all users together. */
 export const READING_MAX = 4_000;
 export const READING_BYTES_MAX = 256 * 1024 * 1024;
+/** A body up to this size, such as a node's Lease, is read also while large ones take all those bytes. */
+const SMALL_BYTES = 4096;
 
 interface Held {
   requests: number;
@@ -52,7 +54,7 @@ export class BodyReader {
       held.requests >= READING_PER_USER_MAX ||
       held.bytes + bytes > READING_BYTES_PER_USER_MAX ||
       this.#all.requests >= READING_MAX ||
-      this.#all.bytes + bytes > READING_BYTES_MAX;
+      (bytes > SMALL_BYTES && this.#all.bytes + bytes > READING_BYTES_MAX);
     if (isFull) {
       throw new ApiError(
         429,

@@ -154,6 +154,21 @@ test('a node that joined with longer times is not silent before its own Lease ha
   t.deepEqual(taintsOf(await c.node('n1')), UNREACHABLE);
 });
 
+test('while the copy of the Leases is behind no node counts as silent; a dead one is found after that', async (t) => {
+  const c = await cluster(['n1', 'n2']);
+  c.controllers.start(1);
+  await c.pass(1000);
+  const readiness = async (): Promise<unknown[]> =>
+    [await c.node('n1'), await c.node('n2')].map(({ status }) => findCondition(status?.conditions, 'Ready')?.status);
+  c.behind.add('leases');
+  c.dead.add('n2');
+  await c.pass(3 * GRACE_MS);
+  t.deepEqual(await readiness(), ['True', 'True']);
+  c.behind.clear();
+  await c.pass(GRACE_MS + 1000);
+  t.deepEqual(await readiness(), ['True', 'Unknown']);
+});
+
 test('a new leader gives every node the full grace', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.silent.add('n1');
@@ -254,12 +269,11 @@ test('while no node at all is heard of their Pods stay ready: then it is rather 
   c.controllers.start(1);
   await c.run(c.admin.create(PODS, pod('a', 'n1')));
   await c.pass(2_000);
-  c.behind.add('leases');
+  c.silent.add('n1').add('n2');
   await c.pass(3 * GRACE_MS);
   t.is(findCondition((await c.node('n1')).status?.conditions, 'Ready')?.status, 'Unknown');
   t.true(isConditionTrue((await getPod(c, 'a')).status?.conditions, 'Ready'));
-  c.behind.clear();
-  c.silent.add('n1');
+  c.silent.delete('n2');
   await c.pass(1_000);
   await c.run(c.report('n2'));
   await c.pass(2 * GRACE_MS);

@@ -55,6 +55,7 @@ test('verbs are requests of the API, and refusals come back as they were', async
     ],
   );
   t.is(asked[2]?.headers['content-type'], 'application/merge-patch+json');
+  t.is(asked[2]?.headers['content-length'], '2', 'else the server reserves the largest size for it');
 });
 
 test('a watch is read line by line, however the bytes come, and ends with the error of the server', async (t) => {

@@ -161,6 +161,19 @@ test('what waits is bounded by calls', async (t) => {
   await t.throwsAsync(ask(), { code: 'REPLICA_OVERLOADED' });
 });
 
+test('a small write, such as a heartbeat, is taken while large ones fill the queue', async (t) => {
+  const { proposals, call, applied } = await open();
+  applied(1);
+  await call;
+  const large = new Uint8Array(1024 * 1024);
+  const ask = (body: Uint8Array) => proposals.proposeEncoded(body, 1, WAIT);
+  for (let bytes = 0; bytes < QUEUE_BYTES_MAX; bytes += large.length) ask(large).catch(() => undefined);
+  await t.throwsAsync(ask(large), { code: 'REPLICA_OVERLOADED' });
+  const small = ask(new Uint8Array(1000));
+  proposals.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
+  await t.throwsAsync(small, { code: 'REPLICA_STOPPED' });
+});
+
 test('calls of one turn share an item, as far as one may hold them', async (t) => {
   const { world, sent, proposals, call, applied } = await open();
   applied(1);

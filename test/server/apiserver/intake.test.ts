@@ -2,7 +2,12 @@ import test from 'ava';
 import { BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
-import { BodyReader, READING_BYTES_PER_USER_MAX, READING_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
+import {
+  BodyReader,
+  READING_BYTES_MAX,
+  READING_BYTES_PER_USER_MAX,
+  READING_PER_USER_MAX,
+} from '#src/server/apiserver/intake.ts';
 
 interface Slow {
   request: HttpRequest;
@@ -57,4 +62,15 @@ test('bytes that may come count as announced; chunks as the most a body may be',
   t.is(await bodyReader.take('eve', get), get, 'what has no body does not count');
   for (const body of bodies) body.arrive();
   await Promise.all(taken);
+});
+
+test('a small body, such as a heartbeat, is read while large ones of other users take all bytes', async (t) => {
+  const bodyReader = new BodyReader();
+  const megabyte = { 'content-length': String(2 ** 20) };
+  const bodies = Array.from({ length: READING_BYTES_MAX / 2 ** 20 }, () => slow(megabyte));
+  const taken = bodies.map(async ({ request }, at) => await bodyReader.take(`user-${at}`, request));
+  await t.throwsAsync(bodyReader.take('alice', slow(megabyte).request), { message: /have not arrived/ });
+  const lease = slow({ 'content-length': '900' });
+  for (const body of [lease, ...bodies]) body.arrive();
+  await t.notThrowsAsync(Promise.all([bodyReader.take('system:node:a1', lease.request), ...taken]));
 });

@@ -3,6 +3,9 @@ import { Fault } from '#src/base/fault.ts';
 import type { CommandVersion, TransactionResult } from '#src/base/store/command.ts';
 import { ITEM_TRANSACTIONS_MAX, PROPOSAL_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_CALLS_MAX } from '../settings.ts';
 
+/** A call up to this size, such as a node's Lease, is taken also while large ones fill the queue's bytes. */
+const SMALL_BYTES = 2048;
+
 /** One call of `propose`. */
 export type Call = {
   /** The encoded transactions. */
@@ -40,7 +43,8 @@ export class Calls {
       const message = `a proposal of ${body.length} bytes is above the limit of ${PROPOSAL_BYTES_MAX}; split it`;
       return new Fault('REPLICA_TOO_LARGE', message, 'never');
     }
-    if (this.#count < QUEUE_CALLS_MAX && this.#bytes < QUEUE_BYTES_MAX) return undefined;
+    const hasRoom = this.#bytes < QUEUE_BYTES_MAX || body.length <= SMALL_BYTES;
+    if (this.#count < QUEUE_CALLS_MAX && hasRoom) return undefined;
     const message = `${this.#count} proposals of ${this.#bytes} bytes wait on this node already; try again later`;
     return new Fault('REPLICA_OVERLOADED', message, 'later');
   }

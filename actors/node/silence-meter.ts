@@ -1,0 +1,103 @@
+/**
+ * Measures how long each node has been silent, so that the leader never takes its own delay for silence. Time alone is not enough:
+ * while the leader stands still, is overloaded or reads old copies, heartbeats wait. So in the second half of a node's grace time the
+ * leader makes rounds: a read that a quorum confirms, and then its copies catch up. The grace ends only after enough of them.
+ * A leader that keeps up has made them in time; a slow one finds a dead node later, but finds it. No rounds run while all nodes renew.
+ */
+import type { Informers } from '#actors/controllers/informers.ts';
+import { isApiError } from '#src/api/api-error.ts';
+import { NODES } from '#src/api/resources.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Client } from '#src/client/client.ts';
+
+/** A node needs up to five round trips to renew: a failed attempt, a new link, a read and a write. */
+const ROUNDS = 8;
+/** The pause between rounds, as a share of the grace time. Ten fit into its second half. */
+const PAUSE_SHARE = 1 / 20;
+
+export interface SilenceMeter {
+  /** Every node begins with the full grace. */
+  start(): void;
+  stop(): void;
+  /** Records that the node's Lease or heartbeat has changed. */
+  heardFrom(name: string): void;
+  forget(name: string): void;
+  /** Monotonic. It stays below the node's grace time until the rounds have confirmed the silence. */
+  silentMs(name: string): number;
+}
+
+interface Heard {
+  readonly atMs: number;
+  rounds: number;
+}
+
+export function createSilenceMeter(setup: {
+  client: Client;
+  clock: Clock;
+  log: Log;
+  informers: Pick<Informers, 'nodes' | 'leases'>;
+  config: { readonly nodeMonitorGraceMs: number };
+  graceMs: (name: string) => number;
+}): SilenceMeter {
+  const { client, clock, log, config, graceMs } = setup;
+  const { nodes, leases } = setup.informers;
+  const heard = new Map<string, Heard>();
+  const pauseMs = (): number => config.nodeMonitorGraceMs * PAUSE_SHARE;
+
+  function heardOf(name: string): Heard {
+    const known = heard.get(name) ?? { atMs: clock.monotonicMs(), rounds: 0 };
+    // Pods and Leases may name any node, so only existing nodes are remembered.
+    if (nodes.get(undefined, name) !== undefined) heard.set(name, known);
+    return known;
+  }
+
+  async function look(): Promise<number> {
+    const halfMs = config.nodeMonitorGraceMs / 2;
+    const nowMs = clock.monotonicMs();
+    const open = [...heard]
+      .filter(([, { rounds }]) => rounds < ROUNDS)
+      .map(([name, last]) => ({ name, last, inMs: last.atMs + graceMs(name) - halfMs - nowMs }));
+    const late = open.filter(({ inMs }) => inMs <= 0);
+    if (late[0] === undefined) return Math.ceil(open.reduce((least, { inMs }) => Math.min(least, inMs), halfMs));
+    await client.get(NODES, late[0].name).catch((error: unknown) => {
+      if (!isApiError(error, 'NotFound')) throw error;
+    });
+    await Promise.all([leases.caughtUp(), nodes.caughtUp()]);
+    // A node that was heard meanwhile has a new record.
+    for (const { last } of late) last.rounds += 1;
+    return pauseMs();
+  }
+
+  const loop = createLoop({
+    ...{ clock, look, pauseMs: pauseMs() },
+    log,
+    failed: (error: unknown) => log.debug('the silence of nodes is not confirmed yet', { error: messageOf(error) }),
+    problem: {
+      part: 'node-health',
+      effect: 'Nodes that have failed stay Ready, and their Pods are not replaced.',
+      needsLeader: true,
+      afterMs: 30_000,
+    },
+  });
+
+  return {
+    start() {
+      heard.clear();
+      loop.start();
+    },
+    stop: () => loop.stop(),
+    heardFrom(name) {
+      heard.delete(name);
+      heardOf(name);
+    },
+    forget: (name) => void heard.delete(name),
+    silentMs(name) {
+      const { atMs, rounds } = heardOf(name);
+      const passedMs = clock.monotonicMs() - atMs;
+      return rounds >= ROUNDS ? passedMs : Math.min(passedMs, graceMs(name) - pauseMs());
+    },
+  };
+}

@@ -1,0 +1,45 @@
+import test from 'ava';
+import type { Lease } from '#src/api/objects/namespace.ts';
+import type { Client } from '#src/client/client.ts';
+import { LEASES } from '#src/api/resources.ts';
+import { pauseOf } from '#src/kubelet/node-lease.ts';
+import { bench } from './bench.ts';
+
+const leaseRenewMs = 10_000;
+
+for (const [wallMs, pauseMs, why] of [
+  [1_000_000, 10_000, 'a renewal in time is followed by the next moment'],
+  [1_000_300, 9700, 'one that was late does not put off the next'],
+  [1_004_000, 6000, 'a node that starts joins the others'],
+  [999_999, 10_001, 'a timer that fires too early does not renew twice'],
+  [1_007_600, 12_400, 'a retry just before the moment counts as its renewal'],
+] as const)
+  test(`nodes of one machine renew their leases together: ${why}`, (t) => {
+    t.is(pauseOf({ leaseRenewMs, isOneOfMany: true }, wallMs), pauseMs);
+    // Thousands of machines at once would hold up other writes.
+    t.is(pauseOf({ leaseRenewMs }, wallMs), leaseRenewMs);
+  });
+
+for (const [what, resource, hangsMax] of [
+  ['every request for the Node', 'nodes', Infinity],
+  ['one renewal', 'leases', 1],
+] as const)
+  test(`the Lease is renewed within the grace time while ${what} hangs`, async (t) => {
+    const node = await bench(t);
+    const client = node.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes'] });
+    let hangs = 0;
+    const hanging = <T>(of: { resource: string }, call: () => Promise<T>): Promise<T> =>
+      of.resource === resource && hangs-- > 0 ? new Promise(() => undefined) : call();
+    const slow: Client = {
+      ...client,
+      get: (of, ...rest) => hanging(of, () => client.get(of, ...rest)),
+      update: (of, ...rest) => hanging(of, () => client.update(of, ...rest)),
+    };
+    node.crash();
+    node.boot(slow);
+    await node.pass(1000);
+    hangs = hangsMax;
+    await node.pass(35_000);
+    const { spec } = await node.run(node.admin.get<Lease>(LEASES, 'n1', { namespace: 'kube-node-lease' }));
+    t.true(node.clock.wallMs() - Date.parse(spec?.renewTime ?? '') <= leaseRenewMs);
+  });
