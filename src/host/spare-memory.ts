@@ -8,10 +8,9 @@ import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import { giveBackMemory } from './give-back.ts';
 
-/**
- * Long enough for the first lists, for Pods that were adopted, and for the garbage that V8 collects by itself half a minute after a start. A
- * collection after ten seconds took as long again, and left no less memory in use a minute later.
- */
+/** A start leaves about 20 MB of garbage. It is collected as soon as the process was idle for so long. */
+const FIRST_LOOK_MS = 2500;
+/** Long enough for the first lists and for Pods that were adopted. Then all is collected once more. */
 const SETTLED_MS = 60_000;
 /** Young objects fill memory that V8 keeps for the next ones. Collected this often, they fill little; it takes about 2 ms. */
 const LOOK_MS = 10_000;
@@ -48,13 +47,14 @@ export function spareMemory(mayStandStill: () => boolean = () => true): void {
   let lookedMs = performance.now();
   let used = process.cpuUsage();
   let hasWorked = false;
-  const look = (): void => {
+  const settledMs = lookedMs + SETTLED_MS;
+  const look = (): number | undefined => {
     const nowMs = performance.now();
     const { user, system } = process.cpuUsage(used);
     const use = (user + system) / 1000 / (nowMs - lookedMs);
     hasWorked ||= use > IDLE_USE_MAX;
     const collection = collectionFor({
-      sinceAllMs: nowMs - allMs,
+      sinceAllMs: allMs < settledMs && nowMs >= settledMs ? Infinity : nowMs - allMs,
       use,
       heapBytes: process.memoryUsage().heapUsed,
       mayStandStill: mayStandStill(),
@@ -68,8 +68,9 @@ export function spareMemory(mayStandStill: () => boolean = () => true): void {
     } else if (collection === 'young') collector()({ type: 'minor', flavor: 'regular' });
     lookedMs = performance.now();
     used = process.cpuUsage();
+    return allMs === -Infinity && nowMs < settledMs ? FIRST_LOOK_MS : undefined;
   };
-  createLoop({ clock: quietClock, look, pauseMs: LOOK_MS }).start(SETTLED_MS);
+  createLoop({ clock: quietClock, look, pauseMs: LOOK_MS }).start(FIRST_LOOK_MS);
 }
 
 let known: Collect | undefined;

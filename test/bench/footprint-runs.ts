@@ -4,12 +4,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
-import { median, row, titles } from './load.ts';
+import { median, memoryMb, row, titles } from './load.ts';
 import { cpuOf, othersCpuSeconds, processesOf, sharedMemoryOf } from './processes.ts';
 
 const HELPS = 7;
 /** A node that has just started still has some work. */
 const SETTLE_MS = 60_000;
+const EARLY_MS = 10_000;
 const IDLE_SECONDS = 60;
 
 const [, , file = '', directory = ''] = process.argv;
@@ -49,9 +50,13 @@ show('help, s', medianOf('seconds'), { cpuSeconds: medianOf('cpuSeconds'), goal:
 
 const [a, b] = [join(directory, 'a'), join(directory, 'b')];
 const common = ['--host', '127.0.0.1', '--runtime', 'process'];
+const startedMs = performance.now();
 const first = await timed('up', '--data', a, '--name', 'a', ...common);
 show('up --host until Ready, s', first.seconds, { cpuSeconds: first.cpuSeconds, goal: 3 });
 const alone = processesOf().filter((pid) => pid !== process.pid && pid !== 1);
+const pid = (await statusOf(a)).nodes[0]?.pid ?? 0;
+await sleep(Math.max(0, startedMs + EARLY_MS - performance.now()));
+show('ten seconds after the start: resident memory of the node, MB', memoryMb(pid), { goal: 110 });
 await sleep(SETTLE_MS);
 const [cpuBefore, before] = [cpuOf(alone), await statusOf(a)];
 await sleep(IDLE_SECONDS * 1000);

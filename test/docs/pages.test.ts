@@ -6,7 +6,7 @@ import test from 'ava';
 import { UNIT } from '../../.ci/unit.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
-import { MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { AGENT_FLAGS, MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
 import { KUBERNETES_TIMES } from '#src/node/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
@@ -121,6 +121,7 @@ test('systemd and the executable file run a node as the local cluster does', (t)
   t.true(page.includes(`Environment=${settings.join(' ')}\n`));
   const start = read('.ci/start.sh');
   t.true(start.includes(`/node" ${flags} "`));
+  t.true(start.includes(`/node" ${AGENT_FLAGS.join(' ')} "`));
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 

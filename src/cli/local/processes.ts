@@ -93,7 +93,7 @@ export function runningPid(layout: Layout, node: string): number | undefined {
 }
 
 /** An agent holds little: what it needs for a moment goes back to the machine. */
-const AGENT_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
+export const AGENT_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
 
 /**
  * Start `kontiki server` detached, its output appended to the node's log; a running node is left alone, because another command
