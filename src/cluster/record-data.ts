@@ -122,6 +122,11 @@ function decode(bytes: Uint8Array): Readonly<NodeRecord> {
   return record;
 }
 
+export function getNode(view: StoreView, name: string): Readonly<NodeRecord> | undefined {
+  const value = view.get(NODES + name);
+  return value && decode(value.bytes);
+}
+
 export function listNodes(view: StoreView): Map<string, Readonly<NodeRecord>> {
   const { items } = view.range({ from: NODES, to: `${NODES}~`, limit: 0 });
   return new Map(items.map(({ key, value }) => [key.slice(NODES.length), decode(value.bytes)]));

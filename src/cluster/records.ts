@@ -20,6 +20,7 @@ import {
   type Decision,
   DECISIONS,
   DECISIONS_MAX,
+  getNode,
   getRecord,
   HELD,
   listNodes,
@@ -89,6 +90,10 @@ export interface Records {
   localFormer(): readonly string[];
   /** The agents that belong to the cluster, from the local state. */
   localAgents(): Agent[];
+  /** The agent that runs this node; undefined: none does. */
+  localAgent(node: string): Agent | undefined;
+  /** The same as `localApiAddresses` for one node. */
+  localApiAddress(node: string): string | undefined;
   /** The starts of a member, from the local state; 0 when it never registered. `isPast`: it was removed, or its node has joined anew since. */
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
@@ -213,6 +218,8 @@ function localRecords(
   | 'localApiAddresses'
   | 'localFormer'
   | 'localAgents'
+  | 'localAgent'
+  | 'localApiAddress'
   | 'localBoots'
   | 'localTrust'
   | 'localReports'
@@ -257,22 +264,12 @@ function localRecords(
         ),
       ),
     localFormer: () => getRecord<ClusterRecord>(reader.local(), CLUSTER_KEY)?.former ?? [],
-    localAgents: () =>
-      [...listNodes(reader.local())].flatMap(
-        ([name, { role, left, member = name, peerAddress, apiAddress, isAwaited }]) =>
-          role !== 'agent' || left === true
-            ? []
-            : [
-                {
-                  ...{ name, member, peerAddress },
-                  ...(apiAddress === undefined ? {} : { apiAddress }),
-                  ...(isAwaited === true ? { isAwaited } : {}),
-                },
-              ],
-      ),
+    localAgents: () => [...listNodes(reader.local())].flatMap(([name, record]) => agentIn(name, record) ?? []),
+    localAgent: (node) => agentIn(node, getNode(reader.local(), node)),
+    localApiAddress: (node) => getNode(reader.local(), node)?.apiAddress,
     localBoots(member) {
       const name = nodeOf(member);
-      const record = getRecord<NodeRecord>(reader.local(), NODES + name);
+      const record = getNode(reader.local(), name);
       const recorded = record?.member ?? name;
       if (record !== undefined && record.role === 'agent' && record.left === true)
         return { boots: record.boots ?? 0, run: record.run, isPast: true };
@@ -280,5 +277,15 @@ function localRecords(
         return { boots: 0, run: undefined, isPast: record !== undefined && lifeOf(recorded) > lifeOf(member) };
       return { boots: record.boots ?? 0, run: record.run, isPast: false };
     },
+  };
+}
+
+function agentIn(name: string, record: Readonly<NodeRecord> | undefined): Agent | undefined {
+  if (record?.role !== 'agent' || record.left === true) return undefined;
+  const { member = name, peerAddress, apiAddress, isAwaited } = record;
+  return {
+    ...{ name, member, peerAddress },
+    ...(apiAddress === undefined ? {} : { apiAddress }),
+    ...(isAwaited === true ? { isAwaited } : {}),
   };
 }

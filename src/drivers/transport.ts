@@ -8,6 +8,7 @@ import type { AddressInfo } from 'node:net';
 import {
   createSecureContext,
   type PeerCertificate,
+  type SecureContext,
   type SecureContextOptions,
   type TLSSocket,
   type TlsOptions,
@@ -156,6 +157,15 @@ const secureOptions = ({ certificatePem, privateKeyPem, authorityPem }: LinkIden
   minVersion: 'TLSv1.3',
 });
 
+/** To read certificates and key takes longer than a refused connection, and a node dials a peer that is down every second. */
+let dialing: { text: string; context: SecureContext } | undefined;
+
+function dialContextOf(identity: LinkIdentity): SecureContext {
+  const text = identity.certificatePem + identity.privateKeyPem + identity.authorityPem;
+  if (dialing?.text !== text) dialing = { text, context: createSecureContext(secureOptions(identity)) };
+  return dialing.context;
+}
+
 const isOfGuests = ({ suffix }: Guests, serverName: string): boolean => serverName.endsWith(suffix);
 
 function contextOf(guests: Guests): NonNullable<TlsOptions['SNICallback']> {
@@ -255,7 +265,7 @@ function connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
   const { identity, address } = options;
   return new Promise((resolve, reject) => {
     const socket = new WebSocket(`wss://${address}${PATHS[options.kind]}`, {
-      ...secureOptions(identity),
+      ...{ secureContext: dialContextOf(identity), minVersion: 'TLSv1.3' },
       ...(options.serverName === undefined ? {} : { servername: options.serverName }),
       // Node names are no host names: the common name is compared below instead.
       checkServerIdentity: (() => undefined) as unknown as () => boolean,

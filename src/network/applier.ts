@@ -40,8 +40,10 @@ export function createApplier(options: {
   repairMs: number;
   /** For a part that a rollout changes all the time: the longest that a busy thread may put changes off. */
   restMsMax?: number;
+  /** The least time from one application to the next that a change causes; absent: none. */
+  restMsMin?: () => number;
 }): Applier {
-  const { clock, log, problem, apply, repairMs, restMsMax = 0 } = options;
+  const { clock, log, problem, apply, repairMs, restMsMax = 0, restMsMin } = options;
   let isStopped = false;
   let restMs = 0;
   /** When the last application ended; undefined while one is under way. */
@@ -73,8 +75,10 @@ export function createApplier(options: {
   // Before the first change there is nothing to apply.
   loop.start(Infinity);
   return {
-    changed: () =>
-      loop.soon(Math.max(COALESCE_MS, endedMs === undefined ? restMs : endedMs + restMs - clock.monotonicMs())),
+    changed() {
+      const pauseMs = Math.max(restMs, restMsMin?.() ?? 0);
+      loop.soon(Math.max(COALESCE_MS, endedMs === undefined ? pauseMs : endedMs + pauseMs - clock.monotonicMs()));
+    },
     now() {
       if (isStopped) return Promise.resolve();
       const done = Promise.withResolvers<void>();

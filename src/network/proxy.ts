@@ -42,6 +42,8 @@ const NOT_OWNED: ExpiringProblemKind = {
 const REPAIR_MS = 30_000;
 /** A link that goes down takes its routes with it. A look that finds them there starts no program. */
 const ROUTE_CHECK_MS = 2000;
+/** While many machines join, every node adds their routes in lots: to start `ip` for each would cost the square of their number. */
+const REST_MS_PER_ROUTE = 20;
 /** Three times within the life of an announced address. */
 const ANNOUNCE_MS = 3000;
 /** How often a node looks whether it has to leave such addresses to others. */
@@ -108,13 +110,18 @@ export function createProxy(options: ProxyOptions): Proxy {
   const { services, slices, nodes, policies } = copies;
   const rules = createServiceRules({ ...options, log }, copies);
   const balancers = createBalancers({ ...options, log }, copies);
+  let routeCount = 0;
   const routes = createApplier({
     clock,
     log,
     what: 'the routes to Pods of other machines',
     repairMs: ROUTE_CHECK_MS,
+    restMsMin: () => Math.min(ROUTE_CHECK_MS, routeCount * REST_MS_PER_ROUTE),
     async apply() {
-      if (dataplane.owns()) await dataplane.applyRoutes(podRoutes(nodes.list(), nodeName));
+      if (!dataplane.owns()) return;
+      const wanted = podRoutes(nodes.list(), nodeName);
+      routeCount = wanted.length;
+      await dataplane.applyRoutes(wanted);
     },
     problem: {
       part: 'pod-routes',

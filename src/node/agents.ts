@@ -73,7 +73,6 @@ export function createAgentDoor(options: {
 
   function servers(): Servers {
     const { voters, learners, addresses, leader } = membership.status();
-    const known = records.localApiAddresses();
     const members = [...voters, ...learners];
     const of = (find: (member: string) => string | undefined): Record<string, string> =>
       Object.fromEntries(
@@ -82,13 +81,13 @@ export function createAgentDoor(options: {
     return {
       isLed: leader !== undefined,
       peers: of((member) => addresses[member]),
-      apis: of((member) => known[nodeOf(member)]),
+      apis: of((member) => records.localApiAddress(nodeOf(member))),
     };
   }
 
   wire.onRequest(REPORT_METHOD, async (from, payload): Promise<Servers> => {
-    const agent = records.localAgents().find(({ member }) => member === from);
-    if (agent === undefined) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
+    const agent = records.localAgent(nodeOf(from));
+    if (agent?.member !== from) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
     const report = checkedReport(payload);
     const { boots, run } = records.localBoots(from);
     const isNews =
@@ -148,11 +147,13 @@ export function createAgentDoor(options: {
     }
   }
 
-  function viewOf({ name, member, peerAddress, apiAddress, isAwaited }: Agent, heard: ReadonlySet<string>): AgentView {
+  function viewOf(
+    { name, member, peerAddress, apiAddress, isAwaited }: Agent,
+    isHeard: boolean,
+    version: string | undefined,
+  ): AgentView {
     const last = reports.get(member);
     const report = last !== undefined && clock.monotonicMs() - last.atMs < REPORT_GOOD_MS ? last : undefined;
-    const isHeard = heard.has(member);
-    const version = wire.states().find((peer) => peer.name === member)?.version;
     const unheard = isAwaited === true ? AWAITED : 'it is not connected to this server';
     const problems = isHeard ? (report?.problems ?? []) : [];
     const unready = isHeard ? report?.unready : unheard;
@@ -181,7 +182,8 @@ export function createAgentDoor(options: {
     stop: () => loop.stop(),
     views() {
       const heard = heardNow(wire);
-      return records.localAgents().map((agent) => viewOf(agent, heard));
+      const versions = new Map(wire.states().map(({ name, version }) => [name, version]));
+      return records.localAgents().map((agent) => viewOf(agent, heard.has(agent.member), versions.get(agent.member)));
     },
   };
 }

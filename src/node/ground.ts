@@ -179,8 +179,7 @@ export const SETTINGS_CHECKS: SettingsChecks = {
 };
 
 /** The name on the links of the agent that runs this node; undefined: a server does. */
-export const agentOf = (records: Records, node: string): string | undefined =>
-  records.localAgents().find(({ name }) => name === node)?.member;
+export const agentOf = (records: Records, node: string): string | undefined => records.localAgent(node)?.member;
 
 /** The wire for parts that know nodes by name, and not members of the group. */
 function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {

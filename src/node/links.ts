@@ -43,7 +43,7 @@ export async function openLinks(
     version: string;
     /** Called before the first link. */
     prepare?: (own: NodeIdentity) => Promise<void>;
-  } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests'>,
+  } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
 ): Promise<Links> {
   const { ports, config } = options;
   await checkUsable(ports.disk);

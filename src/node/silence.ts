@@ -21,6 +21,8 @@ import { heardNow } from './hearing.ts';
 const METHOD = 'cluster.hears';
 const LOOK_MS = 250;
 const ANSWER_MS = 400;
+/** So long after its start a server waits for agents that it has never heard. Every node gets each mark, and each end of one. */
+const ARRIVAL_MS = 20_000;
 
 export interface SilenceWatch {
   start(): void;
@@ -44,6 +46,8 @@ export function createSilenceWatch(options: {
   /** Nodes that this leader has marked; undefined: the marks of earlier leaders are not known yet. */
   let marked: Set<string> | undefined;
 
+  let startedMs = 0;
+
   const isMajority = (count: number, voters: readonly string[]): boolean => 2 * count > voters.length;
 
   wire.onRequest(METHOD, () => Promise.resolve([...heardNow(wire)]));
@@ -63,6 +67,12 @@ export function createSilenceWatch(options: {
     if (isNews) log.info(isUnanswered ? 'a node answers nobody' : 'a node answers again', { node: name });
   }
 
+  function watchedAgents(): readonly string[] {
+    if (clock.monotonicMs() - startedMs >= ARRIVAL_MS) return agents();
+    const arrived = new Set(wire.states().flatMap(({ name, heardAgoMs }) => (heardAgoMs === undefined ? [] : name)));
+    return agents().filter((id) => arrived.has(id));
+  }
+
   async function look(): Promise<void> {
     const status = membership.status();
     if (status.role !== 'leader') {
@@ -72,9 +82,11 @@ export function createSilenceWatch(options: {
     const { self, term, voters, learners } = status;
     marked ??= await markedBefore(client);
     const heard = heardNow(wire);
-    const watched = [...voters, ...learners, ...agents()];
+    const watched = [...voters, ...learners, ...watchedAgents()];
     const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeOf(id)));
     for (const id of suspects.length === 0 ? [] : await unheardBy(suspects)) {
+      // It may have come back while the others were marked.
+      if (heardNow(wire).has(id)) continue;
       await mark(nodeOf(id), true, term);
       marked.add(nodeOf(id));
     }
@@ -88,9 +100,10 @@ export function createSilenceWatch(options: {
       });
       marked.add(name);
     }
+    const agentOf = new Map(marked.size === 0 ? [] : agents().map((id) => [nodeOf(id), id]));
     for (const name of marked) {
       if (removed.has(name)) continue;
-      const member = presentMember(status, name) ?? agents().find((id) => nodeOf(id) === name);
+      const member = presentMember(status, name) ?? agentOf.get(name);
       if (member !== undefined && member !== self && !heard.has(member)) continue;
       if (member !== undefined) await mark(name, false, term);
       marked.delete(name);
@@ -110,7 +123,10 @@ export function createSilenceWatch(options: {
     },
   });
   return {
-    start: () => loop.start(),
+    start() {
+      startedMs = clock.monotonicMs();
+      loop.start();
+    },
     stop: () => loop.stop(),
     isCutOff() {
       const { self, voters } = membership.status();

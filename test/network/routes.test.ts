@@ -114,7 +114,7 @@ test('a machine of the subnet has its route also where the tunnel for others can
   writeFileSync(ip, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   const keeper = createRouteKeeper(
     { ip, bridge: ip },
-    { to: (via) => Promise.resolve(paths.get(via)), forget: () => undefined, uplinkMtu: () => Promise.resolve(1500) },
+    { toAll: () => Promise.resolve(paths), forget: () => undefined },
   );
   await t.throwsAsync(keeper.apply(network, routes), { message: /link add/ });
   t.true(readFileSync(`${ip}.said`, 'utf8').includes('route replace 10.1.2.0/24 via 192.0.2.2 dev eth0'));
@@ -128,7 +128,7 @@ test('where WireGuard is missing nothing goes on in the clear by the routes of b
   writeFileSync(ip, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   const keeper = createRouteKeeper(
     { ip, bridge: ip },
-    { to: (via) => Promise.resolve(paths.get(via)), forget: () => undefined, uplinkMtu: () => Promise.resolve(1500) },
+    { toAll: () => Promise.resolve(paths), forget: () => undefined },
     {
       prepare: () => Promise.resolve(),
       apply: () => Promise.reject(new Error('wg is missing')),

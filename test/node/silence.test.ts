@@ -1,5 +1,8 @@
 /** What only one node can hold, when that one dies or is cut off. */
 import test from 'ava';
+import { findCondition } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { UNANSWERED } from '#src/network/node-facts.ts';
 import { apiPort } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -98,4 +101,23 @@ test('clients find the API at one address, which is always that of a living serv
   t.is((await stage.call(other, 'POST', '/cluster/v1/members', removal)).status, 200);
   const isLeft = (): boolean => holders().length === 1 && holders()[0] !== first;
   await stage.until('one that was removed leaves it to another, though it runs on', isLeft, MOVED_MS);
+});
+
+test('a server that has just started waits for its agents before it marks them', async (t) => {
+  const stage = new Stage({ seed: 13, nodes: 1, agents: 2 });
+  const { cluster } = stage;
+  for (const { config } of cluster.nodes) config.network = { ...config.network, loadBalancer: [ADDRESS] };
+  await cluster.up();
+  cluster.crash('n1', 'process');
+  cluster.crash('a2', 'power');
+  cluster.network.partition('n1', 'a1');
+  cluster.start('n1');
+  await stage.pass(5000);
+  cluster.network.healAll();
+  await stage.pass(18_000);
+  const { items } = (await stage.call('n1', 'GET', '/api/v1/nodes')).body as { items: Node[] };
+  t.deepEqual(
+    items.map(({ status }) => findCondition(status?.conditions, UNANSWERED)?.status),
+    [undefined, 'True', undefined],
+  );
 });

@@ -36,6 +36,8 @@ export interface LinkOptions {
    * of others, instead of being refused as a second one.
    */
   areGroups?: boolean;
+  /** The time that a peer link may take to open; absent: CONNECT_TIMEOUT_MS. */
+  dialTimeoutMs?: number;
 }
 
 interface LinksOptions extends LinkOptions {
@@ -159,14 +161,14 @@ export class Links {
   }
 
   #connect({ address, kind, name }: { address: string; kind: LinkKind; name: NodeName }): Promise<Link> {
-    const { transport, shown } = this.#options;
+    const { transport, shown, dialTimeoutMs = CONNECT_TIMEOUT_MS } = this.#options;
     return transport.connect({
       address,
       kind,
       identity: shown(),
       expectedCommonName: name,
       frameBytesMax: FRAME_BYTES_MAX,
-      timeoutMs: CONNECT_TIMEOUT_MS,
+      timeoutMs: kind === 'peer' ? dialTimeoutMs : CONNECT_TIMEOUT_MS,
     });
   }
 

@@ -3,6 +3,7 @@
  * It also finds the largest packet for the path, from the device, the route and (where `ping` is installed) a packet that may
  * not be fragmented.
  */
+import { isIP } from 'node:net';
 import { isFault } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 
@@ -26,6 +27,8 @@ export interface Path {
 export interface Paths {
   /** The path to an address; undefined for one of this machine, or one without a route. */
   to: (ip: string) => Promise<Path | undefined>;
+  /** The paths to those of the addresses that have one. It starts `ip` once for all. */
+  toAll: (ips: readonly string[]) => Promise<Map<string, Path>>;
   /** Forget what was found out: it may be wrong now. */
   forget: () => void;
   /** The MTU of the link to the rest of the world, which a Pod's own link should have, too. */
@@ -33,6 +36,7 @@ export interface Paths {
 }
 
 interface RouteAnswer {
+  dst?: string;
   type?: string;
   gateway?: string;
   dev?: string;
@@ -40,7 +44,8 @@ interface RouteAnswer {
 }
 
 export function createPaths(ip: string, nowMs: () => number = () => performance.now()): Paths {
-  const known = new Map<string, { path: Path | undefined; atMs: number }>();
+  const known = new Map<string, { path: Path; atMs: number }>();
+  const deviceMtus = new Map<string, { mtu: number; atMs: number }>();
   let uplink: { mtu: Promise<number>; atMs: number } | undefined;
   const ping = findProgram('ping');
 
@@ -54,31 +59,50 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
     return route?.dev === undefined ? DEFAULT_MTU : await mtuOf(route.dev);
   }
 
-  async function ask(to: string): Promise<Path | undefined> {
-    let answer: RouteAnswer | undefined;
+  async function keptMtuOf(device: string): Promise<number> {
+    let last = deviceMtus.get(device);
+    if (last === undefined || nowMs() - last.atMs >= UPLINK_FRESH_MS)
+      last = { mtu: await mtuOf(device), atMs: nowMs() };
+    deviceMtus.set(device, last);
+    return last.mtu;
+  }
+
+  async function routesTo(addresses: readonly string[]): Promise<RouteAnswer[]> {
     try {
-      [answer] = JSON.parse(await run(ip, ['-j', 'route', 'get', to])) as RouteAnswer[];
+      const answers = await run(ip, ['-j', '-batch', '-'], addresses.map((to) => `route get ${to}\n`).join(''));
+      return answers.split('\n').flatMap((line) => JSON.parse(line || '[]') as RouteAnswer[]);
     } catch (error) {
-      if (isFault(error, 'DATAPLANE_COMMAND')) return undefined; // Network is unreachable.
-      throw error;
+      if (!isFault(error, 'DATAPLANE_COMMAND')) throw error;
     }
-    if (!answer?.dev || answer.type === 'local') return undefined;
-    const upperBound = Math.min(await mtuOf(answer.dev), answer.metrics?.[0]?.mtu ?? Infinity);
-    const mtu = ping === undefined ? upperBound : await largest(upperBound, (size) => passes(ping, to, size));
-    return { device: answer.dev, isDirect: answer.gateway === undefined, mtu };
+    // "Network is unreachable" for one address fails the batch.
+    if (addresses.length === 1) return [];
+    const half = addresses.length >> 1;
+    return [...(await routesTo(addresses.slice(0, half))), ...(await routesTo(addresses.slice(half)))];
+  }
+
+  async function toAll(addresses: readonly string[]): Promise<Map<string, Path>> {
+    const atMs = nowMs();
+    for (const [address, last] of known) if (atMs - last.atMs >= FRESH_MS) known.delete(address);
+    // A machine without a way to it now may have one in a moment. Addresses come from Node objects, and become lines of a batch.
+    const open = addresses.filter((address) => !known.has(address) && isIP(address) !== 0);
+    for (const { dst, dev, type, gateway, metrics } of open.length === 0 ? [] : await routesTo(open)) {
+      if (!dst || !dev || type === 'local') continue;
+      const upperBound = Math.min(await keptMtuOf(dev), metrics?.[0]?.mtu ?? Infinity);
+      const mtu = ping === undefined ? upperBound : await largest(upperBound, (size) => passes(ping, dst, size));
+      known.set(dst, { path: { device: dev, isDirect: gateway === undefined, mtu }, atMs: nowMs() });
+    }
+    const found = new Map<string, Path>();
+    for (const address of addresses) if (known.has(address)) found.set(address, known.get(address)!.path);
+    return found;
   }
 
   return {
-    async to(address) {
-      const last = known.get(address);
-      if (last && nowMs() - last.atMs < FRESH_MS) return last.path;
-      const path = await ask(address);
-      // A machine without a way to it now may have one in a moment.
-      if (path) known.set(address, { path, atMs: nowMs() });
-      else known.delete(address);
-      return path;
+    to: async (address) => (await toAll([address])).get(address),
+    toAll,
+    forget() {
+      known.clear();
+      deviceMtus.clear();
     },
-    forget: () => known.clear(),
     uplinkMtu() {
       if (uplink && nowMs() - uplink.atMs < UPLINK_FRESH_MS) return uplink.mtu;
       const mtu = askUplink();

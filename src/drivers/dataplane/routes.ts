@@ -153,11 +153,12 @@ export interface RouteKeeper {
 
 export function createRouteKeeper(
   programs: { ip: string; bridge: string | undefined },
-  paths: Paths,
+  paths: Pick<Paths, 'toAll' | 'forget'>,
   wireguard = createWireguard(programs.ip),
 ): RouteKeeper {
   const { ip, bridge } = programs;
-  let applied = '';
+  /** What the last application has made, and the kernel's tables when they were last found to have it. */
+  let applied: { text: string; routes: RoutePlan['routes']; tables?: string } | undefined;
   let keyless: readonly string[] = [];
 
   /** Make the device that packets between machines are wrapped by. */
@@ -194,33 +195,39 @@ export function createRouteKeeper(
 
   return {
     async apply(network, wanted) {
-      const found = new Map<string, Path>();
-      for (const via of new Set(wanted.map((route) => route.via))) {
-        const path = await paths.to(via);
-        if (path) found.set(via, path);
-      }
+      const found = await paths.toAll([...new Set(wanted.map((route) => route.via))]);
       const plan = routePlan(network, wanted, found);
       keyless = plan.keyless;
-      const there = routedRanges(readFileSync('/proc/self/net/route', 'utf8'));
-      const there6 = network.ipv6 ? routedIpv6Ranges(readFileSync('/proc/self/net/ipv6_route', 'utf8')) : undefined;
-      const isThere = ([range, how]: [string, string]): boolean =>
-        how.startsWith((there.get(range) ?? there6?.get(range)) || 'none');
-      const isWhole = [...plan.routes].every(isThere) && !(network.tunnel === 'wireguard' && wireguard.isLost?.());
+      const table = readFileSync('/proc/self/net/route', 'utf8');
+      const table6 = network.ipv6 ? readFileSync('/proc/self/net/ipv6_route', 'utf8') : '';
       const text = JSON.stringify([[...plan.routes], plan]);
-      if (isWhole && text === applied) return;
-      applied = '';
+      const before = applied;
+      const isSame = text === before?.text && !(network.tunnel === 'wireguard' && wireguard.isLost?.());
+      if (isSame && before.tables === table + table6) return;
+      const [there, there6] = [routedRanges(table), routedIpv6Ranges(table6)];
+      const isThere = ([range, how]: [string, string]): boolean =>
+        how.startsWith((there.get(range) ?? there6.get(range)) || 'none');
+      if (isSame && [...plan.routes].every(isThere)) {
+        before.tables = table + table6;
+        return;
+      }
+      applied = undefined;
+      // Where machines have only joined, there is nothing to remove, and the other routes stay as they are.
+      const isKept = (route: [string, string]): boolean => plan.routes.get(route[0]) === route[1] && isThere(route);
+      const kept = before !== undefined && [...before.routes].every(isKept) ? before.routes : undefined;
       // Machines of the subnet are reached also where no tunnel can be made.
       const tunnel = prepareCarrier(network, plan);
       await tunnel.catch(() => undefined); // The error is reported at the end.
       const lines: string[] = [];
-      const all = [network.clusterPodCidr, network.ipv6?.clusterPodCidr ?? []].flat();
+      const all = kept ? [] : [network.clusterPodCidr, network.ipv6?.clusterPodCidr ?? []].flat();
       for (const range of (await Promise.all(all.map((one) => ownRanges(ip, one)))).flat()) {
         const how = plan.routes.get(range);
         // Packets that are to be encrypted must not go on in the clear where no new route can be made.
         const isLeft = how !== undefined && (network.tunnel !== 'wireguard' || isThere([range, how]));
         if (!isLeft) lines.push(`route del ${range} proto ${ROUTE_PROTOCOL}\n`);
       }
-      for (const [range, how] of plan.routes) lines.push(`route replace ${range} ${how} proto ${ROUTE_PROTOCOL}\n`);
+      for (const [range, how] of plan.routes)
+        if (!kept?.has(range)) lines.push(`route replace ${range} ${how} proto ${ROUTE_PROTOCOL}\n`);
       try {
         // A refused line must not keep the others from being carried out.
         if (lines.length > 0) await run(ip, ['-force', '-batch', '-'], lines.join(''));
@@ -230,7 +237,7 @@ export function createRouteKeeper(
         throw error;
       }
       await tunnel;
-      applied = text;
+      applied = { text, routes: plan.routes };
     },
     limits: () => [
       ...[wireguard.trouble() ?? []].flat(),

@@ -82,6 +82,8 @@ export interface AgentStatus extends Partial<HealthReport> {
   apis: Record<string, string>;
 }
 
+/** All agents dial a server that has just started. One that gives up early wastes the handshake that the server has begun. */
+const DIAL_MS = 5000;
 const VOLUMES_MS = 15_000;
 const NO_SERVER =
   "no server answers it, and its Pods keep running; if the cluster was restored at other addresses: 'kontiki join TOKEN@HOST:PORT --anew' here";
@@ -121,7 +123,11 @@ export function createAgent(options: NodeOptions): AgentNode {
   async function start(): Promise<void> {
     await ports.disk.lock(fatal);
     const guard = createMemberGuard({ disk: ports.disk, known: () => undefined, onFatal: fatal });
-    const links = await openLinks(options, { version, isKin: (one) => parts?.servers.mayFollow(one) === true });
+    const links = await openLinks(options, {
+      version,
+      dialTimeoutMs: DIAL_MS,
+      isKin: (one) => parts?.servers.mayFollow(one) === true,
+    });
     const { own, wire } = links;
     const network = await prepareNetwork(options, own.identity, links.podNetwork);
     guard.watch(wire);

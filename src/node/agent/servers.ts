@@ -178,7 +178,8 @@ export function createServerChoice(options: {
     const nowMs = clock.monotonicMs();
     lonelySinceMs ??= nowMs;
     if (nowMs - lonelySinceMs < LONELY_MS) return;
-    wire.reachOut(true);
+    // Once: after that the wire dials with its back-off. Hundreds of agents that dial in each round would hold up a server's start.
+    if (!isNoServerReported) wire.reachOut(true);
     if (isForsaken()) lookForHeirs();
     if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);
     isNoServerReported = true;
