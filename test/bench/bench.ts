@@ -24,6 +24,8 @@
  *   npm run bench -- telemetry [--quick]      series and PromQL beside Prometheus, 4 minutes
  *   npm run bench -- logs [--quick]      a million lines written and searched
  *   npm run bench -- footprint [FILE]      start, join and idle cost of the file that npm run build makes; needs root
+ *   npm run bench -- agents [FILE] [--nodes 40] [--join-seconds 240]      real agents of that file outlive the leader and all servers;
+ *     20 for each core, up to 200; needs root (agents.ts)
  *   npm run bench -- federation [--quick] [--only off,cut,alone]      three clusters lose one, and two; 10 minutes, needs root
  *   npm run bench -- volumes [--quick] [--only files|bytes|database] [--against FOLDER]      replicated and shared volumes beside a plain
  *     directory, and files beside those in FOLDER, such as an NFS mount; needs root, FUSE and loop devices
@@ -46,6 +48,7 @@ import { parseArgs, promisify } from 'node:util';
 import { CoreV1Api, KubeConfig } from '@kubernetes/client-node';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import { etcdPath, startEtcd, type EtcdCluster } from './etcd.ts';
+import { agentsBench, agentsThatFit } from './agents.ts';
 import { apiAgainst } from './api-against.ts';
 import { apiBench } from './api.ts';
 import { credentialsOf } from './credentials.ts';
@@ -85,6 +88,7 @@ const { values, positionals } = parseArgs({
     trials: { type: 'string' },
     files: { type: 'string' },
     second: { type: 'string' },
+    'join-seconds': { type: 'string' },
     nodes: { type: 'string' },
     pods: { type: 'string' },
     clients: { type: 'string', default: '1,10,100,1000' },
@@ -132,6 +136,11 @@ if (positionals[0] === 'federation') {
 }
 if (positionals[0] === 'node') {
   await nodeBench({ quick: values.quick, only: values.only.split(',').filter((part) => part !== '') });
+  process.exit();
+}
+if (positionals[0] === 'agents') {
+  const joinSeconds = values['join-seconds'] === undefined ? undefined : Number(values['join-seconds']);
+  await agentsBench({ count: Number(values.nodes ?? agentsThatFit()), file: positionals[1], joinSeconds });
   process.exit();
 }
 if (positionals[0] === 'footprint') {
