@@ -76,7 +76,7 @@ export interface Planned {
 
 export interface Progress {
   steps: string[];
-  /** Absent: it goes on. */
+  /** Absent: it continues. */
   end?: { troubles: string[]; unready: string[]; ms: number };
   /** Why it has ended early. */
   error?: string;

@@ -189,7 +189,7 @@ export function createBackupSchedule(options: {
     return { error: message };
   }
 
-  /** Takes some minutes, in which the schedule goes on. */
+  /** Takes some minutes, in which the schedule continues. */
   async function tryOut(text: string, known: BackupRecord, now: number): Promise<void> {
     isRehearsing = true;
     let found: BackupRecord;

@@ -74,7 +74,7 @@ export interface TakenSnapshots {
 export interface VolumeWork {
   /** Keeps the present content of all volumes that a claim uses, at nearly the same moment. */
   takeSnapshots(): Promise<TakenSnapshots>;
-  /** Goes on where an earlier call was broken off. `times`: of the backups that stay. */
+  /** Continues where an earlier call was broken off. `times`: of the backups that stay. */
   save(to: {
     place: BackupPlace;
     bucket?: { s3: S3Settings; credentials: S3Credentials } | undefined;
@@ -147,7 +147,7 @@ export function createVolumeWork(options: {
       known.cut !== snapshot.name &&
       snapshots.some((one) => one.id === known.cut && isReadable(one));
     const older = isUsable ? await readIndex(store, newest!) : undefined;
-    // The list of a volume that is written here and there grows, until it begins anew.
+    // The list of a volume that is written here and there grows, until it starts over.
     const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;
     const isOlder = ({ id }: { id: string }): boolean =>
       (backupSnapshotMs(id) ?? Infinity) < (backupSnapshotMs(snapshot.name) ?? 0);

@@ -28,7 +28,7 @@ const NEEDED_LEAST = 1 / 4;
 const REPLACED_MAX = 64;
 /** How far an upload has come is noted when the note is this much smaller than what was written since the last one. */
 const NOTE_PART = 1 / 16;
-/** Packs that no index names are those of an upload that may still go on. */
+/** Packs that no index names are those of an upload that may still continue. */
 const ABANDONED_MS = 86_400_000;
 const INDEX_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 8 * 1024 * 1024;
@@ -92,7 +92,7 @@ export interface VolumeStore {
   compression?: Compression | undefined;
 }
 
-/** Writes one volume. If it is broken off, another call with the same cut goes on. Returns the index, and how many bytes were sent. */
+/** Writes one volume. If it is broken off, another call with the same cut continues. Returns the index, and how many bytes were sent. */
 export async function saveVolume(
   store: VolumeStore,
   {

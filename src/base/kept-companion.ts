@@ -26,7 +26,7 @@ export interface KeptCompanion {
   readonly state: 'stopped' | 'waiting' | 'running' | 'ended';
 }
 
-/** A process beside the node that is kept running. One that ends is started again, and is told all anew. */
+/** A process beside the node that is kept running. One that ends is started again, and is told all again. */
 export function keepCompanion(options: {
   companions: Companions;
   clock: Clock;

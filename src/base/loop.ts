@@ -1,6 +1,6 @@
 /**
  * Work that is done again and again: look, act, and after a pause once more. All loops of a node are of this kind, so that each
- * ends when it is stopped, never has two rounds at a time, goes on after a failure, and reports a streak of failures as a problem.
+ * ends when it is stopped, never has two rounds at a time, continues after a failure, and reports a streak of failures as a problem.
  */
 import { messageOf } from './fault.ts';
 import type { Clock, Timer } from './ports/clock.ts';
@@ -63,7 +63,7 @@ export function createLoop(options: LoopOptions): Loop {
   /** In a round: the pause that others have asked for meanwhile. */
   let askedMs = Infinity;
   let failures = 0;
-  /** Grows with each stop, so that a round from before it does not go on after the next start. */
+  /** Grows with each stop, so that a round from before it does not continue after the next start. */
   let run = 0;
 
   function wait(delayMs: number): void {

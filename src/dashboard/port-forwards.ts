@@ -31,7 +31,7 @@ const PER_USER_MAX = 8;
 const ALL_MAX = 64;
 /** What a server may take to answer the question whether it speaks HTTP. */
 const TRIAL_MS = 3_000;
-/** Answers that have begun go on for this time after a door was closed. */
+/** Answers that have begun continue for this time after a door was closed. */
 const GRACE_MS = 1_000;
 const SECRET_BYTES = 24;
 const ENTRY = '/.kontiki/';
@@ -268,7 +268,7 @@ function enter(door: OpenDoor, { request, response }: Call): void {
   if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
   else if (!hasKey(door, request)) throw notInvited();
   const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
-  // A page that goes on by itself: browsers send a strict cookie only to requests that this address began.
+  // A page that continues by itself: browsers send a strict cookie only to requests that this address began.
   response.head(200, { 'set-cookie': cookie, 'content-type': 'text/html', 'referrer-policy': 'no-referrer' });
   response.end(
     new TextEncoder().encode('<!doctype html><title>…</title><meta http-equiv="refresh" content="0;url=/">'),

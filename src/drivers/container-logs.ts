@@ -5,7 +5,7 @@
  *   containers/POD_NAMESPACE_CONTAINER-ID.log           a link to it
  *
  * The first is a second name of the same file (a hard link), so that a Pod which has only these folders mounted can read it. An
- * engine that rotates a log goes on in a new file, which gets the name then; the file before is ATTEMPT.log.1, for those who have
+ * engine that rotates a log continues in a new file, which gets the name then; the file before is ATTEMPT.log.1, for those who have
  * not read all of it. Where there can be no second name (another disk, a node that is not root) it is a symbolic link: collectors
  * mount the engine's folder, too.
  */
@@ -206,7 +206,7 @@ function removeDangling(hostFolder: string, directory: string): void {
   }
 }
 
-/** Runs it; what fails is told once, and the node goes on without. */
+/** Runs it; what fails is told once, and the node continues without. */
 function createOnce(log: Log): (what: string, act: () => void) => void {
   const reported = new Set<string>();
   return (what, act) => {

@@ -13,7 +13,7 @@ import type { Piece } from '#src/base/ports/volume-process.ts';
 const HEAD_BYTES = 12;
 const [RESULT, FAULT] = [-1, -2];
 const FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** The other side is gone when it was silent for so long. Each tells that it goes on while it has nothing to send. */
+/** The other side is gone when it was silent for so long. Each tells that it continues while it has nothing to send. */
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;
 const ALIVE = -3;

@@ -129,7 +129,7 @@ function linkOf(
       try {
         message = JSON.parse(line);
       } catch {
-        // Whatever answers there is not understood. The node connects anew, and does not end for it.
+        // Whatever answers there is not understood. The node connects again, and does not end for it.
         socket.destroy();
         return;
       }

@@ -55,7 +55,7 @@ const TRIES_MAX = 40;
 const TRY_PAUSE_MS = 250;
 /** All Pods are counted this often. */
 const CAPACITY_MS = 15_000;
-/** A new member is waited for this long; it goes on by itself. */
+/** A new member is waited for this long; it continues by itself. */
 const SETTLE_MS = 15_000;
 
 export interface CoordinatorOptions {

@@ -16,7 +16,7 @@ export interface Sender {
 /** Every cluster of a federation is in this group. */
 export const groupOf = (federationName: string): string => `kontiki:federation:${federationName}`;
 /**
- * What a cluster has written, as the cluster that leads the federation relays it: for ordinary workloads, which must go on when their home
+ * What a cluster has written, as the cluster that leads the federation relays it: for ordinary workloads, which must continue when their home
  * is lost and can confirm nothing.
  */
 export const homeGroupOf = (federationName: string, home: ClusterName, certificatePem: string | undefined): string =>

@@ -18,7 +18,7 @@ export type FederationStatus =
       term?: number;
       /** Infinity is null. */
       members: (Omit<ClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
-      /** The time since a majority of the clusters last confirmed the shared state; null: never since this node speaks for its cluster. */
+      /** The time since a majority of the clusters last confirmed the shared state; null: never since this node leads its cluster. */
       stateAgeMs: number | null;
       /** How many more clusters may fail before nothing can be decided; below 0: nothing can be now. */
       mayFail: number;

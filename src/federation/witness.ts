@@ -39,7 +39,7 @@ export interface WitnessOptions {
   place: Place;
   release: string;
   times?: FederationTimes;
-  /** It cannot go on: its disk failed, or the federation has removed it. */
+  /** It cannot continue: its disk failed, or the federation has removed it. */
   onFatal: (fault: Fault) => void;
 }
 

@@ -15,7 +15,7 @@ import { isCritical } from './preemption.ts';
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
 
 /**
- * A ReplicaSet replaces a failed Pod at once. When its template names a node that it does not fit, that would go on as fast as
+ * A ReplicaSet replaces a failed Pod at once. When its template names a node that it does not fit, that would continue as fast as
  * both can write, so each further Pod of one controller fails later than the one before.
  */
 const HOLD_MS = 1000;

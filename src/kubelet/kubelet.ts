@@ -84,7 +84,7 @@ export interface Kubelet {
   listActors(): WorkerView[];
   /** The machine is going down: Pods end in order of their priority, and no others begin. Takes up to a minute. */
   endPods(): Promise<void>;
-  /** Containers go on. */
+  /** Containers continue. */
   stop(): void;
   /** Stop, and remove every container of this node: the operator takes the cluster down. */
   removeContainers(): Promise<void>;

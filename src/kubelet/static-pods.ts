@@ -111,7 +111,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     const problems: string[] = [];
     for (const { name, object, error } of await read()) {
       const pod = error ?? staticPodOf(object, nodeName);
-      // The file may just be written, and be incomplete: the Pod of its earlier content goes on.
+      // The file may just be written, and be incomplete: the Pod of its earlier content continues.
       const kept = typeof pod === 'string' ? known.get(name) : pod;
       if (typeof pod === 'string') problems.push(`${name}: ${pod}`);
       if (kept) next.set(name, kept);

@@ -8,7 +8,7 @@ export interface Was {
   /** As JSON; null: there was no such object, or its content is not kept (`unkept`). */
   text: string | null;
   unkept?: Unkept;
-  /** The entries of a Secret that the change has set anew. Their values are never kept. */
+  /** The entries of a Secret that the change has set again. Their values are never kept. */
   entries?: string[];
 }
 
@@ -60,7 +60,7 @@ export interface Between {
   before: Was;
   /** Absent: the object is as it is now. */
   after?: Was;
-  /** The entries of a Secret that were set anew in between. */
+  /** The entries of a Secret that were set again in between. */
   entries: string[];
 }
 

@@ -72,7 +72,7 @@ export interface TelemetryOptions {
 export interface Follower {
   start(): void;
   stop(): void;
-  /** Called when the process has started anew, and knows nothing yet. */
+  /** Called when the process has started over, and knows nothing yet. */
   again(): void;
 }
 

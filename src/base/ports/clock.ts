@@ -9,7 +9,7 @@ export interface Clock {
   /** Milliseconds from an arbitrary start; never goes back; for durations. */
   monotonicMs(): number;
   /**
-   * Tells whether `monotonicMs` also counts the time in which this machine stands still. No real machine's clock does: it stops
+   * Whether `monotonicMs` also counts the time in which this machine stands still. No real machine's clock does: it stops
    * while the machine is suspended or its virtual machine is paused, and no program on it can tell. So leases of consensus are
    * for simulated time only.
    */

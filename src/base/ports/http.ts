@@ -118,7 +118,7 @@ export interface HttpServer {
   readonly ports: number[];
   /** Serves a connection that another process has accepted. Absent: this driver has no connections that could be given away. */
   take?(connection: Connection): void;
-  /** Uses other certificates from the next connection on. Connections of clients that are no longer trusted are cut; others go on. */
+  /** Uses other certificates from the next connection on. Connections of clients that are no longer trusted are cut; others continue. */
   renew(identity: HttpServerIdentity): void;
   /** Cuts the connections of clients with this certificate, with all that runs on them. */
   cut(fingerprint: string): void;

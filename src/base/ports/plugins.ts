@@ -21,7 +21,7 @@ export interface Plugins {
   watch(handlers: { register: (plugin: PluginInfo) => Promise<void>; gone: (plugin: PluginInfo) => void }): () => void;
   /** `method`: `csi.v1.Node/NodeStageVolume`. */
   call(plugin: PluginInfo, method: string, request: object, timeoutMs: number): Promise<object>;
-  /** A call that goes on until it is ended by the returned function, or by the plug-in. Absent: no plug-in is listened to. */
+  /** A call that continues until it is ended by the returned function, or by the plug-in. Absent: no plug-in is listened to. */
   follow?(plugin: PluginInfo, method: string, followed: Followed): () => void;
   /**
    * Serves these methods at a socket of the folder until the returned function is called. Other sockets beside it are removed.

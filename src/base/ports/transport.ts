@@ -40,7 +40,7 @@ export interface Link {
 
 export interface LinkListener {
   readonly port: number;
-  /** Shows and checks other certificates from the next link on; open links go on. */
+  /** Shows and checks other certificates from the next link on; open links continue. */
   renew(identity: LinkIdentity): void;
   close(): Promise<void>;
 }

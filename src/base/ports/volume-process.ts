@@ -3,7 +3,7 @@
 /** The process beside a node that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
 export interface VolumeProcessLink {
   send(message: object): void;
-  /** The process goes on. */
+  /** The process continues. */
   close(): void;
 }
 

@@ -56,7 +56,7 @@ export interface Volumes {
     volume: OwnedVolume & {
       medium: '' | 'Memory';
       sizeBytes?: number;
-      /** The volume was in use before, so it is not made anew if it is missing. Faults: RUNTIME_VOLUME_LOST, with its path. */
+      /** The volume was in use before, so it is not recreated if it is missing. Faults: RUNTIME_VOLUME_LOST, with its path. */
       mustExist?: boolean;
     },
   ): Promise<{ hostPath: string }>;

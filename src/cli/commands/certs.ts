@@ -11,7 +11,7 @@ import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageErr
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/certificates';
 const LOOK_MS = 1000;
-/** Nodes that run take less. What is not done by then goes on by itself. */
+/** Nodes that run take less. What is not done by then continues by itself. */
 const WAIT_MS = 90_000;
 
 export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -74,7 +74,7 @@ function rootsOf({ values, positionals }: Flags): Rotated[] {
   return [...(positionals as Rotated[]), ...(isAll ? TRUST_NAMES : [])];
 }
 
-/** Waits until only kubeconfigs and Pods need the former ones. An interrupted command changes nothing: the leader goes on. */
+/** Waits until only kubeconfigs and Pods need the former ones. An interrupted command changes nothing: the leader continues. */
 async function untilReplaced(ask: Ask, roots: readonly Rotated[], isReported: boolean): Promise<CertificatesView> {
   const untilMs = performance.now() + WAIT_MS;
   let last = '';

@@ -59,7 +59,7 @@ function findingsIn(settings: unknown): Finding[] {
     const before = times.get(field) ?? 0;
     times.set(field, before + 1);
     if (before === 0) findings.push(finding);
-    // Where the setting itself cannot be mended, for example because others contradict it, the section around it goes.
+    // Where the setting itself cannot be repaired, for example because others contradict it, the section around it goes.
     const place = field.split('.').slice(0, before === 0 ? undefined : -before);
     if (place.length === 0) break;
     mend(left, place.join('.'));

@@ -80,7 +80,7 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
 }
 
 /**
- * The node stands still while its containers are removed, or it would start them again. (The kernel lets process 1 go on, whose containers
+ * The node stands still while its containers are removed, or it would start them again. (The kernel lets process 1 continue, whose containers
  * end with it.) This command says all that it has to say before the node ends, and ends first.
  */
 async function endContainer(directory: string, pid: number, keep: boolean): Promise<number> {

@@ -56,7 +56,7 @@ export function tableIn({ rows }: Report): string {
   ]);
 }
 
-/** What the directories hold, when `best` begins anew. */
+/** What the directories hold, when `best` starts over. */
 export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: Held): Report {
   const lines: string[] = [];
   const rows = held.map((one) => ({

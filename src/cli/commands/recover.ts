@@ -161,7 +161,7 @@ async function beginFrom(
 
 /**
  * Killed nodes leave their packet rules. The new cluster uses the same addresses, and where it has no rule of its own (a Service
- * without Pods) an old rule would send clients to a wrong Pod. The Pods of the new cluster are connected anew.
+ * without Pods) an old rule would send clients to a wrong Pod. The Pods of the new cluster are connected again.
  */
 async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promise<void> {
   try {

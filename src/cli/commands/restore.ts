@@ -243,7 +243,7 @@ async function agreed({ to, forgets }: Plan): Promise<boolean> {
   }
 }
 
-/** Ctrl-C ends the command, and the restore goes on. */
+/** Ctrl-C ends the command, and the restore continues. */
 async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planned, isJson: boolean): Promise<number> {
   let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as Progress;
   let printedCount = 0;

@@ -97,7 +97,7 @@ async function save(args: string[]): Promise<number> {
     return 0;
   }
   const header = await opening(file, (backup) => Promise.resolve(backup.header));
-  // A node with an older program sends the key within the backup.
+  // A node with an older release sends the key within the backup.
   if (header.clusterKey !== undefined) return 0;
   key ??= await keyOfCluster(layout!).catch((error: unknown) => {
     const next = "'kontiki secrets key FILE' writes it later, and a restore needs it";

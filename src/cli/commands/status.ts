@@ -34,7 +34,7 @@ export interface NodeLine {
   appliedIndex: number | null;
   /** Entries behind the leader's commit index. */
   lag: number | null;
-  /** Null: an older program does not report it to the others. */
+  /** Null: an older release does not report it to the others. */
   ready: boolean | null;
   /** Why a running node is not ready. */
   unready: string | null;
@@ -88,7 +88,7 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
   const others = members.filter((name) => !own.includes(name)).map((name) => lineOf(name, view));
   const isAll = shape.partial && voice !== undefined;
   const agents = agentsIn(view).map(agentLine);
-  // In a cluster of several machines the leader may be unreachable from here, or run an older program.
+  // In a cluster of several machines the leader may be unreachable from here, or run an older release.
   const named = shape.partial && voice?.replica.leader !== undefined ? nodeOf(voice.replica.leader) : null;
   const name = leader?.name ?? named;
   return {
@@ -115,7 +115,7 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
 }
 
 /**
- * A leader with an older program does not report what the cluster survives, so it is computed here from the members that answer.
+ * A leader with an older release does not report what the cluster survives, so it is computed here from the members that answer.
  */
 function survivalFrom({ voice, silent, older }: View, leader: string): string | null {
   const voters = voice?.replica.voters ?? [];

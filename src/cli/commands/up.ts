@@ -334,7 +334,7 @@ function takenPorts(layout: Layout, shape: Shape): { port: number; use: string }
 
 /**
  * Aborted by the first Ctrl-C or SIGTERM. Later signals do nothing: people press Ctrl-C again, and npm may pass on a signal that
- * the terminal has sent already. The nodes do not belong to the terminal, so they would go on if this process ended before them.
+ * the terminal has sent already. The nodes do not belong to the terminal, so they would continue if this process ended before them.
  */
 function untilSignal(): AbortSignal {
   const controller = new AbortController();
@@ -396,7 +396,7 @@ export async function upCommand(args: string[]): Promise<number> {
     const { common } = defaults;
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
-    // Nodes that ran before, and existing containers, go on.
+    // Nodes that ran before, and existing containers, continue.
     await stopAll(layout, { keep: !isNew, except: before });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isWritten(layout.kubeconfig))

@@ -1,6 +1,6 @@
 /**
  * `kontiki upgrade FILE`: gives the node of this machine another release, and the old one back when it does not become ready. Its
- * containers go on. It begins and ends only while the cluster survives the loss of one more voter, so that an operator may go from
+ * containers keep running. It begins and ends only while the cluster survives the loss of one more voter, so that an operator may go from
  * machine to machine.
  * Read next: upgrade/plan.ts (what is checked), commands/upgrade.ts (how it is replaced), upgrade/plan.ts.
  */
@@ -154,7 +154,7 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 
-/** The way to start the node anew: by its unit, or as `kontiki up --host` and `kontiki join` have started it. Faults: CLI_NO_RESTART, KEY_FILE. */
+/** The way to start the node again: by its unit, or as `kontiki up --host` and `kontiki join` have started it. Faults: CLI_NO_RESTART, KEY_FILE. */
 async function restarterOf({ directory }: Layout, program: string): Promise<() => Promise<void>> {
   const pid = await holderPidOf(directory);
   const unit: Unit | undefined = pid === undefined ? undefined : await unitOf(pid);

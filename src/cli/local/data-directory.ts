@@ -28,7 +28,7 @@ import type { Place } from '#src/consensus/wal/safeguards.ts';
 const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
 
 /**
- * Printed whenever a cluster begins anew with fewer machines. While most nodes are silent, no node loses its Pods automatically.
+ * Printed whenever a cluster starts over with fewer machines. While most nodes are silent, no node loses its Pods automatically.
  */
 export const PODS_OF_LOST =
   "run 'kubectl delete node NAME' for each machine that will not return, so that its Pods start elsewhere";

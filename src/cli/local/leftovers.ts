@@ -55,7 +55,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
   };
   const clean = async (node: EndedNode): Promise<void> => {
     const identity = identityIn(node.directory);
-    // The node is in no cluster. It may have been in one, and be about to join anew.
+    // The node is in no cluster. It may have been in one, and be about to rejoin.
     if (identity === undefined) return await endVolumes(node);
     const { clusterId, nodeName, podCidr } = identity;
     const left = remains.get(clusterId) ?? { podUids: [], podCidrs: [] };
@@ -93,7 +93,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
   return isClean;
 }
 
-/** It goes on while its node is away, until this file is gone. */
+/** It continues while its node is away, until this file is gone. */
 function endRelay(directory: string): void {
   rmSync(join(directory, RELAY_FOLDER, HOLDER_FILE), { force: true });
 }

@@ -20,7 +20,7 @@ export interface View {
   voice: NodeStatus | undefined;
   /** Members that answered no node, with the reason. */
   silent: Record<string, string>;
-  /** The nodes that run an older program. */
+  /** The nodes that run an older release. */
   older: readonly string[];
   /** The losses that the cluster survives now; null without a leader. */
   survival: string | null;

@@ -1,5 +1,5 @@
 /**
- * `kontiki join … --anew`: the node of this machine joins a cluster anew, after its membership has ended or its cluster began anew elsewhere.
+ * `kontiki join … --anew`: the node of this machine joins a cluster again, after its membership has ended or its cluster started over elsewhere.
  * The volumes of Pods stay where they are, and so do its containers. What it had of its membership is put aside, not removed: it may
  * be the last copy of something.
  */

@@ -9,7 +9,7 @@ import { isMachine, layoutOfMachine, startMachine, STOP_GRACE_MS } from './machi
 export interface RunningNode {
   /** Its file of settings. */
   settings: string;
-  /** Ends the node; its containers go on. */
+  /** Ends the node; its containers keep running. */
   stop: () => Promise<void>;
   start: () => Promise<void>;
 }

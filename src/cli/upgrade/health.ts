@@ -1,4 +1,4 @@
-/** Whether a node may be restarted now: the cluster must go on without it, and survive the loss of one more voter before and after. */
+/** Whether a node may be restarted now: the cluster must continue without it, and survive the loss of one more voter before and after. */
 import { lossesSurvived, survivalNow } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
 import { troublesIn } from '#src/node/overview.ts';
@@ -26,7 +26,7 @@ export function judge({
   const named = voice?.replica.leader;
   const voters = voice?.replica.voters.length ?? 0;
   if (leader === undefined)
-    // A leader with an older program does not report its view.
+    // A leader with an older release does not report its view.
     return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
   const troubles = troublesIn(leader.replica, [...answers.values()], Object.keys(silent));
   const known = { leader: leader.replica.self, voters };

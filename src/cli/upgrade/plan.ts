@@ -31,7 +31,7 @@ export interface Plan {
   nodes: PlannedNode[];
   formats: string[];
   unavailable: string[];
-  /** What should be mended before the first node. */
+  /** What should be repaired before the first node. */
   before: string[];
   findings: Record<string, Finding[]>;
 }

@@ -1,7 +1,7 @@
 /**
  * Tells the telemetry process of this node what each object was before it changed (src/telemetry/objects/). Nothing happens while objects
  * are written: every few seconds the changes are read from the store's own history, and of several changes of one object the first counts.
- * After a restart it goes on where it was. When the store has given up changes that were not told, the history begins anew; then other
+ * After a restart it continues where it was. When the store has given up changes that were not told, the history starts over; then other
  * nodes know more.
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -117,7 +117,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     await running?.catch(() => undefined);
     running ??= round()
       .catch((error: unknown) => {
-        // The process may have begun anew.
+        // The process may have started over.
         known = undefined;
         throw error;
       })
@@ -188,7 +188,7 @@ function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | 
   return hasRoom ? { text } : { text: null, unkept: 'too much' };
 }
 
-/** Of Secrets only the names of their entries leave the store, and which of them were set anew. */
+/** Of Secrets only the names of their entries leave the store, and which of them were set again. */
 function secretWas(before: Value, after: Value | undefined): Was {
   const [was, is] = [decodeValue(before, true), after && decodeValue(after, true)] as [Secret, Secret | undefined];
   const names = new Set([...Object.keys(was.data ?? {}), ...Object.keys(is?.data ?? {})]);

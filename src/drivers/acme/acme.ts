@@ -111,7 +111,7 @@ function challengeOf({ challenges, identifier }: Authorization): Authorization['
   throw new Fault('ACME_REFUSED', `the authority does not check ${identifier.value} over HTTP`, 'never');
 }
 
-/** What the authority has answered, if it is not what the library can go on with, is a refusal. */
+/** What the authority has answered, if it is not what the library can continue with, is a refusal. */
 async function withFaults<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
   try {
     return await way(work);

@@ -64,7 +64,7 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
         if (place !== undefined && place !== 'own') wanted.set(address, place.device);
       }
       const gone = [...devices.keys()].filter((address) => !wanted.has(address));
-      // Done each time: loading the machine's own firewall anew removes these rules, too.
+      // Done each time: loading the machine's own firewall again removes these rules, too.
       if (wanted.size + gone.length > 0) await guard(network, [...wanted.keys(), ...gone]);
       for (const [address, device] of wanted) {
         const life = `valid_lft ${ADDRESS_SECONDS} preferred_lft 0`;
@@ -74,7 +74,7 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
         });
         if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
         devices.set(address, device);
-        // Each time: after a cut link was mended, neighbours may still know another holder.
+        // Each time: after a cut link was repaired, neighbours may still know another holder.
         await announceToNeighbours(address, device);
       }
       for (const address of gone) {

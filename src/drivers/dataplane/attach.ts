@@ -98,7 +98,7 @@ export function attachScript(programs: Programs, pod: PodAttachment, link: Link)
     `neighbour replace ${GATEWAY} lladdr ${HOST_MAC} dev eth0 nud permanent`,
   ];
   // The address and the default route are added last: programs that wait for the network begin when the route exists, and a Pod
-  // that has the address has all the rest. A node that was killed before that connects the Pod anew.
+  // that has the address has all the rest. A node that was killed before that connects the Pod again.
   const last = [`address replace ${pod.ip}/32 dev eth0`, `route replace default via ${GATEWAY} dev eth0`];
   const has = (address: string): string =>
     `${entered} ${ip} -o address show dev eth0 2>/dev/null | grep -qF ' ${address} '`;

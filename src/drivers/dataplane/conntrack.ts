@@ -1,5 +1,5 @@
 /**
- * UDP has no end of a connection: while a client goes on sending from its socket, the kernel sends to the endpoint that
+ * UDP has no end of a connection: while a client continues sending from its socket, the kernel sends to the endpoint that
  * it chose first. Flows that a Service no longer leads to are forgotten here, so that the next packet is a new choice.
  */
 import { networkInterfaces } from 'node:os';

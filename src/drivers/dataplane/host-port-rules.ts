@@ -1,6 +1,6 @@
 /**
  * Host ports as rules of the kernel: clients reach the Pod itself, as with the CNI plug-in portmap. So the Pod sees them, its
- * NetworkPolicies do, and connections go on while the node process is away. Only ports that the node holds (host-ports.ts) are led
+ * NetworkPolicies do, and connections continue while the node process is away. Only ports that the node holds (host-ports.ts) are led
  * away, never those of another server.
  */
 import type { NodeNetwork, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
@@ -247,7 +247,7 @@ async function takeOver(nft: string, ports: readonly LedPort[], known: NodeNetwo
       }
 }
 
-/** Forget the flows of UDP: a client that goes on sending would still reach the last Pod, or bypass the rules. */
+/** Forget the flows of UDP: a client that continues sending would still reach the last Pod, or bypass the rules. */
 async function forgetFlows(conntrack: string, ports: readonly LedPort[], known: NodeNetwork): Promise<void> {
   for (const port of new Set(ports.flatMap(({ protocol, hostPort }) => (protocol === 'UDP' ? [hostPort] : []))))
     for (const family of familiesOf(known)) {

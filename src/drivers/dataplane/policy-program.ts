@@ -31,7 +31,7 @@ export function createPolicyProgram(nft: string, hostPorts: HostPortProgram, log
   let loaded: { policies?: readonly PodPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
   let isEnded = false;
 
-  /** Loading the machine's own firewall anew removes these rules, too. */
+  /** Loading the machine's own firewall again removes these rules, too. */
   async function isIntact(network: NodeNetwork): Promise<boolean> {
     const table = policyTableName(network);
     const all = familiesOf(network).map(({ ip }) => run(nft, ['list', 'chain', ip, table, 'forward']));

@@ -222,7 +222,7 @@ export function createRouteKeeper(
       const all = kept ? [] : [network.clusterPodCidr, network.ipv6?.clusterPodCidr ?? []].flat();
       for (const range of (await Promise.all(all.map((one) => ownRanges(ip, one)))).flat()) {
         const how = plan.routes.get(range);
-        // Packets that are to be encrypted must not go on in the clear where no new route can be made.
+        // Packets that are to be encrypted must not continue in the clear where no new route can be made.
         const isLeft = how !== undefined && (network.tunnel !== 'wireguard' || isThere([range, how]));
         if (!isLeft) lines.push(`route del ${range} proto ${ROUTE_PROTOCOL}\n`);
       }

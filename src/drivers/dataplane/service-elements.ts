@@ -49,7 +49,7 @@ export interface Claim {
 
 type EmitElement = (container: string, element: string) => void;
 
-/** By what only one Service port can have. To be made anew rather than kept: texts are most of what a table would hold. */
+/** By what only one Service port can have. To be recreated rather than kept: texts are most of what a table would hold. */
 export type Claims = ReadonlyMap<string, Claim>;
 
 interface Way {

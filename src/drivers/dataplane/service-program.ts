@@ -1,6 +1,6 @@
 /**
  * Keeps the kernel's table of the Services as wanted: the whole once, then only what differs. Without a change it looks whether
- * the table is still the one that it wrote, by a mark in it, and now and then writes all anew. Of a table that the kernel refuses, it
+ * the table is still the one that it wrote, by a mark in it, and now and then writes all again. Of a table that the kernel refuses, it
  * writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';

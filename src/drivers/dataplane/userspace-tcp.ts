@@ -131,7 +131,7 @@ function join(client: Socket, upstream: Socket): void {
   upstream.pipe(client);
 }
 
-/** A client of the userspace proxy whose Pod is on another machine: its connection goes on as a stream of the nodes' links. */
+/** A client of the userspace proxy whose Pod is on another machine: its connection continues as a stream of the nodes' links. */
 function joinCarried(client: Socket, stream: CarriedStream): void {
   // The client may have gone while the Pod was dialled; there is no further event for that.
   if (client.destroyed) return stream.cancel('the client has gone');

@@ -81,7 +81,7 @@ export function listenUdp(
     const known = flows.get(client);
     const isKnown = ({ ip, port: at }: ServiceEndpoint): boolean =>
       ip === known?.endpoint.ip && at === known.endpoint.port;
-    // The Pod of this flow was replaced: the next packet chooses anew.
+    // The Pod of this flow was replaced: the next packet chooses again.
     if (known && !endpoints().some(isKnown) && !kept().some(isKnown)) end(client);
     const flow = flows.get(client) ?? begin(client, from);
     flow?.idle.refresh();

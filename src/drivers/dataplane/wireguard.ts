@@ -120,12 +120,12 @@ export function createWireguard(ip: string): Wireguard {
     isLost: () => failure === undefined && device !== '' && !hasDevice(device),
     async publicKey() {
       if (failure !== undefined || wg === undefined || device === '') return undefined;
-      const key = (await run(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // It is made anew with the routes.
+      const key = (await run(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // It is recreated with the routes.
       return key === '' || key === '(none)' ? undefined : key;
     },
     async port() {
       if (failure !== undefined || wg === undefined || device === '') return undefined;
-      return (await portOf(wg).catch(() => 0)) || undefined; // It is made anew with the routes.
+      return (await portOf(wg).catch(() => 0)) || undefined; // It is recreated with the routes.
     },
     trouble: () => failure,
   };

@@ -116,7 +116,7 @@ async function syncPaced(handle: FileHandle, pace: SyncPace): Promise<void> {
  */
 const inPlaceBytesMax = 128 * 1024;
 
-/** The kernel may take fewer bytes than asked (a signal, a nearly full disk): go on where it stopped. */
+/** The kernel may take fewer bytes than asked (a signal, a nearly full disk): continue where it stopped. */
 async function writeAll(handle: FileHandle, offset: number, chunks: Uint8Array[]): Promise<void> {
   let position = offset;
   let rest = chunks.filter((chunk) => chunk.length > 0);

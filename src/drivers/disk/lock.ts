@@ -65,7 +65,7 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
 }
 
 /**
- * The lock is compared by its content: a user who removes the directory mostly begins anew under its name, and then there is such a
+ * The lock is compared by its content: a user who removes the directory mostly starts over under its name, and then there is such a
  * file again.
  */
 function lookAfter({ path, holder }: Lock, lost: () => void): () => void {

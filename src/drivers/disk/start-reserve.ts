@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '../clock.ts';
 
-/** The size of the reserve: enough for several starts, should the disk be filled anew after each. */
+/** The size of the reserve: enough for several starts, should the disk be filled again after each. */
 export const START_ROOM_BYTES = 1024 * 1024;
 /** The space that a start needs before the log is open, with a reserve: it is never taken for the room. */
 const LEFT_BYTES_MIN = 128 * 1024;

@@ -60,7 +60,7 @@ export interface Coming {
   isFirst: boolean;
   /** The program that the gate becomes; absent: the container has no gate. */
   program?: string | undefined;
-  /** Called when other containers of its Pod may go on. */
+  /** Called when other containers of its Pod may continue. */
   settled: () => void;
 }
 

@@ -20,7 +20,7 @@ function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
 }
 
-/** `hosts` is what a container gets when it starts; programs write to it, and the next one begins anew. */
+/** `hosts` is what a container gets when it starts; programs write to it, and the next one starts over. */
 function writeFiles(host: Host, spec: SandboxSpec, ip: string | undefined): void {
   const directory = filesOf(host, spec.podUid, spec.attempt);
   mkdirSync(directory, { recursive: true });

@@ -174,7 +174,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
 export const failureFile = (files: string, sandboxId: string, containerId: string): string =>
   join(files, sandboxId.slice(PREFIX.length), `start-failed-${containerId.slice(0, 12)}`);
 
-/** A Pod whose file is lost. Its settings are unknown, so it is made anew. */
+/** A Pod whose file is lost. Its settings are unknown, so it is recreated. */
 function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): LonePod {
   const attempt = Number(/-(\d+)$/.exec(id)?.[1] ?? 0);
   const names = { podUid, podName, podNamespace: '', hostname: '' };

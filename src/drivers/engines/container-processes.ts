@@ -1,5 +1,5 @@
 /**
- * Tells whether a process id from the engine is one of this machine. It is not when the engine runs elsewhere (Docker Desktop), or
+ * Whether a process id from the engine is one of this machine. It is not when the engine runs elsewhere (Docker Desktop), or
  * when Kontiki itself is in a container: there the number belongs to another process, which would get our signals or lend us its
  * network.
  */

@@ -18,7 +18,7 @@ const COMMAND_TIMEOUT_MS = 5000;
 /** The tools of an image without a static busybox: enough to look around and to call a Service. */
 const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'ps', 'rm', 'wget', 'curl'];
 
-/** Changes with what Kontiki puts in and with node: an older image is made anew. */
+/** Changes with what Kontiki puts in and with node: an older image is recreated. */
 export function demoVersion(): string {
   const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT)]);
   return `${process.version}-${hash('sha256', own).slice(0, 12)}`;

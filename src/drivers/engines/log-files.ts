@@ -88,7 +88,7 @@ export function openLog(path: string, options: LogOptions, isOver: () => boolean
   let cancelled = false;
   let wake: (() => void) | undefined;
 
-  /** Streams whose last line was long, and goes on with the next one. */
+  /** Streams whose last line was long, and continues with the next one. */
   const unfinished = new Set<Line['stream']>();
 
   function format(line: Line): Buffer {

@@ -152,7 +152,7 @@ function listen(
     server.once('error', reject);
     server.listen({ port, ipv6Only, ...(host === '' ? {} : { host }) }, () => {
       server.off('error', reject);
-      server.on('error', () => undefined); // The error is about one connection: the server goes on.
+      server.on('error', () => undefined); // The error is about one connection: the server continues.
       server.unref();
       resolve(server);
     });

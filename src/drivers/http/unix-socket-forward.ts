@@ -1,6 +1,6 @@
 /**
  * The way from a helper of an HTTP server to that server: plain HTTP/1.1 over a Unix socket in a folder that only their user can open.
- * A request goes on with its body, answer and upgrade as they come, and names its client (request.ts). The server believes that name: who can
+ * A request continues with its body, answer and upgrade as they come, and names its client (request.ts). The server believes that name: who can
  * open the folder can read the server's keys beside it, too.
  */
 import { closeSync, constants, existsSync, openSync, rmSync } from 'node:fs';

@@ -11,7 +11,7 @@ const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 export interface PluginCalls {
   /** `method` as csi.v1.Node/NodeGetInfo. Faults: PLUGIN_UNKNOWN, PLUGIN_UNAVAILABLE, PLUGIN_REFUSED. */
   call: (path: string, method: string, request: object, timeoutMs: number) => Promise<object>;
-  /** A call that goes on; returns how to end it. */
+  /** A call that continues; returns how to end it. */
   follow: (path: string, method: string, followed: Followed) => () => void;
   /** Close the connection to this socket. */
   forget: (path: string) => void;

@@ -20,7 +20,7 @@ const NOT_SERVED: ExpiringProblemKind = {
 const CONNECTIONS_MAX = 256;
 
 /**
- * Listen until the returned function is called. When a socket cannot be opened the log says so, and the node goes on without it.
+ * Listen until the returned function is called. When a socket cannot be opened the log says so, and the node continues without it.
  */
 export function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log: Log }): () => void {
   const open = new Set<Socket>();
@@ -46,7 +46,7 @@ export function listenAt(path: string, { answers, log }: { answers: PluginAnswer
   const begin = async (): Promise<void> => {
     const folder = dirname(path);
     await mkdir(folder, { recursive: true, mode: 0o755 });
-    // Plug-ins wait for this socket to be made anew, or for their own to go: then they register again.
+    // Plug-ins wait for this socket to be recreated, or for their own to go: then they register again.
     const entries = await readdir(folder, { withFileTypes: true });
     for (const entry of entries) if (entry.isSocket()) await rm(join(folder, entry.name), { force: true });
     const address = await shortPath(path);

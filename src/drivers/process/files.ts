@@ -69,7 +69,7 @@ export function runtimeFiles(directory: string): RuntimeFiles {
   };
 }
 
-/** Tells if a program can be started. nsenter starts any program, so a missing one would look as if it had run and failed. */
+/** Whether a program can be started. nsenter starts any program, so a missing one would look as if it had run and failed. */
 export function isThere(program: string, { cwd, env }: { cwd: string; env: Record<string, string> }): boolean {
   const places = program.includes('/') ? [''] : (env['PATH'] ?? '').split(':').map((place) => `${place}/`);
   return places.some((place) => {

@@ -1,5 +1,5 @@
 /**
- * Connections outlive a restart of the node. A relay whose node has ended goes on until the relay of the restarted node takes its place; then it
+ * Connections outlive a restart of the node. A relay whose node has ended continues until the relay of the restarted node takes its place; then it
  * takes no new connections, and ends with its last one. They find each other by a file in the folder in which both run: it names the newest
  * relay. `kontiki down` removes the file, and with it the relay.
  */
@@ -24,7 +24,7 @@ function holder(): string | undefined {
 }
 
 /**
- * Connections outlive a restart of the node. A relay whose node has ended goes on until the relay of the restarted node takes its place; then it
+ * Connections outlive a restart of the node. A relay whose node has ended continues until the relay of the restarted node takes its place; then it
  * takes no new connections, and ends with its last one. They find each other by a file in the folder in which both run: it names the newest
  * relay. `kontiki down` removes the file, and with it the relay.
  */

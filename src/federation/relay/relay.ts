@@ -66,7 +66,7 @@ export class Relay {
     this.#openDatagrams();
   }
 
-  /** Takes no new connections. Those of TCP that are there go on. */
+  /** Takes no new connections. Those of TCP that are there continue. */
   close(): void {
     this.#isClosed = true;
     this.#server?.close();

@@ -88,7 +88,7 @@ export class RelaySupervisor {
     else this.#relay.start();
   }
 
-  /** The node ends. The relay goes on with the connections that it has until the next start. */
+  /** The node ends. The relay continues with the connections that it has until the next start. */
   stop(): void {
     this.#table = undefined;
     this.#announcing.stop();

@@ -48,7 +48,7 @@ export type ToRelay =
       privateKeyPem: string;
     }
   | { type: 'table'; table: RelayTable }
-  /** The cluster needs no relay any more. Without this word a relay goes on when its node ends. */
+  /** The cluster needs no relay any more. Without this word a relay continues when its node ends. */
   | { type: 'end' };
 
 export type FromRelay =

@@ -139,7 +139,7 @@ export class Acceptance {
     return (await this.#missing([need], sender)) === undefined;
   }
 
-  /** At the end of a round: what is still spread. */
+  /** At the end of a round: what is still propagated. */
   keep(keys: { has(key: string): boolean }): void {
     this.#judged.keep(keys);
     this.#silent.clear();

@@ -59,7 +59,7 @@ function policyAdmits({ placement = {} }: PropagationSpec, member: Member, isStr
 
 export interface AudienceInput {
   record: ObjectRecord;
-  /** All that the home spreads. */
+  /** All that the home propagates. */
   records: Records;
   /** Without witnesses. */
   members: readonly Member[];

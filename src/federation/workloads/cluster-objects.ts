@@ -236,7 +236,7 @@ async function releaseCopies(writer: LocalWriter): Promise<void> {
   }
 }
 
-/** Each object that was spread from here has a binding. */
+/** Each object that was propagated from here has a binding. */
 async function unmarkObjects(writer: LocalWriter): Promise<void> {
   const { client } = writer;
   for (const resource of BINDINGS) {

@@ -41,7 +41,7 @@ export interface CopyPlanInput {
   reported: ReadonlyMap<ObjectKey, ShareRecord>;
   /** Objects of this cluster that are not placed yet. They run nothing so far. */
   awaiting: ReadonlySet<ObjectKey>;
-  /** What this cluster spreads, as its own store has it. */
+  /** What this cluster propagates, as its own store has it. */
   own?: ReadonlyMap<ObjectKey, ObjectRecord>;
   /** What this cluster does not accept, with the reason. */
   unaccepted?: ReadonlyMap<ObjectKey, Refusal>;
@@ -314,7 +314,7 @@ function shareOf(
 }
 
 /**
- * Copies that are to run here no more, and objects at home that are spread no more. When the home of a copy has left the federation, the
+ * Copies that are to run here no more, and objects at home that are no longer propagated. When the home of a copy has left the federation, the
  * copy stays as an ordinary object.
  */
 function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Step | undefined {

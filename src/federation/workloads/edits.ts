@@ -54,7 +54,7 @@ export type Step =
   | { type: 'delete'; key: ObjectKey; copy: KubeObject }
   /** The copy becomes an ordinary object of this cluster. */
   | { type: 'release'; key: ObjectKey; copy: KubeObject }
-  /** The object at home: how it differs there. Undefined: it is spread no more. */
+  /** The object at home: how it differs there. Undefined: it is no longer propagated. */
   | { type: 'mark'; key: ObjectKey; object: KubeObject; here: string | undefined };
 
 /** What a copy has to report. */

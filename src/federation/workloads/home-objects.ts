@@ -29,7 +29,7 @@ const REFUSALS = new Set([400, 403, 422]);
 
 export class Publisher {
   readonly #context: RoundContext;
-  /** Objects that another cluster spreads already, so that this is said once. */
+  /** Objects that another cluster propagates already, so that this is said once. */
   #taken: ReadonlyMap<ObjectKey, ClusterName> = new Map();
   /** Since when objects wait for their placement, by their uid: monotonic ms; and whether it was said that this is too long. */
   #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
@@ -37,7 +37,7 @@ export class Publisher {
   /** Of the Secrets among them. */
   #readers: ReadonlyMap<ObjectKey, readonly string[]> = new Map();
 
-  /** Former copies that are not spread, as text. */
+  /** Former copies that are not propagated, as text. */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
   constructor(context: RoundContext) {
@@ -55,7 +55,7 @@ export class Publisher {
     return { isMine: mayKnow && isConfirmed(this.#selected.get(key), asked), signs };
   }
 
-  /** What this cluster spreads, as its own store has it. */
+  /** What this cluster propagates, as its own store has it. */
   get selected(): ReadonlyMap<ObjectKey, ObjectRecord> {
     return this.#selected;
   }
@@ -144,7 +144,7 @@ export class Publisher {
   }
 
   /**
-   * Gives the object the changes that were made to its copies, and returns its record; undefined: somebody was faster. What the object at
+   * Gives the object the changes that were made to its copies, and returns its record; undefined: another write came first. What the object at
    * home cannot be, its copies cannot be either.
    */
   async #takeOver(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {

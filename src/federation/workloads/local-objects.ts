@@ -12,7 +12,7 @@ const POLICIES = ['PropagationPolicy', 'ClusterPropagationPolicy'];
 const OVERRIDES = ['OverridePolicy', 'ClusterOverridePolicy'];
 export const CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
 export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${POLICY_GROUP}/${kind}`);
-/** A federation spreads at most so many kinds; each costs a copy in memory. */
+/** A federation propagates at most so many kinds; each costs a copy in memory. */
 const KINDS_MAX = 100;
 
 /** A watch that has not delivered all changes after this time has trouble. */

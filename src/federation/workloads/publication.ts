@@ -35,9 +35,9 @@ export interface Publication {
   remove: ObjectKey[];
   /** Objects that lack changes which were made to their copies. */
   behind: Map<ObjectKey, Behind>;
-  /** Objects that another cluster spreads already, with its name. */
+  /** Objects that another cluster propagates already, with its name. */
   taken: Map<ObjectKey, ClusterName>;
-  /** Everything that is spread from here, or is to be. */
+  /** Everything that is propagated from here, or is to be. */
   selected: Map<ObjectKey, ObjectRecord>;
   /**
    * Objects that policies select, and that were copies before this cluster was restored or has left for a while, with their home. That has
@@ -132,7 +132,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
 
 /** Undefined: no policy has ever selected it. When its policy goes, the object stays where it is. */
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
-  // The record of an earlier object of this name does not spread a new one.
+  // The record of an earlier object of this name does not propagate a new one.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
   const found = decidingPolicy(object, input.policies, own?.policy?.uid);
   if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';

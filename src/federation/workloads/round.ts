@@ -33,7 +33,7 @@ const TURN_OBJECTS_MAX = 500;
 export interface WorkloadsOptions extends CacheSetup {
   /** The term in which this node leads its cluster; undefined at its end. */
   term: () => number | undefined;
-  /** Signs what is spread, and encrypts Secrets. */
+  /** Signs what is propagated, and encrypts Secrets. */
   crypto: Crypto;
   /** The kinds that a cluster gets with the federation. */
   definitions: () => Promise<KubeObject[]>;

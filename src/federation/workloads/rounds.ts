@@ -216,7 +216,7 @@ export class Rounds {
     return await this.#reader.read(view, hearing);
   }
 
-  /** Of everything that policies select, that is spread, or of which there may be a copy. */
+  /** Of everything that policies select, that is propagated, or of which there may be a copy. */
   #types({ records, reported }: Shared): Set<TypeName> {
     const isSharing = records.size > 0;
     const types = new Set([...POLICY_TYPES, CLUSTER_TYPE]);
@@ -427,7 +427,7 @@ function copyOrNone(...[record, placement, self]: Parameters<typeof copyFor>): K
   }
 }
 
-/** A copy, or an object at home that is spread. */
+/** A copy, or an object at home that is propagated. */
 const isMarked = ({ metadata }: KubeObject = {}): boolean =>
   metadata?.labels?.[HOME_LABEL] !== undefined || metadata?.annotations?.[HERE_ANNOTATION] !== undefined;
 

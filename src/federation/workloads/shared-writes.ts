@@ -18,7 +18,7 @@ export class SharedWrites {
   /** Somebody has written a record while the change of it was worked out. */
   #isOutrun = false;
 
-  /** Is made before the records are read from which the changes are worked out. The view goes on with the state. */
+  /** Is made before the records are read from which the changes are worked out. The view continues with the state. */
   constructor(federation: Federation, view: StoreView) {
     this.#federation = federation;
     this.#view = view;

@@ -1,6 +1,6 @@
 /**
  * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is noted first, in a file beside the mounts: the next
- * process of the node goes on with it, and unmounts what belongs to no Pod any more.
+ * process of the node continues with it, and unmounts what belongs to no Pod any more.
  */
 import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
 import { REPLICATED } from '#src/api/volume-binding.ts';

@@ -66,7 +66,7 @@ export async function nodeText(from: PresentValues & { own: Metrics }): Promise<
 }
 
 export async function presentMetrics(from: PresentValues): Promise<Metrics> {
-  // The present values are built anew each time, so that those of removed objects vanish.
+  // The present values are built again each time, so that those of removed objects vanish.
   const now = createMetrics();
   now.gauge('kubelet_node_name', 'The name of this node', ['node']).set({ node: from.nodeName }, 1);
   emitPods(now, from.view);

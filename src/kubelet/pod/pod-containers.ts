@@ -94,7 +94,7 @@ export class PodContainers {
     for (const { stop } of this.#pod.containers) stop?.shorten(graceSeconds * 1000);
   }
 
-  /** The Pod has a new spec: a container whose image is another one is made anew, whatever its restart policy. */
+  /** The Pod has a new spec: a container whose image is another one is recreated, whatever its restart policy. */
   takeSpec(tracked: Tracked, spec: Container): void {
     const isImageNew = tracked.spec.image !== spec.image;
     tracked.spec = spec;
@@ -144,7 +144,7 @@ export class PodContainers {
   async #start(tracked: Tracked, attempt: number): Promise<void> {
     const sandbox = this.#sandbox.state;
     if (!sandbox) {
-      // Lost since the intent: all of the Pod begins anew, or ends here if it was told to.
+      // Lost since the intent: all of the Pod starts over, or ends here if it was told to.
       if (tracked.state.value === 'stopping') this.#pod.send(tracked, { type: 'FAILED', reason: '', message: '' });
       return;
     }
@@ -189,7 +189,7 @@ export class PodContainers {
     this.#take(tracked, hasEnded ? { ...result.state, state: 'running' } : result.state);
     tracked.applied = allocated;
     this.#pod.send(tracked, { type: 'STARTED', atMs: result.state.startedAtMs ?? this.#kubelet.clock.wallMs() });
-    // The state of the machine is read anew: it may have been told to stop while this was under way.
+    // The state of the machine is read again: it may have been told to stop while this was under way.
     if (hasEnded) this.exited(tracked, result.state);
     else if (tracked.state.value === 'stopping') this.#stop(tracked, '');
     else if (tracked.state.value === 'running') this.#pod.tasks.run(() => this.#begin(tracked, result.state));

@@ -8,7 +8,7 @@ import type { PodFacts, References } from '../spec/environment.ts';
 import { type Ending, podStatus, type ResizeView, sameStatus } from './status.ts';
 import { isInitialized, type Tracked, viewOf } from './tracked.ts';
 
-/** The Pod that the reports are about. Its fields are read anew each time. */
+/** The Pod that the reports are about. Its fields are read again each time. */
 export interface Subject {
   pod: () => Pod;
   sandbox: () => SandboxState | undefined;

@@ -134,7 +134,7 @@ export class PodSandbox {
   }
 
   /**
-   * Mounts the volumes, and returns a sentence for each that failed. `anew`: the sources are read anew and written in any case;
+   * Mounts the volumes, and returns a sentence for each that failed. `anew`: the sources are read again and written in any case;
    * otherwise the local state will do.
    */
   async #mount({ anew, isRunning = false }: { anew: boolean; isRunning?: boolean }): Promise<string[]> {

@@ -226,7 +226,7 @@ export class PodWorker implements PodSide {
     return this.#sandbox.state?.id;
   }
 
-  /** The node stops: containers go on, nothing here does. */
+  /** The node stops: containers keep running, nothing here does. */
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();

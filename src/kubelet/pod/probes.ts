@@ -118,7 +118,7 @@ async function isEngineAway({ runtime }: Options, error: unknown): Promise<boole
 }
 
 /**
- * A probe that cannot be made, such as one of an unknown port, counts as a success. Kubernetes, too, goes on with such containers.
+ * A probe that cannot be made, such as one of an unknown port, counts as a success. Kubernetes, too, continues with such containers.
  */
 const isImpossible = (error: unknown): boolean => isFault(error, 'KUBELET_PROBE') && error.retry === 'never';
 

@@ -73,7 +73,7 @@ export function trackContainers(from: TrackedFrom): Tracked[] {
   ];
 }
 
-/** The node stops: the container goes on, and nothing is done for it any more. */
+/** The node stops: the container continues, and nothing is done for it any more. */
 export function stopTracking({ timer, stop, prober }: Tracked): void {
   timer?.cancel();
   stop?.cancel();
@@ -106,13 +106,13 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   // sandbox, and run again in a new one.
   const isForgotten = found !== undefined || (isInit && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);
-  // Without its sandbox a container begins anew, unless it had to run only once: an engine may have lost everything.
+  // Without its sandbox a container starts over, unless it had to run only once: an engine may have lost everything.
   const isKept =
     remembered !== undefined &&
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
       !mayRestart(restartPolicy, remembered.exitCode ?? 0, rules));
   const current = found ?? (isKept ? remembered : undefined);
-  // The resources that were granted last; a spec that has changed since is judged anew.
+  // The resources that were granted last; a spec that has changed since is judged again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // A restart of the node changes nothing of it: a Service keeps its endpoint until a probe says otherwise.
   const reported = isTheSameRun(stored, current) ? stored : undefined;
@@ -227,7 +227,7 @@ function policyOf(
 }
 
 /**
- * The sandbox is gone. Containers that run again begin anew and keep their count of restarts; containers that run only once, or
+ * The sandbox is gone. Containers that run again start over and keep their count of restarts; containers that run only once, or
  * are done for good, stay as they are.
  */
 export function loseSandbox(tracked: Tracked): void {

@@ -1,5 +1,5 @@
 /**
- * Tells if a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
+ * Whether a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
  * namespaces. Pure.
  */
 import type { Container } from '#src/api/objects/container.ts';
@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
 
 /**
- * Tells if a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
+ * Whether a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
  * namespaces. Pure.
  */
 export function isAlone({ spec }: Pod): boolean {

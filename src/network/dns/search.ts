@@ -26,7 +26,7 @@ export function firstSearchOf({ name, type }: Question, zone: string): string | 
   return lower.endsWith(end) ? lower.slice(0, -end.length).split('.').slice(1).at(-1) : undefined;
 }
 
-/** Undefined when nothing was found, or a resolver failed: then the client goes on by itself. */
+/** Undefined when nothing was found, or a resolver failed: then the client continues by itself. */
 export async function searched(
   question: Question,
   searches: readonly string[],

@@ -51,7 +51,7 @@ export interface Made {
    * would be open to more clients than before.
    */
   guard?: Guard;
-  /** It has to be made anew when Pods come or go, not only its pools. */
+  /** It has to be recreated when Pods come or go, not only its pools. */
   dependsOnPods?: true;
 }
 

@@ -303,7 +303,7 @@ function createCertificates(options: {
     },
   });
 
-  // A deleted order or certificate is made anew at once, since that is what a person who deletes it wants.
+  // A deleted order or certificate is recreated at once, since that is what a person who deletes it wants.
   const removal = secrets.onChange((type, { metadata }) => {
     if (type !== 'DELETED' || term === undefined) return;
     const gone = asked?.wanted.filter(

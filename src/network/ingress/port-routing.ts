@@ -75,7 +75,7 @@ export function createPlaces(
       // If a port serves both an Ingress and a Gateway, the more exact host wins, and at a tie the Ingress.
       if (found !== undefined && exactnessOf(found.route.host) >= exactnessOf(listener?.host ?? '')) return found;
       if (listener === undefined) return { refused: 404 };
-      // HTTP/2 clients use one connection for all hosts in its certificate. A host of another listener gets 421: the client connects anew.
+      // HTTP/2 clients use one connection for all hosts in its certificate. A host of another listener gets 421: the client connects again.
       if (isHttp2 && isSecure && serverName !== undefined && listeners.find(door, protocol, serverName) !== listener)
         return { refused: 421 };
       const routed = matcher.find(asked, listener.id);

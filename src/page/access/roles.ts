@@ -10,7 +10,7 @@ export interface ReadRoles {
   problem: string;
 }
 
-/** `count`: another one reads them anew. */
+/** `count`: another one reads them again. */
 export function useRoles(namespace: string, count = 0): ReadRoles {
   const [read, setRead] = useState<ReadRoles>({ roles: undefined, problem: '' });
   useEffect(() => {

@@ -49,7 +49,7 @@ export async function openSession(): Promise<void> {
   session.set(user === undefined ? { state: 'out' } : { state: 'in', user });
 }
 
-/** Where somebody was when their session ended: `kontiki ui` opens another tab, and they go on there. */
+/** Where somebody was when their session ended: `kontiki ui` opens another tab, and they continue there. */
 const LEFT = 'kontiki-left';
 const LEFT_MS_MAX = 12 * 3_600_000;
 

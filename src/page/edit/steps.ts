@@ -231,7 +231,7 @@ export function undoOf(outcomes: readonly Outcome[]): Step[] {
 /** With these go other objects or data, which do not come back with them. */
 export const HEAVY = ['Namespace', 'PersistentVolumeClaim', 'PersistentVolume', 'CustomResourceDefinition', 'Node'];
 
-/** What a controller made it makes anew by itself. */
+/** What a controller made it makes again by itself. */
 export const isRestorable = (kind: Kind, { metadata }: KubeObject): boolean =>
   !HEAVY.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
 

@@ -129,7 +129,7 @@ function countOf({ state, rows, problem }: Found): string {
 /** In letters. */
 const TIME_WIDTH = 26;
 const NAME_WIDTH = { min: 8, max: 60 };
-/** Longer lines go on in the next one. */
+/** Longer lines continue in the next one. */
 const TEXT_WIDTH = 60;
 
 /** Lines in the order of time, and between them what happened to their Pods. Only the visible rows exist. */
@@ -285,7 +285,7 @@ async function search(path: string, signal: AbortSignal, onFound: OnFound): Prom
   if (!signal.aborted) onFound({ state: 'done', rows: [...entries, ...missing].map(rowOf), isCut, problem: '' });
 }
 
-/** Goes on until the answer ends. */
+/** Continues until the answer ends. */
 async function follow(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
   const answer = await request(path, { accept: '*/*', signal });
   let rows: Row[] = [];

@@ -217,7 +217,7 @@ function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
 }
 
 const ROWS_MAX = 50;
-/** Columns whose text may go on in the next line. */
+/** Columns whose text may continue in the next line. */
 const WRAPS: Readonly<Record<string, true | 'wide'>> = { Status: true, Message: 'wide' };
 
 /** A short live table inside the view of an object: its Pods, its Events. */

@@ -1,4 +1,4 @@
-/** The logs of several containers in one order, that of their times. Each goes on by itself after a restart or a lost connection. */
+/** The logs of several containers in one order, that of their times. Each continues by itself after a restart or a lost connection. */
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import { pause } from '../cluster/live-table.ts';
 import { linesOf, Refusal, request, wordsOf } from '../cluster/request.ts';
@@ -53,7 +53,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
   const open = new Map<string, Source>();
   const problems = new Map<Source, string>();
   const ended = new Set<Source>();
-  /** The time of the last line of each, from which its log goes on after a lost connection. */
+  /** The time of the last line of each, from which its log continues after a lost connection. */
   const reached = new Map<Source, string>();
   let lines: Line[] = [];
   let lastId = 0;

@@ -175,7 +175,7 @@ function Older(props: { namespace: string; pod: string | undefined; labels: stri
 
 const NOTHING: Feed = { lines: [], problems: [], isEnd: false };
 
-/** `choice` is what somebody has chosen: then all is read anew. Pods that come later are added to those that are read. */
+/** `choice` is what somebody has chosen: then all is read again. Pods that come later are added to those that are read. */
 function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean): Feed {
   const [feed, setFeed] = useState(NOTHING);
   const open = useRef<OpenFeed>(undefined);
@@ -221,7 +221,7 @@ function LogLines(props: {
   const click = (event: MouseEvent): void => {
     // Somebody marks a text to copy it.
     if (getSelection()?.isCollapsed === false) return;
-    // The log goes on while no line has the focus.
+    // The log continues while no line has the focus.
     ref.current?.focus({ preventScroll: true });
     setOpened(lineOf(event.target));
   };

@@ -22,7 +22,7 @@ export function FileButton(props: {
         multiple={isMany}
         onChange={({ currentTarget }) => {
           const files = [...(currentTarget.files ?? [])];
-          // Otherwise the browser says nothing when the same file is chosen again, after somebody has written it anew.
+          // Otherwise the browser says nothing when the same file is chosen again, after somebody has written it again.
           currentTarget.value = '';
           open(files);
         }}

@@ -39,7 +39,7 @@ export function Sign({ tone }: { tone: Tone }): JSX.Element {
   );
 }
 
-/** Lets a long word such as CreateContainerConfigError go on in the next line before a capital, and nowhere else. */
+/** Lets a long word such as CreateContainerConfigError continue in the next line before a capital, and nowhere else. */
 const breakable = (state: string): ComponentChildren =>
   state.split(/(?<=[a-z])(?=[A-Z])/).map((part, at) => (at === 0 ? part : [<wbr key={at} />, part]));
 

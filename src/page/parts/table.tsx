@@ -20,7 +20,7 @@ export interface Column<T> {
   isNumber?: boolean;
   /** Its cells name their rows. */
   isName?: boolean;
-  /** A text, which goes on in the next line where names and amounts stay in one piece; a wide one gets some room. */
+  /** A text, which continues in the next line where names and amounts stay in one piece; a wide one gets some room. */
   isText?: boolean | 'wide';
   /** The width in characters, which a long table has to know. */
   width?: number;
@@ -194,7 +194,7 @@ class Places {
   #rows = 0;
   #isWrapping = false;
 
-  /** Computes the places anew. */
+  /** Computes the places again. */
   set<T>(rows: readonly T[], keyOf: (row: T, at: number) => string, isWrapping: boolean): void {
     this.#rows = rows.length;
     this.#isWrapping = isWrapping;
@@ -241,7 +241,7 @@ export function LongTable<T>(
   props: TableProps<T> & {
     /** Shows the last rows, also new ones, unless somebody has scrolled up or has a row in the focus. */
     endsFirst?: boolean;
-    /** Long texts go on in the next line. */
+    /** Long texts continue in the next line. */
     wraps?: boolean;
   },
 ): JSX.Element {

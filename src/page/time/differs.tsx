@@ -41,7 +41,7 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
         if (work.signal.aborted) return;
         setRead(error instanceof Refusal && error.status === GONE ? goneText(error) : wordsOf(error));
       }
-      // The present goes on; what was between two moments stays.
+      // The present continues; what was between two moments stays.
       if (untilMs === undefined && !work.signal.aborted) timer = setTimeout(() => void look(), AGAIN_MS);
     };
     setRead(undefined);

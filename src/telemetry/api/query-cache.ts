@@ -104,7 +104,7 @@ export function createRangeMemory(clock: Clock): RangeMemory {
   };
 }
 
-/** Tells whether a step gives the same whenever it is evaluated: with `@` it depends on the query, with a negative offset on later samples. */
+/** Whether a step gives the same whenever it is evaluated: with `@` it depends on the query, with a negative offset on later samples. */
 function isRepeatable(node: unknown): boolean {
   if (typeof node !== 'object' || node === null) return true;
   const { shift } = node as { shift?: { offsetMs: number; at?: unknown } };

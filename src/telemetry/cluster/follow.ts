@@ -190,7 +190,7 @@ const TELL_MS_MAX = 30_000;
 interface Mirror {
   start(): void;
   stop(): void;
-  /** Tells the mirror whether this node leads. Each call with true begins anew with all objects. */
+  /** Tells the mirror whether this node leads. Each call with true starts over with all objects. */
   lead(leads: boolean): void;
 }
 

@@ -75,7 +75,7 @@ export function createClusterReader(options: {
   const addressOf: AddressOf = (namespace, name) => {
     const address = services.get(namespace, name)?.spec?.clusterIP;
     if (address !== 'None') return address;
-    // A headless Service has the addresses of its endpoints only. The same one is taken each time, so that nothing begins anew.
+    // A headless Service has the addresses of its endpoints only. The same one is taken each time, so that nothing starts over.
     const endpoints = slices.byIndex('service', `${namespace}/${name}`).flatMap((slice) => slice.endpoints ?? []);
     const ready = endpoints.flatMap(({ conditions, addresses }) => (conditions?.ready === false ? [] : addresses));
     return ready.toSorted()[0];

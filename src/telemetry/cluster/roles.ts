@@ -33,7 +33,7 @@ export interface KubernetesDiscovery {
 type Find = (ground: Ground, asked: Asked) => Place[];
 
 interface Asked {
-  /** Tells whether an object is in one of the namespaces, and chosen by the selectors. */
+  /** Whether an object is in one of the namespaces, and chosen by the selectors. */
   isChosen: (object: KubeObject) => boolean;
   attachesNode: boolean;
 }

@@ -41,7 +41,7 @@ export interface ClusterWatch {
   start(): void;
   stop(): void;
   lead(leads: boolean): void;
-  /** Call it when the process has started anew and knows nothing yet. */
+  /** Call it when the process has started over and knows nothing yet. */
   again(): void;
 }
 

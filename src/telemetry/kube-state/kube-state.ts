@@ -200,7 +200,7 @@ export class KubeState {
     return this.#omitted.size > 0 && this.#series + this.#omittedSeries <= this.#seriesMax;
   }
 
-  /** Forgets all objects without an end to their series: another node stores them from now on, or this one is told all anew. */
+  /** Forgets all objects without an end to their series: another node stores them from now on, or this one is told all again. */
   clear(): void {
     for (const objects of this.#ranks) objects.clear();
     this.#omitted.clear();

@@ -1,6 +1,6 @@
 /**
  * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
- * disk is given room, and a damaged history is begun anew.
+ * disk is given room, and a damaged history is started over.
  */
 import { statfsSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -28,13 +28,13 @@ interface KeeperOptions {
   open: () => { history: History; containers: Containers };
   /** Called when the history has been opened, also again. */
   opened: (history: History) => void;
-  /** Tells whether it is known which lines are left out; nothing is read before. */
+  /** Whether it is known which lines are left out; nothing is read before. */
   isReady: () => boolean;
 }
 
 /**
  * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
- * disk is given room, and a damaged history is begun anew.
+ * disk is given room, and a damaged history is started over.
  */
 export class Keeper {
   readonly #options: KeeperOptions;

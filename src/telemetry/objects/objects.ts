@@ -39,7 +39,7 @@ const TIDY_MS = 60_000;
 const PART_REMOVED = 0.1;
 /**
  * The revision up to which everything is kept moves in a quiet cluster too, with the leases of the nodes. The store keeps five minutes of
- * changes, from which a node that starts again goes on.
+ * changes, from which a node that starts again continues.
  */
 const NOTE_REVISION_MS = 120_000;
 /** The most text of one answer. */

@@ -58,7 +58,7 @@ export async function callFunction(node: Call, grid: Grid, context: Context): Pr
   }
 }
 
-/** Tells whether a function computes one number from the samples of each window. */
+/** Whether a function computes one number from the samples of each window. */
 export function isOverRange(name: string): boolean {
   return EXTRAPOLATED.has(name) || RANGE_FUNCTIONS.has(name);
 }

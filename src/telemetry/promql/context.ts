@@ -64,7 +64,7 @@ export class Budget {
     this.#numbers -= numbers;
   }
 
-  /** Call it after each piece of work. It returns undefined while the turn may go on, so that short queries need no promises. */
+  /** Call it after each piece of work. It returns undefined while the turn may continue, so that short queries need no promises. */
   pause(cells: number): Promise<void> | undefined {
     if (!this.#slices.isOver(cells)) return undefined;
     this.check();

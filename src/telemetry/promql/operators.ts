@@ -34,7 +34,7 @@ export function combine(operator: Arithmetic | Comparison, bool: boolean): Compu
   return (left, right) => (holds(left, right) ? left : ABSENT);
 }
 
-/** Tells whether the result is another metric than the operand, and so loses its name. */
+/** Whether the result is another metric than the operand, and so loses its name. */
 export function dropsName(operator: Arithmetic | Comparison, bool: boolean): boolean {
   return bool || !isOneOf(COMPARISONS, operator);
 }

@@ -17,7 +17,7 @@ export interface Alert {
   activeAtMs: number;
   /** The time when it began to fire. */
   firedAtMs?: number;
-  /** The time since when it is no longer found, while it goes on firing. */
+  /** The time since when it is no longer found, while it continues firing. */
   keepFiringSinceMs?: number;
   resolvedAtMs?: number;
   /** True when the alert fired before this process evaluated it: its receivers have been told already. */

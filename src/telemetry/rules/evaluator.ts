@@ -17,9 +17,9 @@ import { type RuleHealth, ruleView } from './rule-view.ts';
 import { createTextQueries, elementsOf } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
-/** An alert goes on if another node knew it within this time. */
+/** An alert continues if another node knew it within this time. */
 const KNOWN_MS_MAX = 10 * 60_000;
-/** An alert goes on firing for this time while nodes are silent: its series may be theirs. */
+/** An alert continues firing for this time while nodes are silent: its series may be theirs. */
 const UNSURE_MS_MAX = 10 * 60_000;
 
 interface RuleState extends RuleHealth {

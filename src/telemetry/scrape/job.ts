@@ -71,7 +71,7 @@ function checkAddress(address: string): void {
     throw new WrongAddress(`'${address.slice(0, 200)}' is no address; it must be HOST:PORT, without http:// and path`);
 }
 
-/** Tells whether an address is that of a Pod, at any port. */
+/** Whether an address is that of a Pod, at any port. */
 function isOf(podIp: string | undefined, address: string): boolean {
   if (podIp === undefined || podIp === '') return false;
   const host = podIp.includes(':') ? `[${podIp}]` : podIp;

@@ -23,7 +23,7 @@ export const portOf = ({ protocol, port }: URL): number =>
   Number(port) || ({ 'https:': 443, 'socks5:': 1080 }[protocol] ?? 80);
 export const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');
 
-/** Tells whether a list such as `10.0.0.0/8, .example.com, web:8080` names the destination. */
+/** Whether a list such as `10.0.0.0/8, .example.com, web:8080` names the destination. */
 export function isNamed(list: string, { host, port }: Destination): boolean {
   return list.split(',').some((item) => {
     const text = item.trim().toLowerCase();

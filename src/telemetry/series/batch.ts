@@ -59,7 +59,7 @@ class Addition {
   }
 
   /**
-   * Tells whether the counter did not begin again within a block or in memory, and has no values of another kind. To note for whole blocks that
+   * Whether the counter did not begin again within a block or in memory, and has no values of another kind. To note for whole blocks that
    * this holds makes no difference to a query.
    */
   #countsUp(place: number): boolean {
@@ -130,7 +130,7 @@ class Addition {
     this.#at = at + count;
   }
 
-  /** Takes a counter out of the sums again that began anew between two blocks. */
+  /** Takes a counter out of the sums again that started over between two blocks. */
   #takeAway(member: number): void {
     const entry = (this.#asked.members[member] ?? 0) * ENTRY;
     const own = this.#asked.sums[member]!;

@@ -48,7 +48,7 @@ export function encodeBlock(parts: readonly Part[]): Uint8Array {
   return block.take();
 }
 
-/** Tells whether no value is below the one before it and none is a stale marker. */
+/** Whether no value is below the one before it and none is a stale marker. */
 export function onlyRises(values: Float64Array, from: number, to: number): boolean {
   let before = -Infinity;
   for (let at = from; at < to; at++) {

@@ -227,7 +227,7 @@ export class History {
     }
   }
 
-  /** Writes samples of closed windows. What cannot be written now goes on waiting. */
+  /** Writes samples of closed windows. What cannot be written now continues waiting. */
   writeLate(late: LateSamples): void {
     if (late.count === 0) return;
     const write = late.prepare(this.#catalog);

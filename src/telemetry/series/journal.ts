@@ -34,7 +34,7 @@ export function replay(block: readonly Stored[], byId: ReadonlyMap<number, Known
     for (const [at, time] of times.entries()) if (time >= fromMs) replayScrape(new Scrape(time), members, at);
 }
 
-/** A function of its own: as a loop within the others V8 would compile all of them anew for each scrape. */
+/** A function of its own: as a loop within the others V8 would compile all of them again for each scrape. */
 function replayScrape(scrape: Scrape, members: readonly Member[], at: number): void {
   for (const { series, values } of members) {
     series.open ??= scrape.begin();

@@ -1,6 +1,6 @@
 /**
  * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
- * since each block is written anew.
+ * since each block is rewritten.
  */
 import { encodeBlock, type Part, readBlock, type Stored, valuesOf } from './block.ts';
 import type { Catalog } from './catalog.ts';
@@ -25,7 +25,7 @@ interface Late {
 
 /**
  * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
- * since each block is written anew.
+ * since each block is rewritten.
  */
 export class LateSamples {
   #waiting = new Map<string, Waiting>();

@@ -1,7 +1,7 @@
 /**
  * Samples of the last minutes, in memory until their block is written.
  * The series of one scrape share their times: a `TimeColumn` belongs to all series that have had every sample so far. A series that
- * misses one goes on with a copy.
+ * misses one continues with a copy.
  */
 
 import { STALE } from './series.ts';
@@ -44,7 +44,7 @@ export class OpenSamples {
     return this.count === 0 ? -Infinity : (this.column.times[this.count - 1] ?? 0);
   }
 
-  /** Tells whether there is this very sample. */
+  /** Whether there is this very sample. */
   has(timeMs: number, value: number): boolean {
     const at = this.column.times.subarray(0, this.count).lastIndexOf(timeMs);
     return at >= 0 && Object.is(this.values[at], value);
@@ -57,7 +57,7 @@ export class OpenSamples {
   }
 }
 
-/** Tells whether a value can stand behind another one in a counter that did not begin again. */
+/** Whether a value can stand behind another one in a counter that did not begin again. */
 function follows(value: number, before = -Infinity): boolean {
   return value >= before && Number.isFinite(value) && value !== STALE;
 }

@@ -155,7 +155,7 @@ export function findInOutline(
   return findPlaces(cursor, { ids, columns, hasLosses: true });
 }
 
-/** Tells whether the outline has the first and the last sample of every window: none of those between two entries is beside an edge. */
+/** Whether the outline has the first and the last sample of every window: none of those between two entries is beside an edge. */
 export function hasEdges({ times, counts, gapsMs }: OutlineColumn, edges: Edges): boolean {
   const { firstMs, stepMs, steps, rangeMs } = edges;
   for (const [offsetMs, isLeft] of [

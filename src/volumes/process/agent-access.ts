@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
-/** A permission is asked for again after this time. Until the cluster says no, it holds: Pods go on without a leader. */
+/** A permission is asked for again after this time. Until the cluster says no, it holds: Pods keep running without a leader. */
 const FRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** Without an answer of the cluster the messages are refused after this time. Their senders ask again. */

@@ -46,7 +46,7 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): A
     throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
-/** An agent reads the snapshots of volumes that it carries. It gets others only to fill a volume, and only while no server can do that. */
+/** An agent reads the snapshots of volumes that it hosts. It gets others only to fill a volume, and only while no server can do that. */
 async function refuseAgent(process: VolumesProcess, agent: string, asked: ContentQuestion): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;

@@ -153,7 +153,7 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
 
 export async function mountDevice(device: string, type: string, path: string, flags: readonly string[]): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o750 });
-  // 1: it has mended something.
+  // 1: it has repaired something.
   if (type === 'ext4') await command('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
   // A clone has the id of its source, which XFS would refuse to mount beside it. For ext4 see formats.ts.
   const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : ['noinit_itable'])];

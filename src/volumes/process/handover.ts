@@ -61,7 +61,7 @@ export async function handOver(
 /** What a predecessor leaves to this process; undefined: there is none. */
 export async function inherit(): Promise<Inherited[] | undefined> {
   if (!process.connected) return undefined;
-  // It has changed its mind, and goes on.
+  // It has changed its mind, and continues.
   const leave = (): never => process.exit(1);
   process.once('disconnect', leave);
   process.send?.('ready');

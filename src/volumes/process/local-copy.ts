@@ -162,7 +162,7 @@ const ENTRY_BYTES = OWN_SUM_AT + 4;
 /**
  * Checksums of the blocks of one copy, in the file `sums` beside its data. A region gets them when nobody writes to it any more, so writes
  * pay nothing: its mark says then which content they belong to, and every later write gives it another mark (replication/core.ts).
- * From then on each read is checked, and all regions are read anew in turns. What is damaged comes from another copy.
+ * From then on each read is checked, and all regions are read again in turns. What is damaged comes from another copy.
  *
  * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and one of all that. Little endian.
  */

@@ -330,7 +330,7 @@ export class OwnCopies {
     // The record is still on its way here. A writer says hello once for each link.
     else if (message.type === 'hello' && this.#early.size < EARLY_MAX) {
       this.#early.set(id, () => this.received(from, id, message, answer, false));
-      // If the node is away, it tells all records when it is back.
+      // If the node is away, it sends all records when it is back.
       if (mayAsk && record !== undefined && generation > record.generation) this.#on.newest(id).catch(() => undefined);
     }
   }

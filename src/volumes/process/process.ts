@@ -1,5 +1,5 @@
 /**
- * The process that carries the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
+ * The process that serves the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
  * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written here), own-copies.ts (the
  * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), handover.ts (upgrades).
  * Imports: std, the protocol in ../replication, the schema of CSI. A program of its own: sockets, files and mounts are its work.
@@ -317,7 +317,7 @@ export class VolumesProcess {
     return record;
   }
 
-  /** Changes the record as it is now; repeated when somebody else was faster. `to` returns undefined if nothing is to be done. */
+  /** Changes the record as it is now; repeated when another write came first. `to` returns undefined if nothing is to be done. */
   async change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord> {
     for (let attempt = 1; ; attempt += 1) {
       const record = await this.record(id);
@@ -361,7 +361,7 @@ export class VolumesProcess {
   }
 
   async unstage(id: string, path: string): Promise<void> {
-    // The home goes on while others use the files.
+    // The home continues while others use the files.
     if (this.#shares.has(id)) await this.#inTurn(`${id}/files`, () => this.#shares.unstage(id, path));
     else await this.#writers.unstage(id, path);
   }

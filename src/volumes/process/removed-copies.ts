@@ -11,7 +11,7 @@ import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts'
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** Below this part of the disk, the oldest ones go earlier. */
 const FREE_LEAST = 0.1;
-/** In the folder of a copy that was made anew since: what was put aside is old. */
+/** In the folder of a copy that was recreated since: what was put aside is old. */
 const OUTDATED = 'outdated';
 
 export class RemovedCopies {

@@ -151,7 +151,7 @@ export class ServedVolume {
     this.#pump();
   }
 
-  /** Answers what it has read, and reads no more. Faults: VOLUME_BUSY when that takes too long; the volume goes on then. */
+  /** Answers what it has read, and reads no more. Faults: VOLUME_BUSY when that takes too long; the volume continues then. */
   async letGo(): Promise<void> {
     this.#isLettingGo = true;
     this.file.pause();

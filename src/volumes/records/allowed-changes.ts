@@ -15,7 +15,7 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
   if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
     return `the generation does not follow ${before.generation}`;
   const isNewWriter = to.writer !== undefined && to.writer !== before.writer;
-  // The files of a shared volume go on elsewhere: the copies then refuse the writer of before.
+  // The files of a shared volume continue elsewhere: the copies then refuse the writer of before.
   const isHeld = before.writer !== undefined && before.isLent !== true && before.shared !== true;
   if (isNewWriter && isHeld) return `${before.writer} writes it`;
   if (isNewWriter && to.generation === before.generation) return 'a new writer needs a new generation';

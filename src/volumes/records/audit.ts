@@ -28,7 +28,7 @@ export interface Audit {
   audit(awayMs: (node: string) => number): Promise<Rooms>;
   /** A process wants this record. Faults: VOLUME_UNCOMPARED while it would write from a record that is older than the copies. */
   beforeWriter: (id: string, to: VolumeRecord) => Promise<void>;
-  /** The volume goes on from, or gives up, the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  /** The volume continues from, or gives up, the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
   choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
 }
 

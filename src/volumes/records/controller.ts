@@ -90,7 +90,7 @@ export function createVolumesController(options: {
     return await records.create(record);
   }
 
-  /** No server can carry volumes, so agents make, fill and delete them. */
+  /** No server can host volumes, so agents make, fill and delete them. */
   const areAgentsNeeded = ({ places: known }: VolumesState): boolean =>
     ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
 

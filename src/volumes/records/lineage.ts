@@ -1,6 +1,6 @@
 /**
  * Compares the record of a volume with what its copies hold. After `kontiki recover` or a restored snapshot the record can be older than
- * the bytes, and the volume can go on from a copy that lacks writes of another. Each such start begins an *epoch*, and a lineage says how
+ * the bytes, and the volume can continue from a copy that lacks writes of another. Each such start begins an *epoch*, and a lineage says how
  * much of the earlier epochs it contains. So a copy can tell whether overwriting it would lose anything. Pure.
  *
  * Amounts of history are `even` marks (../replication/core.ts): a copy that has a flushed write which another lacks has the higher one.
@@ -76,7 +76,7 @@ export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string):
 }
 
 /**
- * The record of an earlier cluster, corrected by the copies: the volume goes on from the newest one, with the largest size. Copies that do not
+ * The record of an earlier cluster, corrected by the copies: the volume continues from the newest one, with the largest size. Copies that do not
  * answer are behind, and judge themselves when they are back. Undefined: no copy that answers has what the record knows was written.
  */
 export function reconciled(
@@ -110,7 +110,7 @@ export function reconciled(
   return { ...nextEpoch({ ...record, cluster, generation }, basis), bytes, copies };
 }
 
-/** The volume goes on from a copy that was set aside on this node. The copies in use then have unknown writes, and are set aside in turn. */
+/** The volume continues from a copy that was set aside on this node. The copies in use then have unknown writes, and are set aside in turn. */
 export function withSetAside(record: VolumeRecord, node: string, aside: CopyFacts & { name: string }): VolumeRecord {
   const generation = Math.max(record.generation, aside.generation);
   const [chosen, ...others] = copiesWith(record, [node], () => 1);

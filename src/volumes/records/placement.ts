@@ -3,10 +3,10 @@ import { Fault } from '#src/base/fault.ts';
 import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
 import { COPIES_MAX } from './lineage.ts';
 
-/** A copy whose node is away for so long is made anew on another one. */
+/** A copy whose node is away for so long is recreated on another one. */
 export const REPLACE_MS = 600_000;
 
-/** A node whose process can carry copies. */
+/** A node whose process can host copies. */
 export interface Place {
   node: string;
   /** Of its disk, without what its other copies may still take. */

@@ -1,6 +1,6 @@
 /**
- * A node's side of its volume process: starts it once the cluster has replicated volumes, tells it the records, and takes its questions to
- * the cluster. The process goes on without the node.
+ * A node's side of its volume process: starts it once the cluster has replicated volumes, sends it the records, and takes its questions to
+ * the cluster. The process continues without the node.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -114,7 +114,7 @@ export function createProcessClient(options: {
     log.problems.ended(PROCESS_HANGS);
   }
 
-  /** Goes on while there is a link. The process of an earlier release does not know the question. */
+  /** Continues while there is a link. The process of an earlier release does not know the question. */
   function ping(): void {
     pingTimer = undefined;
     if (link === undefined || !isOwnRelease) takeReport({});
@@ -164,11 +164,11 @@ export function createProcessClient(options: {
     setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
       log.debug('the others do not know the process yet', { error: messageOf(error) });
       link?.close();
-      link = undefined; // All is told anew.
+      link = undefined; // All is told again.
     });
   }
 
-  /** The process may be older than this node, which was upgraded. Its volumes go on meanwhile. */
+  /** The process may be older than this node, which was upgraded. Its volumes continue meanwhile. */
   function giveWay(running: string | undefined): void {
     const { id, command } = options.process.program;
     isOwnRelease = running === id;

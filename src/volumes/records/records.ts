@@ -36,7 +36,7 @@ export interface VolumeRecords {
   /** Faults: VOLUME_TAKEN when it is there already. */
   create(record: VolumeRecord): Promise<VolumeRecord>;
   /**
-   * A volume that is deleted and has no snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED when somebody was faster, VOLUME_CHANGE
+   * A volume that is deleted and has no snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED when another write came first, VOLUME_CHANGE
    * for one that is never right.
    */
   change(of: { id: string; revision: number; to: VolumeRecord }, isOfCluster?: boolean): Promise<VolumeRecord>;
@@ -47,7 +47,7 @@ export interface VolumeRecords {
 export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; reader: Reader }): VolumeRecords {
   const confirm = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
-  /** Decoded anew only when something was written. */
+  /** Decoded again only when something was written. */
   let known: VolumesState | undefined;
   function stateOf(view: StoreView): VolumesState {
     const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, limit: 0 }).items;

@@ -41,7 +41,7 @@ export function beat(core: Core, peer: Peer, nowMs: number): void {
   core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
-/** Goes on without a copy that is behind. What it misses from now on is noted, and it is greeted again. */
+/** Continues without a copy that is behind. What it misses from now on is noted, and it is greeted again. */
 export function leave(core: Core, peer: Peer, nowMs: number): void {
   const isGreeted = peer.link === 'greeted';
   if (!isGreeted) peer.link = 'none';
@@ -88,7 +88,7 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
     if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
 }
 
-/** The region is copied anew, if another copy has it. */
+/** The region is copied again, if another copy has it. */
 export function repair(core: Core, peer: Peer, region: number): void {
   const hasIt = (other: Peer): boolean => other !== peer && other.isWhole && other.todo?.has(region) === false;
   if (core.state !== 'serving' || peer.todo === undefined || ![...core.peers.values()].some(hasIt)) return;

@@ -1,7 +1,7 @@
 /**
  * The protocol between the one writer of a volume and its copies: what they tell each other, and the times on which both rely.
  * Owns: writer.ts (on the node of the Pod; core.ts names its parts), copy.ts (beside each set of files). Both are pure: messages, results of the disk and the time
- * come in; messages, work for the disk, answers and wished changes of the record go out.
+ * come in; messages, work for the disk, answers and requested changes of the record go out.
  * Imports: std. Never: sockets, files, clocks, randomness.
  *
  * A volume is divided into regions. Each copy keeps for each region the *mark* under which it was last written. All regions with a mark

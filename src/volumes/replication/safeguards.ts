@@ -81,7 +81,7 @@ const MISTAKES = {
   'welcome-before-last-write': { mustWaitFor: () => 0 },
   'power-cut-not-told': { hasLost: () => false },
   'promise-forgotten-at-start': { leaseAfterStartMs: () => 0 },
-  /** Writes go on without a silent copy before the record says so. */
+  /** Writes continue without a silent copy before the record says so. */
   'silent-copy-left-out-early': { mustHave: (waiting, silent) => waiting & ~silent },
   'flush-without-refused-write': { mustFinish: () => false },
   'refused-write-not-told': { mustEnd: () => false },

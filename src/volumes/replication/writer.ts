@@ -105,7 +105,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs, true);
   }
 
-  /** Ends when all that was asked is answered. The next writer then has nothing to wait for, and nothing to even out. */
+  /** Ends when all that was asked is answered. The next writer then has nothing to wait for, and nothing to resync. */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
     if (this.state !== 'serving') end(this.#core, 'closed');
@@ -150,7 +150,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       for (const peer of added) greet(core, peer, nowMs);
     } else {
       for (const peer of left) peer.link = 'none';
-      // The copy from which the others were evened out may be among them.
+      // The copy from which the others were resynced may be among them.
       if (core.state === 'evening' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
     }
     settleAll(core, nowMs);

@@ -71,7 +71,7 @@ interface Session {
 
 export interface HomeOptions {
   files: HomeFiles;
-  /** Changes when the file system is mounted anew. */
+  /** Changes when the file system is remounted. */
   mounted: string;
   /** Another home was there before: machines may have locks. */
   hasGrace: boolean;

@@ -113,7 +113,7 @@ export class Kernel {
     }
   }
 
-  /** Attributes of the file become old: the kernel asks anew, and drops data that has changed. */
+  /** Attributes of the file become old: the kernel asks again, and drops data that has changed. */
   forget(node: bigint): void {
     const notice = Buffer.alloc(OUT_HEAD + 24);
     notice.writeUInt32LE(notice.length, 0);
@@ -123,7 +123,7 @@ export class Kernel {
     this.write(notice);
   }
 
-  /** The kernel asks for each name anew. */
+  /** The kernel asks for each name again. */
   forgetNames(): void {
     if (!this.#hasEpochs) return;
     const notice = Buffer.alloc(OUT_HEAD);

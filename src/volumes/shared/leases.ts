@@ -133,7 +133,7 @@ export class Leases {
     this.#goOn(client, nodes);
   }
 
-  /** This machine is gone, or begins anew. */
+  /** This machine is gone, or starts over. */
   forget(client: string): void {
     this.#single.delete(client);
     this.#askedMs.delete(client);

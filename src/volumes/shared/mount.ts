@@ -1,6 +1,6 @@
 /**
  * A shared volume as a file system of this machine: takes what the kernel asks (kernel.ts) to the home of the volume, and brings the answers back.
- * Keeps what it takes to go on with the next home: requests without an answer, open files and locks (open-state.ts), and which files have changes that
+ * Keeps what it takes to continue with the next home: requests without an answer, open files and locks (open-state.ts), and which files have changes that
  * are on no disk (unsynced.ts). Who the home is, and the way to it, is the work of shares.ts.
  *
  * The kernel keeps names, attributes and data, and believes them for a second. Opening a file always asks this process, so that a program sees
@@ -158,7 +158,7 @@ export class SharedMount {
     this.#pace();
   }
 
-  /** A successor goes on with this, and with the descriptor. */
+  /** A successor continues with this, and with the descriptor. */
   get state(): MountState {
     return {
       session: this.#session,
@@ -543,7 +543,7 @@ export class SharedMount {
         return shortened(answer, OUT_HEAD + 8);
       case OP.SETLK:
       case OP.SETLKW:
-        // Before the lock is given: the kernel asks anew for what others may have changed.
+        // Before the lock is given: the kernel asks again for what others may have changed.
         if (this.#held.locked(node, body)) this.#kernel.forget(node);
         return answer;
       default:

@@ -183,7 +183,7 @@ export const FRAME = {
   RECALL: 15,
   /** The names of the machines that use the volume beside that of the home: string[]. */
   OTHERS: 16,
-  /** The home mounts the files anew, which takes as long as it takes: nobody needs another home. */
+  /** The home mounts the files again, which takes as long as it takes: nobody needs another home. */
   WAIT: 17,
 } as const;
 
@@ -265,7 +265,7 @@ export interface Hello {
 }
 
 export interface Welcome {
-  /** Changes when the file system was mounted anew: what was not synced may be gone. */
+  /** Changes when the file system was remounted: what was not synced may be gone. */
   mounted: string;
   /** Files whose locks somebody else has now. */
   lost: string[];

@@ -4,7 +4,7 @@
  * Owns: these mounts, and who the home is: whoever uses the volume first, and when it is gone, whoever is first to take its place.
  *
  * The home answers in a process of its own (`kontiki volumes --home`): whoever reads the file system waits for the bytes of the volume, which
- * this process carries.
+ * this process serves.
  * Read next: protocol.ts (what is said), home.ts with leases.ts and files.ts, mount.ts with cache.ts; src/volumes/process/process.ts (who calls).
  */
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -42,7 +42,7 @@ const STOP_MS = 1000;
 /** What a StorageClass may name in `mountOptions`. */
 export const MOUNT_OPTIONS: readonly string[] = ['ro', 'noatime', 'nodiratime', 'noexec', 'nosuid', 'nodev', 'sync'];
 
-/** The process that carries the volumes. */
+/** The process that serves the volumes. */
 export interface SharesHost {
   readonly node: string;
   /** As the cluster has it now. */
@@ -115,7 +115,7 @@ export class Shares {
   readonly #running = new Set<string>();
   /** Homes that end. They can begin again after that. */
   readonly #ending = new Map<string, Promise<void>>();
-  /** Volumes that are mounted anew here, and the machines that wait for that. */
+  /** Volumes that are remounted here, and the machines that wait for that. */
   readonly #renewed = new Map<string, RunningHome['clients']>();
   /** Volumes whose file system stayed mounted while this process took over from another one. */
   readonly #mountedBefore = new Map<string, string>();
@@ -515,7 +515,7 @@ export class Shares {
   /** The home ends in order and begins again here, so that nothing is lost. Whoever uses the files waits for it. */
   async mountAnew(id: string): Promise<void> {
     const running = await this.#homes.get(id)?.catch(() => undefined);
-    // Programs go on meanwhile, and then wait only for what they have written since.
+    // Programs continue meanwhile, and then wait only for what they have written since.
     if (running !== undefined) await syncFiles(running.path);
     const waiting = new Map(running?.clients);
     this.#renewed.set(id, waiting);

@@ -81,7 +81,7 @@ export class Unsynced {
 
   // ── what is lost ────────────────────────────────────────────────────────────────────────────
 
-  /** The home has ended, and its file system was mounted anew. */
+  /** The home has ended, and its file system was remounted. */
   loseAll(): void {
     for (const node of this.all) this.#lost.set(node, ERRNO.EIO);
     this.#files.clear();

@@ -19,7 +19,7 @@ const LOOK_MS = 1000;
 const LOOK_MS_MAX = 15_000;
 
 export type Step =
-  /** The order goes on; the next look is due after `againMs`. */
+  /** The order continues; the next look is due after `againMs`. */
   | { is: 'open'; order: Order; againMs: number }
   | { is: 'failed'; order: Order; why: string }
   | { is: 'done'; certificatePem: string };

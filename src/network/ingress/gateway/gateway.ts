@@ -70,7 +70,7 @@ export function createGateways(options: {
   const readConfigMaps = createObjectReader<ConfigMap>(client, CONFIG_MAPS);
   let table: GatewayTable | undefined;
   let madeFor: string | undefined;
-  /** Whether the table must be made anew: something else than routes and Services has changed. */
+  /** Whether the table must be recreated: something else than routes and Services has changed. */
   let isOutdated = true;
   const due = { routes: new Map<string, { route: AnyRoute; isGone: boolean }>(), services: new Map<string, boolean>() };
   const changed = (): void => {

@@ -38,7 +38,7 @@ export interface RouteState extends Pick<Ruled, 'unresolved' | 'dropped'> {
 export interface GatewayTable {
   /** Their part of the table. */
   held: Held;
-  /** The same as a whole, made anew each time. */
+  /** The same as a whole, recreated each time. */
   readonly part: Required<Table>;
   gateways: GatewayState[];
   /** The routes that name a Gateway of this controller, the oldest first unless they were changed later. */
@@ -47,7 +47,7 @@ export interface GatewayTable {
   stateOf(route: AnyRoute): RouteState | undefined;
   /** Takes a route as it is now, or takes it away. */
   change(route: AnyRoute, isGone: boolean): void;
-  /** A Service, `NAMESPACE/NAME`, has changed, or only its Pods have. Returns the routes that lead to it, if they had to be made anew. */
+  /** A Service, `NAMESPACE/NAME`, has changed, or only its Pods have. Returns the routes that lead to it, if they had to be recreated. */
   changeService(service: string, isOnlyPods: boolean): AnyRoute[];
   /** Whether a route leads to this Service, or wants to. */
   isUsed(service: string): boolean;
@@ -65,7 +65,7 @@ interface Kept extends RouteState {
   services: ReadonlySet<string>;
 }
 
-/** The result can take changes of routes and Services; after any other change the table must be made anew. */
+/** The result can take changes of routes and Services; after any other change the table must be recreated. */
 export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
   const grants = grantsOf(facts.grants);
   const policies = policiesOf(facts);

@@ -1,5 +1,5 @@
 /**
- * The access log: the format of its lines, and its file. When the file is full it is moved to FILE.1 and begun anew.
+ * The access log: the format of its lines, and its file. When the file is full it is moved to FILE.1 and started over.
  * Several processes may write to it: one of them moves it, and the others notice that within a second, as they do when
  * a tool of the user has moved it.
  */

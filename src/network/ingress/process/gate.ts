@@ -69,7 +69,7 @@ export function createGate(options: {
     return handling.external === undefined ? PASS : await askElsewhere(handling.external, request, asker);
   }
 
-  /** Returns an answer that no limit counts, or undefined if the request goes on. */
+  /** Returns an answer that no limit counts, or undefined if the request continues. */
   function uncounted({ handling }: Route, request: Request, { origin }: Asker): Reply | undefined {
     if (handling.answer !== undefined) return handling.answer;
     if (handling.closed !== undefined || isClosedPath(handling, request)) return { status: 503 };
@@ -79,7 +79,7 @@ export function createGate(options: {
     return undefined;
   }
 
-  /** Returns an answer that needs no login, or undefined if the request goes on. */
+  /** Returns an answer that needs no login, or undefined if the request continues. */
   function answered(route: Route, request: Request, asker: Asker, port: number): Reply | undefined {
     const { handling } = route;
     const { target } = request;

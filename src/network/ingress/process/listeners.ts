@@ -1,4 +1,4 @@
-/** The ports of the proxy: two for Ingresses, and those of the table's listeners, which open and close while connections go on. */
+/** The ports of the proxy: two for Ingresses, and those of the table's listeners, which open and close while connections continue. */
 import type { Listener } from '#src/network/ingress/route.ts';
 import { createDatagrams } from './datagrams.ts';
 import { Door, type DoorOptions } from './listener.ts';

@@ -112,7 +112,7 @@ export function createCrew(options: {
     sendTo(helper, { type: 'change', change });
   }
 
-  /** Lets those go on who wait for all workers. */
+  /** Lets those continue who wait for all workers. */
   function look(): void {
     if ([...helpers].some(({ changesDue }) => changesDue > 0)) return;
     for (const goOn of waiting) goOn();

@@ -190,7 +190,7 @@ class Reader {
     return true;
   }
 
-  /** Tells whether a log has no file. A container that has just begun has none yet. */
+  /** Whether a log has no file. A container that has just begun has none yet. */
   #isMissing({ path, foundMs, hasRead }: Followed): boolean {
     return !hasRead && this.#options.nowMs() - foundMs > ABSENT_MS && birthOf(path) === undefined;
   }

@@ -1,5 +1,5 @@
 /**
- * Reads the log of one run of a container without loss or doubles, also after rotations and restarts. An engine that rotates goes on in a
+ * Reads the log of one run of a container without loss or doubles, also after rotations and restarts. An engine that rotates continues in a
  * new file and keeps the one before as NAME.1.
  */
 import { closeSync, fstatSync, lstatSync, openSync, readlinkSync, readSync, statSync } from 'node:fs';
@@ -25,7 +25,7 @@ interface Position {
 
 export interface Taken {
   lines: Line[];
-  /** The position where reading goes on. */
+  /** The position where reading continues. */
   position: string;
   /** True when more can be read at once. */
   hasMore: boolean;
@@ -163,13 +163,13 @@ export function createFollower(path: string, known: string | undefined): FileFol
 /** The time between the last write to a file and the making of the next one, when a busy container has one rotated. */
 const ROTATION_MS = 5;
 
-/** Tells whether a file directly follows one that no longer has a name. Of a container that made a pause it is not known. */
+/** Whether a file directly follows one that no longer has a name. Of a container that made a pause it is not known. */
 function isSuccessor(path: string, before: number): boolean {
   const { birthtimeMs = Infinity } = statSync(path, { throwIfNoEntry: false }) ?? {};
   return Math.abs(birthtimeMs - fstatSync(before).mtimeMs) <= ROTATION_MS;
 }
 
-/** Tells whether a file is the one of the position, up to which it was read. */
+/** Whether a file is the one of the position, up to which it was read. */
 function isAt(one: { path: string; inode: number }, { inode, offset, tail }: Position): boolean {
   if (one.inode !== inode) return false;
   const wanted = Buffer.from(tail, 'base64');

@@ -59,7 +59,7 @@ function ofDocker(json: string, timeOf: (text: string) => Micros): RawLine | und
 /** Docker divides a line only where it has this many bytes. */
 const DOCKER_PART_BYTES = 16 * 1024;
 
-/** Tells whether a part without a line feed is the last output of a container: Docker holds back shorter ones until more comes or the container ends. */
+/** Whether a part without a line feed is the last output of a container: Docker holds back shorter ones until more comes or the container ends. */
 export const isLastOfDocker = (row: Buffer, { isPart, text }: RawLine): boolean =>
   isPart && row[0] === BRACE && Buffer.byteLength(text) < DOCKER_PART_BYTES;
 

@@ -35,7 +35,7 @@ export interface ForwardOptions {
   host?: string;
   sharedKey?: string;
   nodeName: string;
-  /** Tells whether a sender is accepted without a key. */
+  /** Whether a sender is accepted without a key. */
   isKnown: (address: string) => Promise<boolean>;
   /** Keeps the events. It resolves when they are safe, and rejects when the sender is to try again. */
   take: (events: readonly ReceivedEvent[], address: string) => Promise<void>;

@@ -89,7 +89,7 @@ function destinationOf(one: SendSettings, secrets: Secrets, lookup: LookupFuncti
   });
 }
 
-/** Forgets the positions of destinations that are no longer set; one that is set again later begins anew. */
+/** Forgets the positions of destinations that are no longer set; one that is set again later starts over. */
 function forgetOthers(history: History, names: readonly string[]): void {
   const segment = history.current();
   const rows = segment.sql('SELECT DISTINCT destination FROM sent').all();

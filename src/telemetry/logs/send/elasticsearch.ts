@@ -53,7 +53,7 @@ function judge(lines: readonly SentLine[], { body }: Posted): Outcome {
     const line = lines[at];
     if (line === undefined || (status >= 200 && status < 300) || status === THERE_ALREADY) continue;
     const reason = `${error?.type ?? `status ${status}`}: ${error?.reason ?? ''}`;
-    // An index that is missing or may not be written (403, 404) is for somebody to mend: until then its lines wait.
+    // An index that is missing or may not be written (403, 404) is for somebody to repair: until then its lines wait.
     if (comesAgain(status) || status >= 500) {
       again.push(line);
       why = reason;

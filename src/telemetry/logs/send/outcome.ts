@@ -41,7 +41,7 @@ const LATER = [408, 425, 429, 500, 502, 503, 504];
 /** The statuses that come from wrong settings or a wrong receiver: the lines wait until someone has corrected it. */
 const TO_MEND = [401, 403, 404, 405, 407];
 
-/** Tells whether lines with this status come again later, and are not lost. */
+/** Whether lines with this status come again later, and are not lost. */
 export const comesAgain = (status: number): boolean => LATER.includes(status) || TO_MEND.includes(status);
 
 export interface Posted {

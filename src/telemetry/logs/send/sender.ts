@@ -78,7 +78,7 @@ export function createSender(options: SenderOptions): Sender {
       const lost = (found[0]?.number ?? source.next) - from;
       if (lost > 0) {
         dropped += lost;
-        // They are not counted again when this batch is made anew.
+        // They are not counted again when this batch is recreated.
         cursor.set(source.id, from + lost);
         log.warn(
           'lines were too old before they could be sent',

@@ -9,7 +9,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import { openSegment, type Segment } from './segment.ts';
 import { copySources } from './sources.ts';
 
-/** Makes the next file, with the rows of the runs that go on. Faults: errors of SQLite. */
+/** Makes the next file, with the rows of the runs that continue. Faults: errors of SQLite. */
 export function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
   // The file gets its name only when it has the rows: without them all logs would be read again.
   const path = fileOf(directory, (filesIn(directory).at(-1)?.number ?? 0) + 1);

@@ -99,7 +99,7 @@ class StoredHistory implements History {
     this.#begunMs = statSync(this.#segment.path).birthtimeMs || options.nowMs();
   }
 
-  /** Opens the newest file. The lines of a damaged file are lost; reading goes on from the positions in the file before it. */
+  /** Opens the newest file. The lines of a damaged file are lost; reading continues from the positions in the file before it. */
   #openNewest(): Segment {
     const { directory, nowMs, log } = this.#options;
     const files = filesIn(directory);
@@ -133,7 +133,7 @@ class StoredHistory implements History {
     this.#ids.set(keyOf(source), source.id);
   }
 
-  /** Begins the next file with the runs that go on, and completes the one before. */
+  /** Begins the next file with the runs that continue, and completes the one before. */
   #successorOf(before: Segment): Segment {
     // The highest id stays: the next id follows it, and none may be used again.
     const last = Math.max(...this.sources.keys());

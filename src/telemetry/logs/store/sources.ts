@@ -1,4 +1,4 @@
-/** The runs of containers, as the files of the history list them. Each file begins with a copy of the runs that go on. */
+/** The runs of containers, as the files of the history list them. Each file begins with a copy of the runs that continue. */
 import type { ContainerRun, Line, Micros } from '../line.ts';
 import type { Segment } from './segment.ts';
 
@@ -18,7 +18,7 @@ export interface Source extends Run {
   next: number;
   /** The number of the first line in the file that is written now. */
   begun: number;
-  /** The position where reading of the log goes on, in the form of its follower. */
+  /** The position where reading of the log continues, in the form of its follower. */
   position: string | undefined;
   /** True when no more lines are expected. */
   isGone: boolean;
