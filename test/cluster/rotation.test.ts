@@ -89,7 +89,7 @@ test('a former authority is trusted while kubeconfigs and Pods need it, and not 
   await c.rotator.rotate(['client', 'serving', 'serviceAccount']);
   await t.throwsAsync(c.rotator.rotate(['serving']), {
     code: 'CLUSTER_ROTATING',
-    message: /serving is being replaced/,
+    message: /serving is already being rotated/,
   });
   await t.throwsAsync(c.rotator.finish(['serving']), {
     code: 'CLUSTER_ROTATING',

@@ -54,7 +54,7 @@ test.serial('voters, standbys, lost and removed members, moved leadership, old c
     // On a busy machine leadership may have moved by itself; then the first command brings it back.
     const said = await lab.kontiki('transfer-leader', leader);
     refused(t, said.code === 0 ? await lab.kontiki('transfer-leader', leader) : said, /leads already/);
-    refused(t, await lab.tool('transfer-leader', '--data', lab.data, 'n9'), /'n9' is no member/);
+    refused(t, await lab.tool('transfer-leader', '--data', lab.data, 'n9'), /'n9' is not a member/);
     t.is((await lab.kontiki('member', 'frob')).code, 2);
     t.deepEqual(await membersOf(lab), first, 'nothing changed');
 

@@ -45,7 +45,7 @@ test('an invitation is for one cluster and ends', async (t) => {
   const nowMs = clock.wallMs() + HOUR_MS;
   await t.throwsAsync(refused('c', late, { nowMs }), { code: 'FEDERATION_CLOCK', message: /60 min ahead of/ });
   await runFor(world, HOUR_MS);
-  await t.throwsAsync(refused('c', late), { code: 'FEDERATION_INVITATION', message: /ended at 2026-01-01T01/ });
+  await t.throwsAsync(refused('c', late), { code: 'FEDERATION_INVITATION', message: /expired at 2026-01-01T01/ });
 });
 
 test('a removed cluster is remembered as such, and joins again as another member', async (t) => {
@@ -60,7 +60,7 @@ test('a removed cluster is remembered as such, and joins again as another member
   t.truthy(view.get(`${REMOVED}b`));
   t.like(othersIn(view, 'a'), { b: { isRemoved: true } });
   t.is(await join(), 'b.2');
-  await t.throwsAsync(settle(world, remove(at, 'x')), { code: 'FEDERATION_UNKNOWN_CLUSTER', message: /it has b/ });
+  await t.throwsAsync(settle(world, remove(at, 'x')), { code: 'FEDERATION_UNKNOWN_CLUSTER', message: /which has b/ });
 });
 
 test('requests from outside are checked field by field', (t) => {

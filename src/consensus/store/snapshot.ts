@@ -355,7 +355,7 @@ function checkVersion(version: number, { min, max }: CommandRange): void {
   throw new Fault(
     'SNAPSHOT_VERSION',
     `this node is ${which} for this cluster: the snapshot has version ${version}, this release supports ${min} to ${max}; ` +
-      `start a${which === 'too old' ? ' newer' : 'n older'} release on this node`,
+      `run a${which === 'too old' ? ' newer' : 'n older'} release on this node`,
     'never',
   );
 }

@@ -119,7 +119,7 @@ test.serial('what a program does wrong is told with its last words', async (t) =
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const programs: [string, RegExp][] = [
     ['echo ouch >&2; exit 3', /the program '.*' has ended; last output: ouch/],
-    ['read line; echo hello; read line', /the program wrote "hello": no JSON object/],
+    ['read line; echo hello; read line', /the program wrote "hello": not a JSON object/],
   ];
   for (const [script, message] of programs) {
     const path = join(folder, 'core.sh');
