@@ -195,6 +195,7 @@ export class Core {
       office: this,
       mark: this.mark,
       commitFor: this.safeguards.commitFor,
+      waits: (id) => this.safeguards.waitsForCommit(this, id),
     });
     this.currentTerm = Math.max(hardState?.currentTerm ?? 0, this.log.lastTerm);
     this.repairTerm = repairTerm ?? this.currentTerm;

@@ -124,6 +124,8 @@ const MISTAKES = {
   'lease-through-transfer': { isLeaseGivenUp: ({ leaseGivenUp }) => leaseGivenUp },
   /** A member that was restarted, or lost its link to the leader, votes before a lease can have ended. */
   'vote-within-lease': { promisedTicks: () => 0 },
+  /** A new leader sends its first entry to learners, too, before a majority has it. */
+  'learner-ahead-of-voters': { waitsForCommit: () => false },
 } satisfies Record<string, Partial<Safeguards>>;
 
 export type RaftMutation = keyof typeof MISTAKES;

@@ -37,6 +37,7 @@ export class Replication {
   readonly #office: Office;
   readonly #mark: (mark: RaftMark) => void;
   readonly #commitFor: CommitFor;
+  readonly #waits: (id: NodeId) => boolean;
 
   constructor(options: {
     log: RaftLog;
@@ -45,7 +46,10 @@ export class Replication {
     office: Office;
     mark: (mark: RaftMark) => void;
     commitFor: CommitFor;
+    /** Returns true if this member gets no entries yet (safeguards.ts). */
+    waits: (id: NodeId) => boolean;
   }) {
+    this.#waits = options.waits;
     this.#mark = options.mark;
     this.#commitFor = options.commitFor;
     this.#log = options.log;
@@ -80,6 +84,7 @@ export class Replication {
 
   /** Send the entries that the member lacks, as far as it may receive them now, or the commit index when the member does not know it. */
   send(to: NodeId, progress: Progress): void {
+    if (this.#waits(to)) return;
     const log = this.#log;
     const { inflightMessagesMax: messagesMax, inflightBytesMax: bytesMax, appendBytesMax } = this.#limits;
     while (mayReceive(progress, { messagesMax, bytesMax })) {

@@ -114,6 +114,12 @@ export const SAFEGUARDS = {
     return commitTerm === undefined ? { commitIndex: known } : { commitIndex: known, commitTerm };
   },
   /**
+   * A learner gets entries only when the leader has committed one of its term. Otherwise it could be left with the newest log: it never
+   * stands, and would refuse a candidate whose uncommitted configuration needs its vote.
+   */
+  waitsForCommit: ({ commitIndex, termStartIndex, configuration }: State, id: NodeId): boolean =>
+    commitIndex < termStartIndex && !isVoter(configuration, id),
+  /**
    * The disk may have lost entries that the leader believes to be here: after damage only an append that fits proves that they
    * are.
    */

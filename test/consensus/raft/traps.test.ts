@@ -535,6 +535,13 @@ trap('A3.11: a learner that does not know of its promotion votes', 'learner-refu
   t.true(reply?.granted);
 });
 
+trap('A3.11: a learner gets no entry of a term in which nothing is committed', 'learner-ahead-of-voters', (t) => {
+  const one = core({ learners: ['n4'] });
+  const receivers = (sent: ReturnType<Core['deliver']>): string[] => only(sent, 'append').map(({ to }) => to);
+  t.deepEqual(receivers(one.lead('n2')), ['n2', 'n3']);
+  t.true(receivers(one.deliver('n2', one.accept(one.raft.log.lastIndex))).includes('n4'));
+});
+
 test('A3.11: also long after it has lost its leader', (t) => {
   const learner = core({ id: 'n4', learners: ['n4'], term: 2 });
   learner.deliver('n1', heartbeat({ term: 2 }));

@@ -70,12 +70,12 @@ const OTHERS: Found[] = [
   ['vote-under-live-leader', 'consensus', 'hostile', 19],
   ['vote-within-lease', 'consensus', 'hostile', 17],
 ];
-/** Random runs are not known to find these. The search has found all but the last (search/worlds.test.ts). */
+/** Random runs are not known to find these. The search does (search/worlds.test.ts). */
 const NEVER: ReplicaMutation[] = [
   ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),
   ...(['candidate-takes-own-term', 'missing-repeats-batch', 'missing-during-snapshot'] as const),
   ...(['doubt-ends-with-last-entry', 'doubt-ends-in-one-round', 'doubt-ends-without-a-voter'] as const),
-  'doubt-asks-former-voters',
+  ...(['doubt-asks-former-voters', 'learner-ahead-of-voters'] as const),
 ];
 
 test('every mistake that can be planted is here', (t) => {

@@ -45,6 +45,7 @@ const UNNOTICED: RaftMutation[] = [
   'doubt-ends-in-one-round',
   'doubt-ends-without-a-voter',
   'doubt-asks-former-voters',
+  'learner-ahead-of-voters',
 ];
 
 /** A whole test run has a trap for each (../traps.test.ts), and looks for some here. */

@@ -23,6 +23,7 @@ const LAST_RELEASE: readonly RaftMutation[] = [
   'doubt-ends-in-one-round',
   'doubt-ends-without-a-voter',
   'doubt-asks-former-voters',
+  'learner-ahead-of-voters',
 ];
 
 const ELECTION_TICKS = 6;

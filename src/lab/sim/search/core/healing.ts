@@ -87,7 +87,17 @@ function mayBeHub({ views, setup }: Group, hub: NodeId): boolean {
 }
 
 /** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */
-function mayStayDown({ views }: Group, down: readonly NodeId[]): boolean {
+function mayStayDown({ views, setup, history }: Group, down: readonly NodeId[]): boolean {
+  // A leader of the last release may leave a learner with an entry of a term in which nothing was committed (docs/repair.md).
+  const isAhead = ({ id, log, configuration }: View): boolean => {
+    const term = Number.parseInt(log.at(-1) ?? '0', 10);
+    return (
+      configuration.learners.includes(id) &&
+      setup.older.includes(history.leaders[term] ?? '') &&
+      term > (history.committedIn.at(-1) ?? 0)
+    );
+  };
+  if (views.some(isAhead)) return false;
   if (views.some(({ lost, doubt }) => lost.length > 0 || doubt !== undefined)) return false;
   const sets = views.flatMap(({ log }) => log.flatMap(voterSetsOf));
   return sets.every((voters) => 2 * voters.filter((id) => !down.includes(id)).length > voters.length);
