@@ -11,7 +11,9 @@ if [ "$role" = server ]; then
     before="$word"
   done
 fi
-case "$role" in server | agent) export MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=262144 MALLOC_ARENA_MAX=2 ;; esac
+if [ "$role" = server ] || [ "$role" = agent ]; then
+  export MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=262144 MALLOC_ARENA_MAX=2
+fi
 case "$role" in
   server) exec "$home/bin/node" --min-semi-space-size=8 --max-semi-space-size=8 --initial-old-space-size=96 "$home/app/src/main.js" "$@" ;;
   agent) exec "$home/bin/node" --min-semi-space-size=1 --max-semi-space-size=2 --v8-pool-size=1 "$home/app/src/main.js" "$@" ;;
