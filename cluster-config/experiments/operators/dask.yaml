@@ -1,6 +1,13 @@
 # Dask's operator, unchanged. Before the first run, in this folder:
 #   pip install dask-kubernetes==2026.3.0
 #   cp -r "$(pip show dask-kubernetes | sed -n 's/^Location: //p')"/dask_kubernetes/operator/deployment/helm/*/crds dask-crds
+#
+# The story has 14 writes and 84 places for faults. Three were played, chosen from the operator's source, with `patience: 6s`:
+# - A crash after 'create services simple-scheduler' leaves the cluster in the phase Pending. After the restart the Service's handler
+#   sets Running, and then the repeated handler that creates the components sets Pending.
+# - A second instance before the creation of the worker's Deployment creates two for `replicas: 1`. The operator counts and then
+#   creates under a random name, and its lock is in one process. Nothing removed the second one.
+# - A lost answer to that creation made no second worker. Only kopf's notes on its pending retry differed.
 name: dask
 question: Does a DaskCluster get the same scheduler and workers under faults?
 controller: { run: [kopf, run, --standalone, --all-namespaces, -m, dask_kubernetes.operator.controller] }
