@@ -15,6 +15,7 @@ const SHORT = {
   setup: [join(EXAMPLES, 'crd.yaml')],
   story: [{ apply: join(EXAMPLES, 'database.yaml') }],
   references: 2,
+  quiet: '300ms',
   patience: '1s',
 };
 
@@ -124,7 +125,7 @@ if (isLong) {
     const binding = { roleRef: { kind: 'Role', ...metadata }, subjects: [{ kind: 'ServiceAccount', ...metadata }] };
     const web = { containers: [{ name: 'web', image: 'kontiki/demo' }] };
     const path = place.file({
-      ...{ ...SHORT, pods: 'real', patience: '3s', faults: ['crash'], expect: ['crash'] },
+      ...{ ...SHORT, quiet: undefined, pods: 'real', patience: '3s', faults: ['crash'], expect: ['crash'] },
       controller: { deployment: 'default/operator', env: { MISTAKE: 'checks-only-secret' } },
       setup: [
         ...SHORT.setup,
@@ -144,6 +145,19 @@ if (isLong) {
     });
     const [verdict] = await verdictsOf(t, place, path);
     t.deepEqual([verdict?.played.length, verdict?.findings.length], [4, 2]);
+  });
+
+  test.serial('a Pod that starts after a pause is no finding', async (t) => {
+    const place = await placeOf(t);
+    const spec = { containers: [{ name: 'web', image: 'none' }] };
+    const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec };
+    const story = [{ apply: [join(EXAMPLES, 'database.yaml'), pod] }];
+    const [verdict] = await verdictsOf(
+      t,
+      place,
+      place.file({ ...SHORT, quiet: undefined, story, faults: ['leader-change'] }),
+    );
+    t.is(verdict?.played.length, 4);
   });
 
   const example = (name: string) => async (t: ExecutionContext) => {

@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Variant } from './experiment.ts';
 import { type PlannedFault, planFaults } from './faults.ts';
 import { type Difference, Reference } from './reference.ts';
-import { type Excuse, type Invariant, Run, type RunSetup, type Story, type Trace } from './run.ts';
+import { type Excuse, type Invariant, PAUSE_MS_MAX, Run, type RunSetup, type Story, type Trace } from './run.ts';
 import type { Target } from './stage.ts';
 
 /**
@@ -121,8 +121,17 @@ function play(trial: Trial, index: number, faulted?: RunSetup['faulted']): Promi
   const { isDeterministic } = target;
   const setup = { story, invariants, quietMs, patienceMs, calmMs, keepsPace: isDeterministic, isDeterministic };
   return target.withStage({ variant, seed: trial.seed * 100 + index }, (stage) =>
-    new Run(stage, faulted === undefined ? setup : { ...setup, faulted }).play(),
+    new Run(stage, faulted === undefined ? { ...setup, ...slowly(trial) } : { ...setup, faulted }).play(),
   );
+}
+
+/**
+ * Only a run without faults has nothing to tell it that a step is complete. If it ended a step early, every slower run would
+ * differ from it. So with real processes it waits longer than the others, unless the experiment names its own `quiet`.
+ */
+function slowly({ target, quietMs, patienceMs = target.defaults.patienceMs }: Trial): Partial<RunSetup> {
+  if (target.isDeterministic || quietMs !== undefined) return {};
+  return { quietMs: PAUSE_MS_MAX, patienceMs: Math.max(patienceMs, 2 * PAUSE_MS_MAX) };
 }
 
 function findingOf({ steps, reachedInStep, differences }: Trace, fault?: PlannedFault): Finding {

@@ -10,6 +10,8 @@ import type { Stage } from './stage.ts';
 
 /** A cluster that has not become quiet after so many times `patience` never will. */
 const PATIENCES_MAX = 4;
+/** The longest pause between two writes of one step that a real process may make by default. */
+export const PAUSE_MS_MAX = 2000;
 
 export interface Story {
   /** Runs before the controller starts. */
@@ -139,14 +141,22 @@ export class Run {
       const earlyMs = this.#stepBeganMs + usualMs - time.nowMs();
       if (earlyMs >= 1) await time.sleep(earlyMs);
       if (this.#injector.hidesStep) return;
+      if (this.#isBehind() && time.nowMs() < endMs && (await this.#changesWithin(PAUSE_MS_MAX))) continue;
       const differences = this.#judge();
       if (differences.length === 0) return;
-      if (time.nowMs() >= endMs || !(await this.#changesWithinPatience())) throw this.#differs(differences);
+      if (time.nowMs() >= endMs || !(await this.#changesWithin(patienceMs))) throw this.#differs(differences);
     }
   }
 
-  async #changesWithinPatience(): Promise<boolean> {
-    const { quietMs, patienceMs } = this.#setup;
+  /** Before its fault, a real process has not yet come as far as without faults. */
+  #isBehind(): boolean {
+    const { faulted, isDeterministic } = this.#setup;
+    if (isDeterministic || faulted === undefined || this.#injector.reachedInStep !== undefined) return false;
+    return faulted.reference.compare(this.#steps.length, this.#cluster.snapshot()).length > 0;
+  }
+
+  async #changesWithin(patienceMs: number): Promise<boolean> {
+    const { quietMs } = this.#setup;
     const cluster = this.#cluster;
     const { changedAtMs } = cluster;
     while (cluster.changedAtMs === changedAtMs && cluster.time.nowMs() < changedAtMs + patienceMs)
