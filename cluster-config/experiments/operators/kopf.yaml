@@ -9,6 +9,8 @@ story:
   - { wait: Database/shop, until: deleted }
   - apply: database.yaml
 invariants: invariants.ts
+# The operator makes no pauses between its writes.
+quiet: 300ms
 # kopf retries a request after 1 s, and waits up to 5 s for the event of its own patch.
 patience: 7s
 variants:

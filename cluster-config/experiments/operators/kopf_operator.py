@@ -27,9 +27,9 @@ async def connect(settings, **_):
 
 
 async def ask(method, path, body=None, content_type='application/json'):
-    """None when the object does not exist."""
+    """None when the object does not exist, or when a create comes too late."""
     async with session.request(method, path, json=body, headers={'Content-Type': content_type}) as answer:
-        if answer.status == 404:
+        if answer.status in (404, 409):
             return None
         answer.raise_for_status()
         return await answer.json()
@@ -61,7 +61,7 @@ async def create_secret(name):
     # A create fails when another instance was first. An apply replaces its password.
     if MISTAKE == 'overwrites-secret':
         return await ask('PATCH', f'{SECRETS}/{name}?fieldManager=operator', secret, 'application/apply-patch+yaml')
-    return await ask('POST', SECRETS, secret)
+    return await ask('POST', SECRETS, secret) or await ask('GET', f'{SECRETS}/{name}')
 
 
 async def ensure_config_map(name, uid, spec):

@@ -9,6 +9,8 @@ story:
   - { wait: Database/shop, until: deleted }
   - apply: database.yaml
 invariants: invariants.ts
+# The operator makes no pauses between its writes.
+quiet: 300ms
 # The operator retries within a second.
 patience: 2s
 variants:
