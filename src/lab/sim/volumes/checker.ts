@@ -31,6 +31,7 @@ export class VolumeChecker {
   readonly #writes = new Map<number, CellWrite>();
   readonly #unflushed = new Set<CellWrite>();
   #newest = 0;
+  #newestSinceMs = 0;
 
   constructor(report: (violation: Violation) => void) {
     this.#report = report;
@@ -70,6 +71,7 @@ export class VolumeChecker {
   serves(generation: number, nowMs: number): void {
     if (generation <= this.#newest) return;
     this.#newest = generation;
+    this.#newestSinceMs = nowMs;
     for (const write of this.#writes.values())
       if (write.generation < generation) write.endMs = Math.min(write.endMs, nowMs);
   }
@@ -99,6 +101,9 @@ export class VolumeChecker {
   read(cell: number, value: number, { generation, startMs, endMs }: CellRead): void {
     const found = this.#writes.get(cell * 2 ** 32 + value);
     const where = `writer ${generation} read ${value} in cell ${cell} from ${startMs} to ${endMs} ms`;
+    // Whatever the value: the newer writer might have changed it.
+    if (generation < this.#newest && startMs >= this.#newestSinceMs)
+      this.#lost(`${where}: writer ${this.#newest} serves since ${this.#newestSinceMs} ms`);
     if (value !== 0 && found === undefined) {
       this.#lost(`${where}: nobody wrote it there`);
       return;

@@ -252,6 +252,13 @@ class Pods {
     this.#generations.set(writer, writer.generation);
     this.#sim.isUsed = true;
     this.checker.serves(writer.generation, this.#sim.world.nowMs());
+    // The Pod of a replaced writer has long been waiting for answers, and would not read any more.
+    for (const node of this.#sim.nodes.values()) {
+      const { process } = node;
+      const old = process?.writer;
+      if (old?.state !== 'serving' || old.generation >= writer.generation || process!.clock.paused) continue;
+      for (let cell = 7; cell < CELLS; cell += 16) this.#ask(node, process!, { type: 'read', cells: [cell] });
+    }
   }
 
   #ask(node: SimNode, process: Process, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
