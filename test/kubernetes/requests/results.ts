@@ -47,6 +47,8 @@ const worst = ({ found }: Result): Class | undefined => NAMES.find((name) => fou
 export interface Summary {
   /** Each answer counts once. `wording` is no failure: the sentence may be ours. */
   counts: Record<'answers' | 'equal' | 'wording' | 'accepted' | Class, number>;
+  /** The accepted answers, by the class that they would have. */
+  accepted: Record<Exclude<Class, 'wording'>, number>;
   different: number;
   groups: { class: Class; text: string; examples: Omit<Result, 'found'>[] }[];
 }
@@ -62,12 +64,14 @@ export function summaryOf(results: readonly Result[]): Summary {
     value: 0,
     cause: 0,
   };
+  const accepted = { refuses: 0, accepts: 0, value: 0, cause: 0 };
   const groups = new Map<string, Summary['groups'][number]>();
   for (const result of results) {
     const { found, ...example } = result;
     const left = found.filter((one) => !isAccepted(result.case, one));
     const [before = 'equal', after = 'wording'] = [worst(result), worst({ ...result, found: left })];
     counts[before === 'equal' || before === 'wording' ? before : after === 'wording' ? 'accepted' : after] += 1;
+    if (before !== 'equal' && before !== 'wording' && after === 'wording') accepted[before] += 1;
     for (const difference of left) {
       const text = describe(difference);
       const group = groups.get(difference.class + text) ?? { class: difference.class, text, examples: [] };
@@ -76,11 +80,11 @@ export function summaryOf(results: readonly Result[]): Summary {
     }
   }
   const different = counts.refuses + counts.accepts + counts.value + counts.cause;
-  return { counts, different, groups: [...groups.values()].sort((a, b) => a.text.localeCompare(b.text)) };
+  return { counts, accepted, different, groups: [...groups.values()].sort((a, b) => a.text.localeCompare(b.text)) };
 }
 
 export function print(
-  { counts, different, groups }: Summary,
+  { counts, accepted, different, groups }: Summary,
   { show, withBodies }: { show: string[]; withBodies: boolean },
 ): void {
   for (const name of NAMES.filter((one) => show.includes(one) && groups.some((group) => group.class === one))) {
@@ -92,6 +96,11 @@ export function print(
       console.log(withBodies && first.body !== undefined ? `    sent: ${JSON.stringify(first.body)}\n` : '');
     }
   }
+  console.log(
+    `accepted: ${Object.entries(accepted)
+      .map((pair) => pair.join(' '))
+      .join(', ')}`,
+  );
   console.log(
     `${counts.answers} answers: ${counts.equal} equal, ${counts.wording} in other words, ${counts.accepted} differ as accepted.json says, ` +
       `${different} differ: refuses ${counts.refuses}, accepts ${counts.accepts}, value ${counts.value}, cause ${counts.cause}`,

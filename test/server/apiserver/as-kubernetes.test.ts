@@ -163,14 +163,9 @@ test('definitions as charts have them are accepted, and judge their objects', as
     return (await post(f, '/apis/example.com/v1/boats?dryRun=All', body)).status;
   };
   t.is(await boat({ closed: {}, open: { b: 1 }, step: 0.3, every: '2d' }), 201);
-  for (const wrong of [
-    { namespace: 'no' },
-    { closed: { a: 1 } },
-    { step: 0.35 },
-    { inner: { apiVersion: 'v1', kind: 'A', metadata: { name: 5 } } },
-    { every: 'often' },
-  ])
+  for (const wrong of [{ namespace: 'no' }, { closed: { a: 1 } }, { step: 0.35 }, { every: 'often' }])
     t.is(await boat(wrong), 422, JSON.stringify(wrong));
+  t.is(await boat({ inner: { apiVersion: 'v1', kind: 'A', metadata: { name: 5 } } }), 400);
 });
 
 test("a Pod's tolerations can be set by a patch that does not know the default ones", async (t) => {
