@@ -73,7 +73,7 @@ async function endless({ lab, directory, file, command }: Place): Promise<Return
   return run;
 }
 
-test.serial('a crash between two writes is found, and only there', async (t) => {
+test.serial('a crash between two writes is found, with its write and its difference', async (t) => {
   const place = await placeOf(t);
   const controller = { run: OPERATOR, env: { MISTAKE: 'checks-only-secret' } };
   const [verdict] = await verdictsOf(
@@ -84,7 +84,7 @@ test.serial('a crash between two writes is found, and only there', async (t) => 
   t.is(verdict?.played.length, 4);
   t.deepEqual(
     verdict?.findings.map(({ fault }) => fault?.what),
-    ['create secrets shop', 'create configmaps shop'],
+    ['create secrets shop'],
   );
   t.like(
     verdict?.findings[0]?.differences.find(({ field }) => field === 'count'),
@@ -144,7 +144,7 @@ if (isLong) {
       ],
     });
     const [verdict] = await verdictsOf(t, place, path);
-    t.deepEqual([verdict?.played.length, verdict?.findings.length], [4, 2]);
+    t.deepEqual([verdict?.played.length, verdict?.findings.length], [4, 1]);
   });
 
   test.serial('a Pod that starts after a pause is no finding', async (t) => {
