@@ -42,8 +42,11 @@ test('NodeSelector is respected, if matching and if not matching', async (t) => 
 
 test('resource limits of pods that are allowed to run; extended resources and overhead count', async (t) => {
   const l = await lab({ a: { resources: { 'example.com/gpu': '2' } } });
-  await l.addPod('one', { requests: { 'example.com/gpu': '1' } });
-  await l.addPod('more', { requests: { 'example.com/gpu': '2' } });
+  const withGpus = (count: string) => ({
+    spec: { containers: [{ name: 'c', image: 'i', resources: { limits: { 'example.com/gpu': count } } }] },
+  });
+  await l.addPod('one', withGpus('1'));
+  await l.addPod('more', withGpus('2'));
   await l.pass(500);
   t.is(await l.nodeOf('one'), 'a');
   t.regex(
