@@ -19,6 +19,8 @@ import {
   SELECTED_NODE,
   VOLUME_PROTECTION,
 } from '#src/api/volume-binding.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -56,26 +58,38 @@ export interface Backup {
   volumes: VolumeContents;
 }
 
-export class RestoreWorld {
-  readonly plane: ControlPlane;
+/** What the drivers and the backups need of a cluster. */
+export type Plane = Pick<ControlPlane, 'admin' | 'run' | 'pass'> & {
+  clock: Clock;
+  log: Log;
+  replica: Pick<ControlPlane['replica'], 'store' | 'proposer'>;
+};
+
+export class RestoreWorld<P extends Plane = ControlPlane> {
+  readonly plane: P;
   /** By the name of the PersistentVolume. */
   readonly content = new Map<string, string>();
   readonly copies = new Map<string, number>();
   #count = 0;
 
-  private constructor(plane: ControlPlane) {
+  private constructor(plane: P) {
     this.plane = plane;
   }
 
   static async create(): Promise<RestoreWorld> {
-    const world = new RestoreWorld(await controlPlane({ nodeMonitorGraceMs: 1e9 }));
-    const { plane } = world;
+    const plane = await controlPlane({ nodeMonitorGraceMs: 1e9 });
     plane.kubelet.accepts = (pod) => pod.spec?.nodeName !== undefined;
     plane.controllers.start(1);
     const ready = { type: 'Ready', status: 'True', lastHeartbeatTime: formatTime(plane.clock.wallMs()) };
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, status: { conditions: [ready] } };
     const definitions = SNAPSHOTS.split('\n').filter((line) => line.includes('"CustomResourceDefinition"'));
-    await world.apply([CLUSTER, JSON.stringify(node), ...definitions].join('\n---\n'));
+    return await RestoreWorld.on(plane, [JSON.stringify(node), ...definitions]);
+  }
+
+  /** On a cluster that has its controllers, and a node n1 unless that is among `manifests`. */
+  static async on<P extends Plane>(plane: P, manifests: readonly string[] = []): Promise<RestoreWorld<P>> {
+    const world = new RestoreWorld(plane);
+    await world.apply([CLUSTER, ...manifests].join('\n---\n'));
     world.#play();
     await plane.pass(2000);
     return world;

@@ -29,6 +29,8 @@ export interface Trial {
   runsMax: number;
   quietMs?: number | undefined;
   patienceMs?: number | undefined;
+  /** A fault lasts until nothing has changed for this long. */
+  calmMs?: number;
   invariants?: Readonly<Record<string, Invariant>>;
   excuse?: Excuse;
   /** Replaces the plan, for a replay or a sample. */
@@ -117,7 +119,7 @@ function play(trial: Trial, index: number, faulted?: RunSetup['faulted']): Promi
   const { target, variant, story, invariants = {} } = trial;
   const { quietMs = target.defaults.quietMs } = trial;
   const { patienceMs = Math.max(target.defaults.patienceMs, 2 * quietMs) } = trial;
-  const calmMs = target.isDeterministic ? Math.min(quietMs, SIMULATED_CALM_MS) : quietMs;
+  const { calmMs = target.isDeterministic ? Math.min(quietMs, SIMULATED_CALM_MS) : quietMs } = trial;
   const { isDeterministic } = target;
   const setup = { story, invariants, quietMs, patienceMs, calmMs, keepsPace: isDeterministic, isDeterministic };
   return target.withStage({ variant, seed: trial.seed * 100 + index }, (stage) =>

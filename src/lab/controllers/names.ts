@@ -15,7 +15,7 @@ export class Names {
   /** `runs`: the last snapshot of each run without faults. */
   constructor(runs: readonly Snapshot[]) {
     const words = runs.map(({ objects, deleted }) =>
-      [...objects, ...deleted].flatMap(({ metadata }) => metadata.name.match(WORD) ?? []),
+      [...objects, ...deleted].flatMap((object) => namesIn(object).join(' ').match(WORD) ?? []),
     );
     const parts = words.map((all) => new Set(all.flatMap((word) => word.split('-'))));
     this.#steady = parts.reduce((common, own) => common.intersection(own), parts[0] ?? new Set());
@@ -24,6 +24,7 @@ export class Names {
 
   /** The text with a pattern for each random name in it. */
   inText(text: string): string {
+    if (!text.includes('-')) return text;
     return text.replace(WORD, (word) => {
       const pattern = this.#patternOf(word);
       // A lone star would match every word.
@@ -46,4 +47,13 @@ export class Names {
     const parts = word.split('-');
     return parts.map((part) => (this.#steady.has(part) ? part : '*')).join('-');
   }
+}
+
+/** The object's own name, and those of its parts: a Pod's volume `kube-api-access-z92fr` is random too. */
+function namesIn(value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([key, member]) => {
+    if (key === 'managedFields') return [];
+    return key === 'name' && typeof member === 'string' ? [member] : namesIn(member);
+  });
 }

@@ -118,9 +118,14 @@ export class PretendedNodes<T extends Seen = Seen> {
     this.#live.clear();
   }
 
+  #isStopped(): boolean {
+    return !this.#cluster.listeners.has(this.#listener);
+  }
+
   async #keepRenewing(): Promise<void> {
-    while (this.#cluster.listeners.has(this.#listener)) {
+    for (;;) {
       await this.#cluster.time.sleep(RENEW_MS);
+      if (this.#isStopped()) return;
       for (const name of this.#live) this.#renew(name).catch(this.#failed);
     }
   }
@@ -144,7 +149,7 @@ export class PretendedNodes<T extends Seen = Seen> {
   /** What the node has to report next of the Pod, if anything. */
   #nextState(uid: string): string | undefined {
     const pod = this.#cluster.objects.get(uid);
-    if (pod === undefined || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;
+    if (pod === undefined || this.#isStopped() || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;
     const written = this.#written.get(uid);
     const isOver = hasEnded(pod) || written?.startsWith('exit');
     const isStopping = pod.metadata.deletionTimestamp !== undefined && !this.behavior.holdsDeletions;

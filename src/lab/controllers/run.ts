@@ -93,6 +93,9 @@ export class Run {
       else if (isFault(error, 'LAB_STORY') && this.#injector.reachedInStep !== undefined)
         this.#differences = [abnormal('story', 'error', error.message)];
       else if (!isFault(error, 'LAB_DIFFERS')) throw error;
+    } finally {
+      // This also stops the pretended nodes, which would otherwise write into the next run of a real cluster.
+      this.#cluster.listeners.clear();
     }
     const { writes, events, reachedInStep } = this.#injector;
     const excused = [...this.#excused.values()];

@@ -111,7 +111,9 @@ class Player {
     const { apiVersion, kind = '', metadata: { namespace = 'default', name = '' } = {} } = object;
     const resource = await this.#discovery.find(this.#cluster, kind, apiVersion);
     const path = `${pathOf(resource, namespace, name)}?fieldManager=story&force=true&fieldValidation=Strict`;
-    await this.#ask('PATCH', path, object, 'application/apply-patch+yaml');
+    // A manifest that was read from a cluster has these, and an apply would be refused for them.
+    const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
+    await this.#ask('PATCH', path, { ...object, metadata }, 'application/apply-patch+yaml');
   }
 
   async #wait({ target, until, timeoutMs }: Extract<Step, { type: 'wait' }>): Promise<void> {
@@ -120,7 +122,9 @@ class Player {
       const objects = await this.#select(target);
       if (until === 'deleted' ? objects.length === 0 : objects.some((object) => hasFields(object, until))) return;
     }
-    const what = until === 'deleted' ? 'is not deleted' : `does not have ${JSON.stringify(until)}`;
+    const lack =
+      (await this.#select(target)).length === 0 ? 'does not exist' : `does not have ${JSON.stringify(until)}`;
+    const what = until === 'deleted' ? 'is not deleted' : lack;
     throw new Fault('LAB_STORY', `${selectionText(target)} ${what} after ${timeoutMs / 1000}s`, 'never');
   }
 

@@ -8,7 +8,7 @@ import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Api, Change } from '#src/lab/controllers/stage.ts';
-import { CommittedLog } from '#src/lab/sim/search/federation/log.ts';
+import { CommittedLog, type Entry } from '#src/lab/sim/search/federation/log.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
@@ -31,13 +31,15 @@ export type BarePorts = { clock: Clock; log: Log; random: Random } & Pick<
 
 export class BareCluster implements Api {
   /** Its term is that of the leader. */
-  readonly log = new CommittedLog();
+  readonly log: CommittedLog;
   readonly registry: Registry;
   readonly #clock: Clock;
   readonly #handle: (request: HttpRequest, response: HttpResponse) => void;
 
-  constructor(ports: BarePorts) {
+  /** `entries`: the log of another cluster, which this one continues. */
+  constructor(ports: BarePorts, entries?: readonly Entry[]) {
     const { clock, log } = ports;
+    this.log = new CommittedLog(entries);
     const { store } = this.log;
     this.#clock = clock;
     this.registry = createRegistry({
@@ -80,7 +82,7 @@ export class BareCluster implements Api {
   follow(listener: (change: Change) => void): void {
     const { store } = this.log;
     const report = (type: Change['type'], key: string, value: Value): void => {
-      if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value) as KubeObject });
+      if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value, true) as KubeObject });
     };
     for (const { key, value } of store.range({ ...OBJECTS, limit: 0 }).items) report('ADDED', key, value);
     const watch = store.watch({ ...OBJECTS, afterRevision: store.revision, queueBytesMax: WATCH_BYTES_MAX });

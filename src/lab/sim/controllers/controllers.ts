@@ -7,13 +7,14 @@
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import { type Client, type ObjectWatch } from '#src/client/client.ts';
+import { type Client, type ObjectWatch, writingVerbs } from '#src/client/client.ts';
 import type { Gate, Instance, Stage, Target } from '#src/lab/controllers/stage.ts';
 import { createWorld, simEpochMs, type World } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom, type Prng } from '#src/lab/sim/random.ts';
+import type { Entry } from '#src/lab/sim/search/federation/log.ts';
 import { ADMIN, BareCluster, type BarePorts } from './bare-cluster.ts';
-import { gatedClient, verbsOver } from './gated-client.ts';
+import { gatedClient, writeAlone } from './gated-client.ts';
 import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } from './programs.ts';
 
 const HOUR_MS = 3_600_000;
@@ -21,6 +22,7 @@ const HOUR_MS = 3_600_000;
 const TRAVEL_MS_MAX = 4;
 /** The time of an instance to fill its caches. */
 const START_MS = 50;
+const FORM_MS = 2000;
 /** More events in one run mean an endless loop. */
 const EVENTS_MAX = 5_000_000;
 const DEFAULTS = { quietMs: 5000, patienceMs: 120_000 };
@@ -31,16 +33,37 @@ export interface Simulation {
   signal?: AbortSignal;
   /** A built-in controller's name, 'all', or another program. */
   subject: string | Program;
+  /** The built-in controllers that run beside the subject; by default all others. */
+  others?: readonly string[];
   builtIn?: BuiltInOptions;
+  /** Called before each run, to add what else the subject needs: drivers, other clusters. */
+  surround?: ((ground: Ground) => Promise<void>) | undefined;
+  /** No controller has run in the cluster before. */
+  isNew?: boolean;
   registry?: Omit<BarePorts, 'clock' | 'log' | 'random'>;
 }
 
+export interface Ground {
+  cluster: BareCluster;
+  /** A clock, a log and random numbers for one more part of the world. */
+  portsOf: (name: string) => Pick<Process, 'clock' | 'log' | 'random'>;
+}
+
 export function simulatedTarget(simulation: Simulation): Target {
+  const { withTurns, isNew = false } = simulation;
+  let formed: readonly Entry[] | undefined;
+  /** What the built-in controllers write in a new cluster would take a good part of each run, so it is written once. */
+  const form = (): Promise<readonly Entry[]> => {
+    const stage = new SimulatedStage({ ...simulation, others: BUILT_INS, surround: undefined }, -1);
+    return withTurns((settle) => stage.run(() => stage.time.sleep(FORM_MS).then(() => stage.api.log.entries), settle));
+  };
   return {
     isDeterministic: true,
     defaults: DEFAULTS,
-    withStage: ({ seed }, play) =>
-      simulation.withTurns((settle) => new SimulatedStage(simulation, seed).run(play, settle)),
+    async withStage({ seed }, play) {
+      if (!isNew) formed ??= await form();
+      return await withTurns((settle) => new SimulatedStage(simulation, seed, formed).run(play, settle));
+    },
   };
 }
 
@@ -57,21 +80,21 @@ class SimulatedStage implements Stage {
   /** Ends the story's waits once the controller has thrown. */
   readonly #thrown = Promise.withResolvers<never>();
 
-  constructor(simulation: Simulation, seed: number) {
+  constructor(simulation: Simulation, seed: number, entries?: readonly Entry[]) {
     const { subject, builtIn, registry } = simulation;
     this.#simulation = simulation;
     // Another hour for each seed shows which names and fields hold times.
     this.#world = createWorld(simEpochMs + (seed % 10_000) * HOUR_MS);
     this.#prng = createPrng(seed, 'controllers');
     const ports = this.#portsOf('server');
-    this.api = new BareCluster({ ...ports, ...registry });
+    this.api = new BareCluster({ ...ports, ...registry }, entries);
     this.time = {
       nowMs: () => ports.clock.wallMs(),
       sleep: (ms) => Promise.race([this.#thrown.promise, pause(ports.clock, ms)]),
     };
     const isSubject = (name: string): boolean => subject === 'all' || subject === name;
     this.#subject = typeof subject === 'string' ? builtIns(BUILT_INS.filter(isSubject), builtIn) : subject;
-    this.#others = BUILT_INS.filter((name) => !isSubject(name));
+    this.#others = simulation.others ?? BUILT_INS.filter((name) => !isSubject(name));
   }
 
   async run<T>(play: (stage: Stage) => Promise<T>, settle: () => Promise<void>): Promise<T> {
@@ -100,7 +123,8 @@ class SimulatedStage implements Stage {
   async #prepare(): Promise<void> {
     const { api } = this;
     this.#thrown.promise.catch(() => undefined); // Those who sleep get it.
-    await api.createNamespaces();
+    if (api.log.store.revision <= 1) await api.createNamespaces();
+    await this.#simulation.surround?.({ cluster: api, portsOf: (name) => this.#portsOf(name) });
     if (this.#others.length === 0) return;
     api.registry.quotas.start(api.log.term);
     builtIns(
@@ -132,6 +156,7 @@ class SimulatedStage implements Stage {
           by,
           onWatch: (watch) => watches.push(watch),
         }),
+      gate,
       lead: () => this.#lead(),
     });
     await this.time.sleep(START_MS);
@@ -164,6 +189,9 @@ class SimulatedStage implements Stage {
 
 /** The controllers that are not under test go on working when the term changes. */
 function unfenced(client: Client): Client {
-  const batch: Client['batch'] = (writes, { term: _term, ...options } = {}) => client.batch(writes, options);
-  return { ...client, batch, ...verbsOver(batch) };
+  return {
+    ...client,
+    ...writingVerbs((write, { term: _term, ...options }) => writeAlone(client, write, options)),
+    batch: (writes, { term: _term, ...options } = {}) => client.batch(writes, options),
+  };
 }

@@ -2,7 +2,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { resourceName, type ResourceRef } from '#src/api/resources.ts';
-import { Fault } from '#src/base/fault.ts';
+import { assert, Fault } from '#src/base/fault.ts';
 import {
   type Client,
   type ObjectWatch,
@@ -32,14 +32,13 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
   };
 
   /** As when a proposal times out, a lost answer leaves the outcome of the whole batch unknown. */
-  const batch = async (writes: readonly Write[], options?: WriteOptions): Promise<Result[]> => {
-    if (options?.dryRun === true) return await read(() => client.batch(writes, options));
+  const gated = async (writes: readonly Write[], send: (write: Write) => Promise<Result>): Promise<Result[]> => {
     await travel();
     const results: Result[] = [];
     let isLost = false;
     for (const write of writes) {
       const answered = await gate.write({ ...requestOf(write), by });
-      const result = (await client.batch([write], options))[0]!;
+      const result = await send(write);
       const resourceVersion = result.ok ? result.object.metadata?.resourceVersion : undefined;
       const fate = answered({ isApplied: result.ok, resourceVersion });
       if (fate === 'never') await new Promise(() => undefined);
@@ -69,17 +68,44 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
       onWatch(watch);
       return gatedWatch(watch, resourceName(resource), gate);
     },
-    batch,
-    ...verbsOver(batch),
+    batch: (writes, options) =>
+      options?.dryRun === true
+        ? read(() => client.batch(writes, options))
+        : gated(writes, async (write) => (await client.batch([write], options))[0]!),
+    ...writingVerbs(async (write, options) => {
+      if (isQuestion(write) || options.dryRun === true) return await read(() => writeAlone(client, write, options));
+      const result = (await gated([write], () => resultOf(writeAlone(client, write, options))))[0]!;
+      if (!result.ok) throw result.error;
+      return result.object;
+    }),
   };
 }
 
-export const verbsOver = (batch: Client['batch']): ReturnType<typeof writingVerbs> =>
-  writingVerbs(async (write, options) => {
-    const result = (await batch([write], options))[0]!;
-    if (!result.ok) throw result.error;
-    return result.object;
-  });
+/** Reviews are created, but nothing is stored. */
+const isQuestion = (write: Write): boolean =>
+  write.verb === 'create' && /^auth(orization|entication)\.k8s\.io$/.test(write.resource.group);
+
+const resultOf = (written: Promise<KubeObject>): Promise<Result> =>
+  written.then(
+    (object) => ({ ok: true, object }),
+    (error: unknown) => ({ ok: false, error: error as Error }),
+  );
+
+/** Not as a batch, which answers no reviews and returns no Scale. */
+export function writeAlone(client: Client, write: Write, options: WriteOptions): Promise<KubeObject> {
+  const { namespace } = write;
+  const subresource = 'subresource' in write ? write.subresource : undefined;
+  const all = {
+    ...options,
+    ...(namespace !== undefined && { namespace }),
+    ...(subresource !== undefined && { subresource }),
+  };
+  if (write.verb === 'create') return client.create(write.resource, write.object, all);
+  if (write.verb === 'update') return client.update(write.resource, write.object, all);
+  if (write.verb === 'patch') return client.patch(write.resource, write.name, write.patch, all);
+  assert(write.verb === 'delete', `a client has no method for ${write.verb}`);
+  return client.delete(write.resource, write.name, all);
+}
 
 function gatedWatch<T extends KubeObject>(watch: ObjectWatch<T>, resource: string, gate: Gate): ObjectWatch<T> {
   return {

@@ -10,6 +10,7 @@ import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createInformer, type Informer } from '#src/client/informer.ts';
 import type { ChangeHandler } from '#src/client/object-copy.ts';
+import type { Gate } from '#src/lab/controllers/stage.ts';
 
 export const BUILT_INS: readonly string[] = [...CONTROLLER_NAMES, 'scheduler'];
 
@@ -20,6 +21,8 @@ export interface Process {
   random: Random;
   /** `by` names the controller in findings. */
   clientOf: (user: string, by?: string) => Client;
+  /** For writes that do not go through a client. Absent: the program is not under test. */
+  gate?: Gate;
   /** Makes this instance the leader, and returns its term. */
   lead: () => number;
 }
@@ -32,7 +35,8 @@ export type BuiltInOptions = Omit<ControllersSetup, 'client' | 'clientOf' | 'cac
 /** These controllers with one cache, as on a leader. */
 export function builtIns(names: readonly string[], options: BuiltInOptions = {}): Program {
   const manager = 'system:kube-controller-manager';
-  return ({ clientOf, lead, ...ports }) => {
+  return ({ clientOf, lead, clock, log, random }) => {
+    const ports = { clock, log, random };
     const client = clientOf(manager);
     const cache = createCache({ ...ports, client });
     const controllers = createControllers({
@@ -60,7 +64,8 @@ export interface ControllerContext extends Pick<Process, 'clock' | 'log' | 'rand
 export type ControllerModule = (context: ControllerContext) => unknown;
 
 export function ownController(start: ControllerModule, env: Readonly<Record<string, string>>): Program {
-  return ({ clientOf, lead: _lead, ...ports }) => {
+  return ({ clientOf, clock, log, random }) => {
+    const ports = { clock, log, random };
     const client = clientOf('controller');
     const informer = <T extends KubeObject>(resource: ResourceRef, onChange?: ChangeHandler<T>): Informer<T> => {
       const started = createInformer<T>({ ...ports, client, resource });

@@ -1,0 +1,77 @@
+/** Plays a story on all built-in controllers together, as a leader runs them, with a fault at some or all of its places. */
+import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
+import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
+import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import type { PlannedFault } from '#src/lab/controllers/faults.ts';
+import type { Story } from '#src/lab/controllers/run.ts';
+import { storyOf } from '#src/lab/controllers/steps.ts';
+import { simulatedTarget, type Simulation } from '#src/lab/sim/controllers/controllers.ts';
+import { hash } from '#src/lab/sim/random.ts';
+import { STORIES } from '#test/kubernetes/stories/stories.ts';
+import { definitions as snapshotDefinitions } from '#test/scripts/snapshots/definitions.ts';
+import { TestDriver } from '#test/support/csi-driver.ts';
+import { tokenKeys } from '#test/support/token-keys.ts';
+import { excuseFor } from './built-in-excuses.ts';
+import { storyFrom } from './kubernetes-stories.ts';
+
+export type Choice = (planned: PlannedFault[]) => PlannedFault[];
+
+/** A new leader deletes the Pods of a deleted node in its second sweep. */
+const PATIENCE_MS = 130_000;
+const FOLDER = new URL('stories/', import.meta.url);
+/** In this story the controllers also write what they write once in a new cluster. */
+const IN_NEW_CLUSTER = 'small-controllers';
+
+function ownStory(file: string): Story {
+  const experiment = controllerExperimentFrom(fileURLToPath(new URL(file, FOLDER)));
+  const setup = [...(file.startsWith('csi') ? snapshotDefinitions() : []), ...experiment.setup];
+  return storyOf({ ...experiment, setup }, experiment.variants[0]!);
+}
+
+/** Those that were compared with Kubernetes, and a few for the controllers that these leave out. */
+export const ALL_STORIES: ReadonlyMap<string, Story> = new Map([
+  ...readdirSync(FOLDER).map((file) => [file.replace('.yaml', ''), ownStory(file)] as const),
+  ...Object.entries(STORIES).map(([name, story]) => [name, storyFrom(name, story)] as const),
+]);
+
+let driver: TestDriver;
+const simulation: Simulation = {
+  ...{ subject: 'all', withTurns, registry: { tokens: await tokenKeys() } },
+  surround: () => Promise.resolve(void (driver = new TestDriver('disk.example.com'))),
+  builtIn: {
+    config: { balancerAddresses: ['192.0.2.0/28'] },
+    callDriver: async ({ method, request }) => await Promise.resolve(driver.answer(method, request as never)),
+    signRequest: () => Promise.resolve('-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'),
+  },
+};
+const target = simulatedTarget(simulation);
+
+export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict> {
+  return await examine({
+    target: name === IN_NEW_CLUSTER ? simulatedTarget({ ...simulation, isNew: true }) : target,
+    variant: { name, controller: { type: 'builtIn', name: 'all' }, faults: [...FAULT_KINDS], expect: [] },
+    ...{ story: ALL_STORIES.get(name)!, excuse: excuseFor(name) },
+    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 3000, patienceMs: PATIENCE_MS },
+    // These stories look at every state that they set, and most later looks show its history.
+    choose: (planned) => choose(planned.filter((fault) => fault.kind !== 'missed-state' || !fault.throughNextStep)),
+  });
+}
+
+/** Takes `count` places of each story: those whose sort of write and fault the stories before have had least often. */
+export function rarestFirst(count: number): Choice {
+  const played = new Map<string, number>();
+  const sortOf = ({ kind, what }: PlannedFault): string => `${kind} ${what.split(' ').toSpliced(2, 1).join(' ')}`;
+  const timesOf = (fault: PlannedFault): number => played.get(sortOf(fault)) ?? 0;
+  return (planned) => {
+    const left = planned.toSorted((a, b) => hash(JSON.stringify(a)) - hash(JSON.stringify(b)));
+    return Array.from({ length: Math.min(count, left.length) }, () => {
+      const rarest = left.reduce((best, one) => (timesOf(one) < timesOf(best) ? one : best));
+      left.splice(left.indexOf(rarest), 1);
+      played.set(sortOf(rarest), timesOf(rarest) + 1);
+      return rarest;
+    });
+  };
+}

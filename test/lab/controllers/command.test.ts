@@ -1,0 +1,95 @@
+/** `kontiki lab run` with a controller: mistakes in the file, the verdict, and the replay of a finding. */
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import test from 'ava';
+import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
+import { labCommand } from '#src/cli/lab/lab.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'kt-controllers-'));
+test.after.always(() => rmSync(folder, { recursive: true, force: true }));
+cpSync(fileURLToPath(new URL('../../../cluster-config/experiments/controllers', import.meta.url)), folder, {
+  recursive: true,
+});
+
+function fileWith(text: string, name = 'experiment.yaml'): string {
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+}
+
+async function lab(...args: string[]): Promise<{ code: number; text: string }> {
+  const { log } = console;
+  let text = '';
+  console.log = (line: string) => void (text += `${line}\n`);
+  try {
+    return { code: await labCommand([...args, '--quiet']), text };
+  } finally {
+    console.log = log;
+  }
+}
+
+const ALL = 'controller: { builtIn: all }\n';
+const SLEEP = 'story: [{ sleep: 1s }]\n';
+const MISTAKES: [string, string][] = [
+  [SLEEP, 'controller: must have exactly one of builtIn, module, run, deployment'],
+  [ALL, 'story: has no steps'],
+  [`controller: { builtIn: deploymnt }\n${SLEEP}`, ":1:24: controller.builtIn: is 'deploymnt' (deployment?)"],
+  [`controller: { module: absent.ts }\n${SLEEP}`, "controller.module: is 'absent.ts'; there is no such file"],
+  [`controller: { run: python3 op.py }\n${SLEEP}`, 'it must be a list of the program and its arguments'],
+  [`controller: { deployment: ops/op }\n${SLEEP}`, "'setup' has no such Deployment"],
+  [`${ALL}story: [{ remove: Pod/a }]`, 'story[0]: is {"remove":"Pod/a"}; a step has exactly one of apply'],
+  [`${ALL}story: [{ patch: Pod/a }]`, "story[0]: needs 'with'"],
+  [`${ALL}story: [{ delete: a/b/c }]`, "story[0].delete: is 'a/b/c'; it must be Kind/name"],
+  [`${ALL}story: [{ pods: Pod, state: broken }]`, "story[0].state: is 'broken'; it must be ready"],
+  [`${ALL}story: [{ apply: { apiVersion: v1, kind: Pod } }]`, 'story[0].apply: the manifest needs metadata.name'],
+  [`${ALL}${SLEEP}faults: [crush]`, "faults[0]: is 'crush' (crash?)"],
+  [`${ALL}${SLEEP}faults: crash\nexpect: stale-state`, 'expect: has stale-state, which is not played'],
+  [`${ALL}${SLEEP}pods: real`, 'the simulator runs no containers'],
+  [`${ALL}${SLEEP}references: 1`, 'references: is 1; it must be a whole number from 2'],
+  [`${ALL}${SLEEP}members: 3`, 'members: is not known here'],
+];
+
+for (const [text, message] of MISTAKES)
+  test.serial(`a file is refused with: ${message}`, (t) => {
+    t.throws(() => controllerExperimentFrom(fileWith(text)), { message: (said) => said.includes(message) });
+  });
+
+test.serial('manifests in the file are read as kubectl reads them', (t) => {
+  const { story } = controllerExperimentFrom(
+    fileWith(`${ALL}story:\n  - patch: Pod/a\n    with:\n      mode: 0400\n      is: yes\n`),
+  );
+  t.is(JSON.stringify(story[0]?.type === 'patch' && story[0].patch), '{"mode":256,"is":true}');
+});
+
+test.serial('a step that fails without any fault is an error that names the step', async (t) => {
+  await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ delete: deploy/web }]`)), {
+    message: 'step 1 (delete deploy/web): the API answers 404: deployments.apps "web" not found',
+  });
+  await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ wait: Pod/web, timeout: 1s }]`)), {
+    message: 'step 1 (wait Pod/web): Pod/web does not exist after 1s',
+  });
+});
+
+test.serial('a finding names fault, write and difference, and replays until the mistake is fixed', async (t) => {
+  const whole = readFileSync(join(folder, 'teams.yaml'), 'utf8');
+  const short = (mistake: string): string =>
+    `${whole.slice(0, whole.indexOf('  - { patch'))}faults: crash\npatience: 10s\nvariants: { mine: { env: { MISTAKE: ${mistake} } } }`;
+  const findings = join(folder, 'findings');
+  const first = await lab('run', fileWith(short('token-with-first-member')), '--findings', findings);
+  const said =
+    /crash: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
+  t.is(first.code, 1);
+  t.regex(first.text, said);
+  t.regex(first.text, /✘ teams: 2 of 4 runs with a fault differ/);
+
+  const file = join(findings, readdirSync(findings).toSorted()[0]!);
+  const again = await lab('run', file);
+  t.is(again.code, 1);
+  t.regex(again.text, said);
+
+  fileWith(short('none'));
+  t.deepEqual(await lab('run', file), { code: 0, text: '✔ the run shows no difference now\n' });
+  const damaged = fileWith(readFileSync(file, 'utf8').replace('"crash"', '"crush"'), 'damaged.json');
+  await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
+});

@@ -1,0 +1,168 @@
+/** Experiments on controllers in the simulator: each kind of fault exposes a planted mistake, and correct controllers pass. */
+import { fileURLToPath } from 'node:url';
+import test from 'ava';
+import start from '../../../cluster-config/experiments/controllers/teams.ts';
+import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
+import { withTurns } from '#src/cli/sim/event-loop.ts';
+import type { Client } from '#src/client/client.ts';
+import { examine, type Trial, type Verdict } from '#src/lab/controllers/controllers.ts';
+import { excusesOf } from '#src/lab/controllers/excuses.ts';
+import type { FaultKind } from '#src/lab/controllers/experiment.ts';
+import type { Target } from '#src/lab/controllers/stage.ts';
+import { storyOf } from '#src/lab/controllers/steps.ts';
+import { differenceText, surpriseOf } from '#src/lab/controllers/text.ts';
+import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { builtIns, type ControllerModule, ownController, type Program } from '#src/lab/sim/controllers/programs.ts';
+import { isLong } from '#test/lab/sim/seeds.ts';
+
+const experimentOf = (name: string) =>
+  controllerExperimentFrom(
+    fileURLToPath(new URL(`../../../cluster-config/experiments/controllers/${name}.yaml`, import.meta.url)),
+  );
+const [teams, deployment] = [experimentOf('teams'), experimentOf('deployment')];
+
+/** Teams need no built-in controller. */
+const targetOf = (module: ControllerModule, mistake = ''): Target =>
+  simulatedTarget({ subject: ownController(module, { MISTAKE: mistake }), withTurns, others: [], isNew: true });
+
+const at =
+  (kind: FaultKind, what: string, nth = 1): NonNullable<Trial['choose']> =>
+  (planned) =>
+    planned.filter((fault) => fault.kind === kind && fault.what === what && fault.nth === nth);
+
+function tryTeams(mistake: string, more: Partial<Trial> = {}): Promise<Verdict> {
+  const variant = teams.variants.find(({ name }) => name === mistake)!;
+  const common = { seed: 1, references: 2, runsMax: 100, patienceMs: 10_000, excuse: excusesOf([]) };
+  return examine({ ...common, variant, target: targetOf(start, mistake), story: storyOf(teams, variant), ...more });
+}
+
+const differencesOf = ({ findings }: Verdict): string[] =>
+  findings.flatMap(({ differences }) => differences.map(differenceText));
+
+test.serial('a correct controller has no finding, and the verdict says what it left out', async (t) => {
+  const verdict = await tryTeams('correct');
+  t.deepEqual([verdict.writes, verdict.findings, verdict.notReached], [10, [], []]);
+  t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
+  t.is(verdict.played.length, 57);
+  t.deepEqual(
+    [...new Set(verdict.excused.map(({ fault, field }) => `${fault.kind} ${field}`))],
+    ['missed-state created', 'missed-state deleted'],
+  );
+});
+
+const NO_TOKEN = 'Secret/red-token: 0 existing, without faults 1';
+const TWO_TOKENS = 'Secret/red-token-*: 2 existing, without faults 1';
+const MISTAKES: [string, Parameters<typeof at>, string][] = [
+  ['token-with-first-member', ['crash', 'create configmaps red-0'], NO_TOKEN],
+  ['token-with-first-member', ['lost-answer', 'create configmaps red-0'], NO_TOKEN],
+  ['generated-name', ['leader-change', 'create secrets red-token-*'], TWO_TOKENS],
+  ['generated-name', ['second-instance', 'create secrets red-token-*'], TWO_TOKENS],
+  // The final objects are right. Only what happened on the way shows it.
+  ['trusts-cache', ['stale-state', 'create configmaps red-0'], 'ConfigMap/red-2: 2 created, without faults 1'],
+  [
+    'steps-of-one',
+    ['missed-state', 'MODIFIED teams.example.com red', 4],
+    'Team/red status.members: 1, without faults 3',
+  ],
+];
+
+for (const [mistake, place, difference] of MISTAKES)
+  test.serial(`${place[0]} exposes the mistake ${mistake}`, async (t) => {
+    t.true(differencesOf(await tryTeams(mistake, { choose: at(...place) })).includes(difference));
+  });
+
+if (isLong)
+  for (const variant of teams.variants)
+    test.serial(`the variant ${variant.name} ends as it expects with 20 seeds`, async (t) => {
+      for (let seed = 1; seed <= 20; seed += 1)
+        t.is(surpriseOf(variant, await tryTeams(variant.name, { seed })), undefined);
+    });
+
+test.serial('an ignored difference is excused only under the faults that are named', async (t) => {
+  const play = (faults: FaultKind[]) =>
+    tryTeams('generated-name', {
+      choose: at('leader-change', 'create secrets red-token-*'),
+      excuse: excusesOf([{ object: 'Secret/red-*', field: '*', faults }]),
+    });
+  const { findings, excused } = await play(['leader-change']);
+  t.deepEqual([findings, excused[0]?.found], [[], '2']);
+  t.is((await play(['crash'])).findings.length, 1);
+});
+
+test.serial('an invariant is checked at each change, also without a fault', async (t) => {
+  const count = (objects: readonly { kind: string }[], kind: string) =>
+    objects.filter((one) => one.kind === kind).length;
+  const verdict = await tryTeams('correct', {
+    invariants: {
+      tokenFirst: ({ objects }) =>
+        count(objects, 'ConfigMap') > 0 && count(objects, 'Secret') === 0 ? 'no token' : undefined,
+    },
+  });
+  t.deepEqual(differencesOf(verdict), ['invariant tokenFirst: no token']);
+  t.is(surpriseOf(teams.variants[0]!, verdict), 'it fails without any fault');
+});
+
+test.serial('an error that the controller does not handle is a finding', async (t) => {
+  const careless: ControllerModule = ({ client, clock, informer }) =>
+    informer({ group: 'example.com', version: 'v1', resource: 'teams' }, (type) => {
+      const secret = { metadata: { name: 'token', namespace: 'default' } };
+      if (type !== 'ADDED') return;
+      // The test runner would count a rejection as its own failure.
+      client.create({ group: '', version: 'v1', resource: 'secrets' }, secret).catch((error: unknown) =>
+        clock.after(0, () => {
+          throw error;
+        }),
+      );
+    });
+  const verdict = await tryTeams('correct', {
+    target: targetOf(careless),
+    choose: at('crash', 'create secrets token'),
+  });
+  t.regex(differencesOf(verdict).join(), /^controller error: unhandled: secrets "token" already exists/);
+});
+
+test.serial('a controller that writes nothing does not pass', async (t) => {
+  const verdict = await tryTeams('correct', { target: targetOf(() => undefined) });
+  t.regex(surpriseOf(teams.variants[0]!, verdict) ?? '', /no fault was played/);
+});
+
+test.serial('where runs do not repeat, a difference counts only if it shows twice', async (t) => {
+  const [right, wrong] = [targetOf(start), targetOf(start, 'token-with-first-member')];
+  let runs = 0;
+  const target: Target = {
+    ...right,
+    isDeterministic: false,
+    withStage: (...all) => (++runs === 3 ? wrong : right).withStage(...all),
+  };
+  const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+  t.deepEqual([verdict.findings.length, verdict.unconfirmed.length], [0, 1]);
+});
+
+test.serial('more places than runsMax are refused', async (t) => {
+  await t.throwsAsync(tryTeams('correct', { runsMax: 56 }), { message: /has 57 places for faults, and runsMax is 56/ });
+});
+
+/** Safeguards of the built-in controllers, each taken away in their client. */
+const UNGUARDED: [string, FaultKind, (client: Client) => Client][] = [
+  ['the fence of their term', 'leader-change', (client) => ({ ...client, batch: (writes) => client.batch(writes) })],
+  ['the wait for their caches', 'stale-state', (client) => ({ ...client, revision: () => 0 })],
+];
+
+for (const [safeguard, kind, change] of UNGUARDED)
+  test.serial(`${kind} exposes built-in controllers without ${safeguard}`, async (t) => {
+    const [variant] = deployment.variants as [Trial['variant']];
+    const play = (subject: Program) =>
+      examine({
+        ...{ variant, seed: 1, references: 2, runsMax: 1, patienceMs: 10_000 },
+        target: simulatedTarget({ subject, withTurns, others: ['deployment', 'service-account'] }),
+        story: storyOf({ ...deployment, nodes: 0, story: deployment.story.slice(0, 1) }, variant),
+        choose: (planned) =>
+          planned.filter((one) => one.kind === kind && one.what.startsWith('create pods')).slice(0, 1),
+      });
+    const program = builtIns(['replicaset']);
+    const changed: Program = (process) =>
+      program({ ...process, clientOf: (...who) => change(process.clientOf(...who)) });
+    const { played, findings } = await play(program);
+    t.deepEqual([played.length, findings], [1, []]);
+    t.regex(differencesOf(await play(changed)).join(), /Pod\/web-\S+: \d created, without faults 3/);
+  });

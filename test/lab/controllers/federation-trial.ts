@@ -1,0 +1,210 @@
+/**
+ * The placement of workloads in a federation of two clusters as the controller under test: the real rounds of one cluster's leader,
+ * whose writes of objects and of the shared state meet the faults. The objects of both clusters are judged.
+ */
+import { readFileSync } from 'node:fs';
+import type { KubeObject } from '#src/api/object.ts';
+import { Fault } from '#src/base/fault.ts';
+import type { Authority } from '#src/base/ports/crypto.ts';
+import type { Proposer } from '#src/base/store/command.ts';
+import { withTurns } from '#src/cli/sim/event-loop.ts';
+import type { Federation } from '#src/federation/federation.ts';
+import type { ClusterView } from '#src/federation/own-records.ts';
+import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
+import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
+import { excusesOf } from '#src/lab/controllers/excuses.ts';
+import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import type { Story } from '#src/lab/controllers/run.ts';
+import type { Gate } from '#src/lab/controllers/stage.ts';
+import { ADMIN, BareCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { type Ground, simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import type { Process } from '#src/lab/sim/controllers/programs.ts';
+import { createSimCrypto } from '#src/lab/sim/crypto.ts';
+import { createPrng } from '#src/lab/sim/random.ts';
+import { CommittedLog } from '#src/lab/sim/search/federation/log.ts';
+import type { Choice } from './built-in-trials.ts';
+
+/** The first is the home of the objects, and leads the federation. */
+export const SITES = ['amsterdam', 'berlin'] as const;
+type Site = (typeof SITES)[number];
+const [HOME] = SITES;
+const ROOM = { cpuMillis: 1e6, memoryBytes: 1e12, pods: 100 };
+const NOTHING = { cpuMillis: 0, memoryBytes: 0, pods: 0 };
+const POLICY = '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationpolicies/web';
+const WEB = '/apis/apps/v1/namespaces/default/deployments/web';
+const SETTINGS = '/api/v1/namespaces/default/configmaps/settings';
+
+/** It holds a revision of the cluster in which a copy was changed. */
+const TAKEN = { object: 'ConfigMap*/settings', field: 'metadata.annotations.kontiki/taken' };
+
+/** The kinds of a federation, without their schemas, which would take most of each run. */
+const DEFINITIONS = readFileSync(new URL('../../../cluster-config/federation.jsonl', import.meta.url), 'utf8')
+  .split('\n')
+  .filter((line) => /"name":"(\w+\.(policy|work|cluster)\.karmada\.io|clusterproperties\.about\.k8s\.io)"/.test(line))
+  .map((line) => {
+    const definition = JSON.parse(line) as KubeObject & { spec: { versions: { schema: object }[] } };
+    for (const version of definition.spec.versions)
+      version.schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+    return definition;
+  });
+
+class World {
+  readonly shared = new CommittedLog();
+  readonly clusters: Record<Site, BareCluster>;
+  readonly other: Site;
+  readonly #authorities: ReadonlyMap<string, Authority>;
+  readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
+
+  constructor({ cluster, portsOf }: Ground, tested: Site, authorities: ReadonlyMap<string, Authority>) {
+    this.other = SITES.find((name) => name !== tested)!;
+    this.#authorities = authorities;
+    const other = new BareCluster({ ...portsOf('other server'), isFederated: () => true });
+    this.clusters = { [tested]: cluster, [this.other]: other } as Record<Site, BareCluster>;
+  }
+
+  /** Runs the rounds of a new leader of the cluster. */
+  lead(self: Site, { clientOf, lead, gate, clock, log, random }: Process): void {
+    const term = lead();
+    // The federation's leadership goes with that of its leading cluster.
+    if (self === HOME) this.shared.term += 1;
+    const crypto = createSimCrypto({ clock, prng: createPrng(term, self) });
+    propagateWorkloads({
+      ...{ clock, log, random, crypto, client: clientOf('system:federation'), term: () => term },
+      ...{ graceMs: () => Infinity, definitions: () => Promise.resolve(DEFINITIONS) },
+    })(this.#federation(self, gate));
+  }
+
+  #federation(self: Site, gate: Gate | undefined): Federation {
+    const { store } = this.shared;
+    const term = self === HOME ? this.shared.term : undefined;
+    const members = SITES.map((name): ClusterView => ({
+      ...{ name, labels: {}, isSelf: name === self, isLeader: name === HOME, isVoter: true, isWitness: false },
+      ...{ capacity: { allocatable: ROOM, requested: NOTHING }, lastHeardMs: 0, release: '' },
+    }));
+    return {
+      ...{ id: 'trial', name: 'world', self, privateKeyPem: this.#authorities.get(self)!.privateKeyPem },
+      reader: { ageMs: () => 0, local: () => store, confirm: () => Promise.resolve(store) },
+      proposer: this.#proposer(gate),
+      members: () => members,
+      leadingTerm: () => term,
+      onLeadership(handle) {
+        handle(term);
+        return () => undefined;
+      },
+      certificateOf: (name) => this.#authorities.get(name)?.certificatePem,
+      ask: async (name, path, body) => {
+        const answer = this.#answers.get(`${name} ${path}`);
+        if (answer === undefined) throw new Fault('WIRE_UNREACHABLE', name, 'later');
+        return await answer(self, body);
+      },
+      onAsk: (path, answer) => void this.#answers.set(`${self} ${path}`, answer),
+      openStream: () => Promise.reject(new Fault('WIRE_REFUSED', 'this world has no streams', 'never')),
+      onStream: () => undefined,
+    };
+  }
+
+  #proposer(gate: Gate | undefined): Proposer {
+    return {
+      propose: async (transactions) => {
+        const [first] = transactions.flatMap(({ operations }) => operations);
+        const name = first !== undefined && 'key' in first ? first.key : '';
+        const answered = await gate?.write({ verb: first?.type ?? '', resource: 'shared-state', name });
+        const results = this.shared.commit(transactions);
+        const fate = answered?.({ isApplied: results.some(({ ok }) => ok) });
+        if (fate === 'lose') throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the outcome is unknown', 'later');
+        return fate === 'never' ? await new Promise(() => undefined) : results;
+      },
+    };
+  }
+}
+
+export async function tryFederation(tested: Site, choose: Choice): Promise<Verdict> {
+  const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
+  const authorities = new Map<string, Authority>();
+  for (const name of SITES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
+  let world: World;
+  const surround = async (ground: Ground): Promise<void> => {
+    world = new World(ground, tested, authorities);
+    const other = world.clusters[world.other];
+    await other.createNamespaces();
+    const clientOf = (user: string) => other.registry.clientFor({ ...ADMIN, user });
+    world.lead(world.other, { ...ground.portsOf('other leader'), clientOf, lead: () => other.log.term });
+  };
+  return await examine({
+    target: simulatedTarget({
+      ...{ subject: (process) => world.lead(tested, process), withTurns, surround },
+      ...{ others: [], isNew: true, registry: { isFederated: () => true } },
+    }),
+    variant: {
+      name: tested,
+      controller: { type: 'builtIn', name: 'federation' },
+      faults: [...FAULT_KINDS],
+      expect: [],
+    },
+    ...{ story: storyOf(() => world), excuse: excusesOf([TAKEN]), choose },
+    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 2000, patienceMs: 20_000 },
+  });
+}
+
+const policy = (placement: object): object => ({
+  ...{ apiVersion: 'policy.karmada.io/v1alpha1', kind: 'PropagationPolicy', metadata: { name: 'web' } },
+  spec: {
+    resourceSelectors: [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' }],
+    propagateDeps: true,
+    placement,
+  },
+});
+const divided = (...clusterNames: Site[]): object => ({
+  clusterAffinity: { clusterNames },
+  replicaScheduling: { replicaSchedulingType: 'Divided', replicaDivisionPreference: 'Weighted' },
+});
+const deployment = (replicas: number): object => ({
+  ...{ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' } },
+  spec: {
+    ...{ replicas, selector: { matchLabels: { app: 'web' } } },
+    template: {
+      metadata: { labels: { app: 'web' } },
+      spec: { containers: [{ name: 'main', image: 'app:1', envFrom: [{ configMapRef: { name: 'settings' } }] }] },
+    },
+  },
+});
+
+function storyOf(worldOf: () => World): Story {
+  return {
+    prepare({ cluster }) {
+      const { clusters, other } = worldOf();
+      // Its revisions and its kinds must not be taken for those of the cluster under test.
+      clusters[other].follow(({ type, object }) => {
+        const metadata = { ...object.metadata, resourceVersion: '0' };
+        cluster.see({ type, object: { ...object, kind: `${object.kind} in ${other}`, metadata } });
+      });
+      return Promise.resolve();
+    },
+    async play(scene) {
+      const { amsterdam, berlin } = worldOf().clusters;
+      const step = async (title: string, ...requests: (() => ReturnType<BareCluster['send']>)[]): Promise<void> => {
+        for (const request of requests) {
+          const { code, body } = await request();
+          if (code >= 300) throw new Fault('LAB_STORY', `${title}: ${JSON.stringify(body)}`, 'never');
+        }
+        await scene.endStep(title);
+      };
+      const apply = (path: string, object: object) => () =>
+        amsterdam.send('PATCH', `${path}?fieldManager=story&force=true`, object, 'application/apply-patch+yaml');
+      const settings = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' }, data: { word: 'one' } };
+      await step(
+        'spread',
+        apply(SETTINGS, settings),
+        apply(WEB, deployment(4)),
+        apply(POLICY, policy(divided(...SITES))),
+      );
+      await step('scale', apply(WEB, deployment(6)));
+      await step('change a copy', () =>
+        berlin.send('PATCH', SETTINGS, { data: { word: 'two' } }, 'application/merge-patch+json'),
+      );
+      await step('leave berlin', apply(POLICY, policy(divided(HOME))));
+      await step('move to berlin', apply(POLICY, policy(divided('berlin'))));
+      await step('delete', () => amsterdam.send('DELETE', WEB));
+    },
+  };
+}

@@ -1,0 +1,169 @@
+/**
+ * A restore in place, its undo and `--forget` as the controller under test. As the manual says, a run that failed or was killed is
+ * started again. A restore keeps no cache and has no watch, so there is no old or missed state for it.
+ */
+import { planForget, planRestore, planUndo, type Restore } from '#src/backups/restore.ts';
+import { Fault, isFault } from '#src/base/fault.ts';
+import { pause } from '#src/base/loop.ts';
+import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
+import { PretendedNodes } from '#src/lab/controllers/pretended-nodes.ts';
+import type { Excuse, Invariant, Story } from '#src/lab/controllers/run.ts';
+import { ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { type Ground, simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { BUILT_INS, type Program } from '#src/lab/sim/controllers/programs.ts';
+import {
+  type Backup,
+  claimText,
+  type Plane,
+  podSpecText,
+  RestoreWorld,
+  workloadText,
+} from '#test/backups/restore-world.ts';
+import type { Choice } from './built-in-trials.ts';
+
+const TASKS = ['restore', 'undo', 'forget'] as const;
+const LOOK_MS = 1000;
+const AGAIN_MS = 3000;
+/** Longer than the Lease of a restore lasts, so that a new instance takes over from a frozen one. */
+const CALM_MS = 35_000;
+const TASK_MS_MAX = 600_000;
+
+/** What the person who restores knows. It outlives the instances. */
+interface Shared {
+  ground: Ground;
+  world: RestoreWorld<Plane>;
+  saved: Backup;
+  wanted: (typeof TASKS)[number] | undefined;
+  /** The task that was asked for last. */
+  last: Shared['wanted'];
+}
+
+export async function tryRestore(choose: Choice): Promise<Verdict> {
+  const shared = {} as Shared;
+  return await examine({
+    target: simulatedTarget({
+      ...{ subject: restorer(shared), withTurns, others: BUILT_INS.filter((name) => name !== 'scheduler') },
+      surround: (ground) => Promise.resolve(void Object.assign(shared, { ground, wanted: undefined, last: undefined })),
+    }),
+    variant: {
+      ...{ name: 'restore', controller: { type: 'builtIn', name: 'restore' }, expect: [] },
+      faults: ['crash', 'lost-answer', 'leader-change', 'second-instance'],
+    },
+    ...{
+      story: storyOf(shared),
+      invariants: { volumesHaveTheirContent: contentOf(shared), nothingIsLeft: leftoversOf(shared) },
+      excuse,
+      choose,
+    },
+    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 3000, calmMs: CALM_MS },
+  });
+}
+
+/** All of these only grow, and `nothingIsLeft` checks that `--forget` removes them. */
+const excuse: Excuse = ({ object, field, expected, found }) => {
+  if (!/^(count|created|deleted)$/.test(field) || Number(found) < Number.parseInt(expected)) return undefined;
+  if (object.startsWith('Secret/kube-system/restore-saved.'))
+    return 'a restore that is started again saves the state that it finds';
+  if (object.startsWith('PersistentVolume/')) return 'it fills new volumes, and sets aside those that it finds';
+  const isReplaced = field !== 'count' && /^(PersistentVolumeClaim|Pod|VolumeAttachment)\//.test(object);
+  return isReplaced ? 'it replaces the claims again, and with them their Pods' : undefined;
+};
+
+const leftoversOf =
+  (shared: Shared): Invariant =>
+  ({ objects, isSettled }) => {
+    if (!isSettled || shared.last !== 'forget') return undefined;
+    const left = objects.filter(
+      ({ kind, metadata }) => kind === 'PersistentVolume' || metadata.name.startsWith('restore-saved.'),
+    );
+    return left.length === 1
+      ? undefined
+      : `one volume is in use, and there are ${left.map(({ metadata }) => metadata.name).join(', ')}`;
+  };
+
+const contentOf =
+  (shared: Shared): Invariant =>
+  ({ objects, isSettled }) => {
+    if (!isSettled) return undefined;
+    const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim');
+    for (const { metadata, spec } of claims) {
+      const content = shared.world.content.get((spec as { volumeName?: string }).volumeName ?? '');
+      if (content !== `${metadata.name} ${shared.last === 'restore' ? 'then' : 'before'}`)
+        return `${metadata.name} holds '${content}'`;
+    }
+    return undefined;
+  };
+
+function restorer(shared: Shared): Program {
+  return ({ clientOf, clock, random }) => {
+    const local = { client: clientOf('admin'), clock, to: 'shop' };
+    const plans: Record<(typeof TASKS)[number], () => Promise<Restore>> = {
+      restore: () => planRestore({ ...local, ...shared.saved, uuid: () => random.uuid() }),
+      // A restore that is started again after its last write is a second one, and a plain undo would take back only that.
+      undo: () => planUndo({ ...local, number: 1 }),
+      forget: () => planForget(local),
+    };
+    const isDone = async (task: (typeof TASKS)[number]): Promise<boolean> => {
+      try {
+        return (await (await plans[task]()).run(() => undefined)).length === 0;
+      } catch (error) {
+        if (!isFault(error)) throw error;
+        return false;
+      }
+    };
+    void (async () => {
+      for (; ; await pause(clock, LOOK_MS)) {
+        const task = shared.wanted;
+        if (task === undefined) continue;
+        if (!(await isDone(task))) await pause(clock, AGAIN_MS);
+        else if (shared.wanted === task) shared.wanted = undefined;
+      }
+    })();
+  };
+}
+
+function storyOf(shared: Shared): Story {
+  return {
+    async prepare({ cluster, failed }) {
+      await new PretendedNodes(cluster, failed).add('n1', {});
+      const world = await RestoreWorld.on(planeOf(shared.ground));
+      await world.apply(
+        [
+          '{ apiVersion: v1, kind: Secret, metadata: { name: password }, stringData: { word: one } }',
+          '{ apiVersion: v1, kind: ConfigMap, metadata: { name: fixed }, immutable: true, data: { word: one } }',
+          workloadText(
+            'StatefulSet',
+            'db',
+            podSpecText([]),
+            `volumeClaimTemplates: [${claimText('data', 'replicated')}]`,
+          ),
+        ].join('\n---\n'),
+      );
+      await world.plane.pass(3000);
+      await world.write('then');
+      Object.assign(shared, { world, saved: await world.backUp() });
+      await world.patch('Secret', 'password', { data: { word: btoa('two') } });
+      await world.delete('ConfigMap', 'fixed');
+      await world.apply('{ apiVersion: v1, kind: ConfigMap, metadata: { name: newer } }');
+      await world.write('before');
+    },
+    async play(scene) {
+      const { time } = scene.cluster;
+      for (const task of TASKS) {
+        Object.assign(shared, { wanted: task, last: task });
+        for (const endMs = time.nowMs() + TASK_MS_MAX; shared.wanted !== undefined; await time.sleep(LOOK_MS))
+          if (time.nowMs() > endMs) throw new Fault('LAB_STORY', `the ${task} does not succeed`, 'never');
+        await scene.endStep(task);
+      }
+    },
+  };
+}
+
+function planeOf({ cluster: { log, registry }, portsOf }: Ground): Plane {
+  const ports = portsOf('drivers');
+  return {
+    ...{ ...ports, admin: registry.clientFor(ADMIN), run: (promise) => promise, pass: (ms) => pause(ports.clock, ms) },
+    replica: { store: log.store, proposer: { propose: (transactions) => Promise.resolve(log.commit(transactions)) } },
+  };
+}
