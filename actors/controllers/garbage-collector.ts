@@ -178,13 +178,19 @@ class Collector {
 
   async #finishForeground(known: Known, term: number): Promise<void> {
     const { uid = '', finalizers = [] } = known.object.metadata ?? {};
-    let isBlocked = false;
-    for (const dependent of this.#graph.dependentsOf(uid)) {
-      this.#look(dependent);
-      const references = this.#graph.get(dependent)?.object.metadata?.ownerReferences ?? [];
-      if (references.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true) isBlocked = true;
-    }
-    if (isBlocked) return;
+    const dependents = [...this.#graph.dependentsOf(uid)].flatMap((dependent) => this.#graph.get(dependent) ?? []);
+    const look = ({ object }: Known): void => this.#look(object.metadata?.uid ?? '');
+    const blocks = ({ object }: Known): boolean =>
+      object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
+    if (dependents.some(blocks)) return dependents.forEach(look);
+    // The finalizer goes last: another one may keep the owner, and a new leader would then not know that its dependents have to go.
+    const judge = (dependent: Known): Promise<void> =>
+      this.#judge(dependent, term).catch((error: unknown) => {
+        if (!isApiError(error) || isFenced(error)) throw error;
+        // A refusal must not make it block its owner.
+        look(dependent);
+      });
+    await Promise.all(dependents.filter(({ object }) => object.metadata?.deletionTimestamp === undefined).map(judge));
     await this.#patch(known, { finalizers: finalizers.filter((finalizer) => finalizer !== FOREGROUND) }, term);
   }
 
