@@ -28,3 +28,10 @@ story:
           { conditions: [{ type: DisruptionTarget, status: 'True', lastTransitionTime: '2020-01-01T00:00:00Z' }] },
       }
   - delete: Service/door
+  - apply:
+      apiVersion: storage.k8s.io/v1
+      kind: VolumeAttributesClass
+      metadata: { name: fast }
+      driverName: disk.example.com
+      parameters: { speed: fast }
+  - delete: VolumeAttributesClass/fast
