@@ -92,10 +92,14 @@ for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs
     }
     const deleted = await ask({ method: 'DELETE', url: one, body: { propagationPolicy: 'Background' } });
     t.is(deleted.status, 200, deleted.text);
-    // A namespace is emptied first, and so is a definition; claims and volumes wait for their controllers.
-    const isEmptied = ['Namespace', 'CustomResourceDefinition', 'PersistentVolumeClaim', 'PersistentVolume'].includes(
-      kind.kind,
-    );
+    // A namespace is emptied first, and so is a definition; claims, volumes and their attributes wait for their controllers.
+    const isEmptied = [
+      'Namespace',
+      'CustomResourceDefinition',
+      'PersistentVolumeClaim',
+      'PersistentVolume',
+      'VolumeAttributesClass',
+    ].includes(kind.kind);
     t.is((await ask({ url: one })).status, isEmptied ? 200 : 404);
   });
 }
