@@ -169,6 +169,11 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
     if (at <= log.lastIndex) core.mark('raft: candidate cut entries for those of a voter');
     takeEntries(core, entries);
     core.mark('raft: candidate was sent the entries that it lacked');
+    // The cut may have taken the configuration that made this member a voter.
+    if (!mayCampaign(core)) {
+      core.becomeFollower(core.currentTerm, undefined);
+      return;
+    }
   }
   askForVote(core, from, false, safeguards.agreedIndex(core, entries));
 }
