@@ -27,6 +27,11 @@ const ACCEPTED: readonly Accepted[] = [
     reason:
       'open: hand-written Endpoints stay if the leader changes just as their Service is deleted; one transaction should delete both',
   },
+  {
+    story: /^volume-external-provisioner$/,
+    what: /^Pod\/\S+ (spec\.nodeName|metadata\.labels\.topology\.kubernetes\.io\/zone)$/,
+    reason: 'the volume of this story fits both nodes, and a new scheduler may take the other one',
+  },
 ];
 
 export function excuseFor(name: string): Excuse {
