@@ -432,3 +432,33 @@ test('an applier owns the objects that no schema declares, beside their members'
   const set = fieldsOfValue({ a: { b: 1 } }, { shape: 'untyped' });
   t.deepEqual(toFieldsV1(set), { 'f:a': { '.': {}, 'f:b': {} } });
 });
+
+test('items with the same key are one value: it has one manager, and an apply keeps or replaces it as a whole', (t) => {
+  const withEnv = (...env: object[]) =>
+    ({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: 'p' },
+      spec: { containers: [{ name: 'c', env }] },
+    }) as KubeObject;
+  const envOf = (object: KubeObject) =>
+    plain((object as { spec: { containers: { env: unknown }[] } }).spec.containers[0]?.env);
+  const [first, second, other] = [{ name: 'A', value: '1' }, { name: 'A', value: '2' }, { name: 'B' }];
+  const applied = applyConfiguration(POD, undefined, withEnv(first), writer('ann'));
+  const twice = updated(POD, applied, withEnv(first, second), writer('bob'));
+  t.deepEqual(fieldsOf(twice, 'bob'), {
+    'f:spec': { 'f:containers': { 'k:{"name":"c"}': { 'f:env': { 'k:{"name":"A"}': {} } } } },
+  });
+  t.deepEqual(envOf(applyConfiguration(POD, twice, withEnv(other), writer('cy'))), [first, second, other]);
+  const replaced = applyConfiguration(POD, twice, withEnv({ name: 'A' }), writer('cy', { force: true }));
+  t.deepEqual(envOf(replaced), [{ name: 'A' }]);
+});
+
+test('an entry of a map goes with its last owner, although another manager has changed a field in it', (t) => {
+  const kind = { ...CONFIGMAP, custom: { managedSchema: { shape: 'untyped' } } } as Kind;
+  const withRooms = (rooms: object) => ({ metadata: { name: 'x' }, rooms }) as KubeObject;
+  const applied = applyConfiguration(kind, undefined, withRooms({ a: 1, b: { c: 3 } }), writer('ann'));
+  const changed = updated(kind, applied, withRooms({ a: 1, b: { c: 3, d: 4 } }), writer('bob'));
+  const result = applyConfiguration(kind, changed, withRooms({ a: 1 }), writer('ann'));
+  t.deepEqual(plain((result as { rooms?: object }).rooms), { a: 1 });
+});

@@ -120,20 +120,6 @@ export function within(set: FieldSet, kept: FieldSet): FieldSet {
   return { member: set.member && children.size > 0, children };
 }
 
-/** The set with every struct that has members below it, since a struct exists when it has content. */
-export function withNamedParents(set: FieldSet): FieldSet {
-  const children = new Map<string, FieldSet>();
-  for (const [element, child] of set.children) {
-    const inner = withNamedParents(child);
-    const hasMembers = inner.member || inner.children.size > 0;
-    children.set(element, {
-      member: inner.member || (element.startsWith('f:') && hasMembers),
-      children: inner.children,
-    });
-  }
-  return { member: set.member, children };
-}
-
 export function equalSets(a: FieldSet, b: FieldSet): boolean {
   return isEmptySet(difference(a, b)) && isEmptySet(difference(b, a));
 }

@@ -21,14 +21,13 @@ import {
   union,
   within,
   without,
-  withNamedParents,
   pathsOf,
   pathText,
   type FieldSet,
   type FieldsV1,
 } from './field-set.ts';
 import { schemaOfKind, type Schema } from './schema.ts';
-import { compare, fieldsOf, merge, removeFields } from './walk.ts';
+import { compare, fieldsOf, merge, removeFields, withNamedParents } from './walk.ts';
 import { LAST_APPLIED_ANNOTATION } from '../well-known.ts';
 import { ApiError, type StatusCause } from '../api-error.ts';
 
@@ -72,8 +71,6 @@ const SYSTEM_FIELDS = setOf(
   ['f:metadata', 'f:generation'],
   ['f:metadata', 'f:managedFields'],
   ['f:metadata', 'f:resourceVersion'],
-  ['f:metadata', 'f:deletionTimestamp'],
-  ['f:metadata', 'f:deletionGracePeriodSeconds'],
 );
 
 const METADATA = setOf(['f:metadata']);
@@ -132,7 +129,7 @@ export function startManaged(
     };
     const others = before.filter((entry) => !isSame(entry, own)).map((entry) => entry.without(changed, removed));
     const mine = before.find((entry) => isSame(entry, own));
-    const set = difference(union(mine?.set ?? emptySet(), changed), removed);
+    const set = union(difference(mine?.set ?? emptySet(), removed), changed);
     const time = mine !== undefined && equalSets(mine.set, set) ? mine.time : writer.time;
     const all = [...others, { ...own, time, set }];
     return written(capped(all.filter((entry) => !isEmptyEntry(entry))));
@@ -188,6 +185,16 @@ export function applyConfiguration(
     return live;
   result.metadata = { ...result.metadata, managedFields };
   return result;
+}
+
+/** The entries that own the field at this path, as they are for a view of the object in which it has the path `shown`. */
+export function managersOfField(
+  object: KubeObject,
+  path: readonly string[],
+  shown: { apiVersion: string; path: readonly string[] },
+): ManagedFieldsEntry[] {
+  const owners = read(object).filter(({ set }) => !isEmptySet(intersection(set, setOfNames([path]))));
+  return written(owners.map((entry) => ({ ...entry, apiVersion: shown.apiVersion, set: setOfNames([shown.path]) })));
 }
 
 /** The object without managedFields, which nobody owns. */
@@ -386,15 +393,16 @@ function prune(at: {
 }): unknown {
   const { merged, last, managers, schema } = at;
   if (last === undefined || isEmptySet(last)) return merged;
-  const mergedSet = withNamedParents(fieldsOf(merged, schema));
+  const named = (set: FieldSet): FieldSet => withNamedParents(set, schema);
+  const mergedSet = named(fieldsOf(merged, schema));
   const wanted = managers.reduce((set, entry) => union(set, entry.set), emptySet());
   // A struct in which nobody owns anything any more goes with the defaults in it. The metadata always stay.
-  const rest = removeFields(merged, difference(withNamedParents(last), METADATA), schema);
-  const kept = union(withNamedParents(fieldsOf(rest, schema)), withNamedParents(wanted));
+  const rest = removeFields(merged, difference(named(last), METADATA), schema);
+  const kept = union(named(fieldsOf(rest, schema)), named(wanted));
   const pruned = removeFields(merged, difference(mergedSet, kept), schema);
   // Only fields of this manager are removed: an item stays when others own something in it.
-  const prunedSet = withNamedParents(fieldsOf(pruned, schema));
-  return removeFields(merged, intersection(difference(mergedSet, prunedSet), withNamedParents(last)), schema);
+  const prunedSet = named(fieldsOf(pruned, schema));
+  return removeFields(merged, intersection(difference(mergedSet, prunedSet), named(last)), schema);
 }
 
 /** The error for an apply that wants fields of other managers, in Kubernetes' words. */

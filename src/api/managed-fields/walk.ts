@@ -7,6 +7,9 @@ import { membersOf, schemaOfMember, type Schema } from './schema.ts';
 type Json = Record<string, unknown>;
 type Part = { element: string; schema: Schema; value: unknown; always: boolean };
 
+/** Items with the same key. They count as one atomic value, which only a client that does not apply can write. */
+const DUPLICATES: Schema = { shape: 'leaf' };
+
 function isRecord(value: unknown): value is Json {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
@@ -62,9 +65,11 @@ function partsOf(schema: Schema, value: unknown): Map<string, Part> | undefined 
       const inner: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
       for (const item of Array.isArray(value) ? (value as unknown[]) : []) {
         const element = itemElement(schema, item);
-        // The first of several items with the same key counts. Only clients that do not apply send such lists.
-        if (element !== undefined && !parts.has(element))
-          parts.set(element, { element, schema: inner, value: item, always: false });
+        if (element === undefined) continue;
+        const first = parts.get(element);
+        if (first === undefined) parts.set(element, { element, schema: inner, value: item, always: false });
+        else if (first.schema === DUPLICATES) (first.value as unknown[]).push(item);
+        else parts.set(element, { ...first, schema: DUPLICATES, value: [first.value, item] });
       }
       return parts;
     }
@@ -100,10 +105,25 @@ function collect(value: unknown, schema: Schema, path: string[], into: FieldSet)
     const at = [...path, part.element];
     collect(part.value, part.schema, at, into);
     // Items of lists and maps, and members that no schema declares, can be owned themselves; declared structs cannot, only their fields.
-    const isDeclared =
-      schema.shape === 'struct' || (schema.shape === 'members' && schema.fields.has(part.element.slice(2)));
-    if (!isDeclared && part.value !== undefined) insert(into, at);
+    if (!isDeclared(schema, part.element) && part.value !== undefined) insert(into, at);
   }
+}
+
+const isDeclared = (schema: Schema, element: string): boolean =>
+  schema.shape === 'struct' || (schema.shape === 'members' && schema.fields.has(element.slice(2)));
+
+/**
+ * The set with every declared field that has members below it, since a struct exists when it has content. An item of a list or map
+ * exists only while somebody owns the item itself.
+ */
+export function withNamedParents(set: FieldSet, schema: Schema): FieldSet {
+  const children = new Map<string, FieldSet>();
+  for (const [element, child] of set.children) {
+    const its = schema.shape === 'list' ? schema.element : schemaOfMember(schema, element.slice(2));
+    const { member, children: below } = withNamedParents(child, its);
+    children.set(element, { member: member || (below.size > 0 && isDeclared(schema, element)), children: below });
+  }
+  return { member: set.member, children };
 }
 
 export interface Comparison {
@@ -204,7 +224,10 @@ function compareParts({ before, after, schema, path, always: isAlways }: Pair, r
   for (const element of new Set([...parts.keys(), ...others.keys()])) {
     const [mine, theirs] = [parts.get(element), others.get(element)];
     const known = mine ?? theirs;
-    if (known !== undefined) below(element, mine?.value, theirs?.value, known.schema, known.always);
+    if (mine !== undefined && theirs !== undefined && (mine.schema === DUPLICATES) !== (theirs.schema === DUPLICATES)) {
+      below(element, mine.value, undefined, mine.schema, false);
+      below(element, undefined, theirs.value, theirs.schema, false);
+    } else if (known !== undefined) below(element, mine?.value, theirs?.value, known.schema, known.always);
   }
   return true;
 }
@@ -257,12 +280,10 @@ function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: stri
   const inner: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
   const wanted = new Map<string, unknown>();
   for (const item of config) wanted.set(itemElement(schema, item) ?? '', item);
+  const lives = live.map((item) => itemElement(schema, item) ?? '');
+  // The configuration replaces duplicates that it names; the others all stay.
   const current = new Map<string, unknown>();
-  for (const item of live) {
-    const element = itemElement(schema, item) ?? '';
-    if (!current.has(element)) current.set(element, item);
-  }
-  const lives = [...current.keys()];
+  for (const [i, element] of lives.entries()) current.set(element, current.has(element) ? undefined : live[i]);
   const common = [...wanted.keys()].filter((element) => current.has(element));
   const result: unknown[] = [];
   let next = 0;
@@ -270,7 +291,12 @@ function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: stri
   const keepOwn = (due: string | undefined): void => {
     for (; next < lives.length && lives[next] !== due; next += 1) {
       const element = lives[next] ?? '';
-      if (!wanted.has(element)) result.push(current.get(element));
+      if (!wanted.has(element)) result.push(live[next]);
+      else if (due === undefined) {
+        // As in Kubernetes, the next new item takes the place of a duplicate that was replaced.
+        next += 1;
+        return;
+      }
     }
   };
   let due = 0;
@@ -282,7 +308,7 @@ function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: stri
     }
     result.push(mergeAt(current.get(element), item, inner, `${at}[${element.slice(2)}]`));
   }
-  keepOwn(undefined);
+  while (next < lives.length) keepOwn(undefined);
   return result;
 }
 
