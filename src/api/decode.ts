@@ -27,6 +27,8 @@ export interface DecodeOptions {
   isBody?: boolean;
   /** The program whose words describe a wrong type: Go's JSON decoder (the default), or its converter for decoded values. */
   words?: 'decoder' | 'converter';
+  /** The stored object that the value was made from. A scalar that it has in the same place stays, even if it is refused today. */
+  stored?: unknown;
 }
 
 export interface Decoded {
@@ -94,12 +96,14 @@ class Decoder {
   readonly #asGiven: boolean;
   readonly #isConverter: boolean;
   readonly #isBody: boolean;
+  readonly #stored: unknown;
   /** Names of fields, positions in lists and keys of maps (each in an array of its own) from the root to this place. */
   readonly #path: (string | number | [mapKey: string])[] = [];
   /** The struct whose field is being decoded, for the message. */
   #struct = '';
 
-  constructor({ asGiven = false, words, isBody = false }: DecodeOptions) {
+  constructor({ asGiven = false, words, isBody = false, stored }: DecodeOptions) {
+    this.#stored = stored;
     this.#asGiven = asGiven;
     this.#isConverter = words === 'converter';
     this.#isBody = isBody;
@@ -183,6 +187,18 @@ class Decoder {
   }
 
   #single(type: string, value: unknown): unknown {
+    if (this.#stored === undefined || typeof value === 'object') return this.#typed(type, value);
+    try {
+      return this.#typed(type, value);
+    } catch (error) {
+      let stored: unknown = this.#stored;
+      for (const step of this.#path.flat()) stored = (stored as Record<string, unknown> | null | undefined)?.[step];
+      if (stored !== value) throw error;
+      return value;
+    }
+  }
+
+  #typed(type: string, value: unknown): unknown {
     switch (type) {
       case 'string':
         if (typeof value !== 'string') throw this.#wrongType(value, 'string');

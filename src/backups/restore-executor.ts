@@ -51,7 +51,16 @@ export interface Execution {
 
 /** Returns the objects that could not be written. Any other failure ends the run, since later steps rely on it. */
 export async function execute(steps: readonly Step[], execution: Execution): Promise<string[]> {
-  return await new Executor(execution).run(steps);
+  return await new Executor({ ...execution, client: restoring(execution.client) }).run(steps);
+}
+
+/** Its writes are not refused by rules that became stricter after the backup. */
+export function restoring(client: Client): Client {
+  return {
+    ...client,
+    create: (resource, object, options) => client.create(resource, object, { ...options, isRestored: true }),
+    update: (resource, object, options) => client.update(resource, object, { ...options, isRestored: true }),
+  };
 }
 
 /** The owner with its present uid; undefined: it does not exist. */

@@ -15,7 +15,7 @@ import { found, type Client } from '#src/client/client.ts';
 import { neededAround, type NamespaceBackup } from './namespace-backup.ts';
 import { isClaim, itemsOf, ownerKey, storedKinds, updated, type Item, type Stored } from './namespace.ts';
 import type { Content } from './restore-claims.ts';
-import { execute, findOwner, type VolumeContents } from './restore-executor.ts';
+import { execute, findOwner, restoring, type VolumeContents } from './restore-executor.ts';
 import { withRestoreLease } from './restore-lease.ts';
 import { bindingsOf, planForgetSteps, planSteps, wantedOf, type RestoreFacts } from './restore-plan.ts';
 import { previewOf, type Preview, type Step } from './restore-steps.ts';
@@ -280,10 +280,12 @@ async function immutableIn(steps: readonly Step[], { client, to }: Local): Promi
       // Any other refusal comes again with the real update, which reports it.
       const error: unknown =
         live &&
-        (await client.update(kind, updated(kind, object, live), { dryRun: true }).then(
-          () => undefined,
-          (why: unknown) => why,
-        ));
+        (await restoring(client)
+          .update(kind, updated(kind, object, live), { dryRun: true })
+          .then(
+            () => undefined,
+            (why: unknown) => why,
+          ));
       if (isApiError(error, 'Invalid') && IMMUTABLE.test(messageOf(error))) titles.add(title);
       if (!isApiError(error, 'Conflict')) break;
     }

@@ -73,6 +73,8 @@ export interface WriteOptions {
   dryRun?: boolean;
   /** The name in managedFields; by default the program in the user agent. Server-side apply needs one. */
   fieldManager?: string;
+  /** The parameter `fieldValidation` of the request, which webhooks and policies see. */
+  askedValidation?: FieldValidation;
   /** Server-side apply takes over fields that other managers own. */
   force?: boolean;
   /**
@@ -84,6 +86,8 @@ export interface WriteOptions {
   bodyBytes?: number;
   /** The new objects are those of a release, which its tests have put through the rules: they are not judged again. */
   isChecked?: boolean;
+  /** The object comes from a backup. It is stored even if a rule or its schema has become stricter since; policies still apply. */
+  isRestored?: boolean;
 }
 
 /** The terms of a deletion. */

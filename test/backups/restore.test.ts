@@ -356,3 +356,30 @@ test('a rehearsal restores a quiet copy, sees its Pods ready, and removes it', a
   );
   await t.throwsAsync(plane.run(client.get(kindOf('v1', 'Namespace')!, 'kontiki-rehearsal')), { message: /not found/ });
 });
+
+test('a custom resource comes back although it is refused today, as an integer above 2^63 is', async (t) => {
+  const { plane } = await begun(t);
+  const { admin, run } = plane;
+  const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
+  const BOATS = { group: 'example.com', version: 'v1', resource: 'boats' };
+  const versionsWith = (type: string) => {
+    const openAPIV3Schema = { type: 'object', properties: { weight: { type } } };
+    return [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }];
+  };
+  const names = { plural: 'boats', kind: 'Boat' };
+  const spec = { group: BOATS.group, scope: 'Namespaced', names, versions: versionsWith('number') };
+  await run(admin.create(DEFINITIONS, { metadata: { name: 'boats.example.com' }, spec }));
+  await plane.pass(1000);
+  const boat = { metadata: { name: 'heavy', namespace: 'shop' }, weight: 1e20 };
+  await run(admin.create(BOATS, boat));
+  const stricter = { type: 'merge', body: { spec: { versions: versionsWith('integer') } } } as const;
+  await run(admin.patch(DEFINITIONS, 'boats.example.com', stricter));
+  await plane.pass(1000);
+  const source = await backedUp(plane);
+  await run(admin.delete(BOATS, 'heavy', { namespace: 'shop' }));
+  await t.throwsAsync(run(admin.create(BOATS, boat)), { message: /must be of type integer/ });
+
+  t.deepEqual((await restored(plane, source)).troubles, []);
+  const label = { type: 'merge', body: { metadata: { labels: { a: 'b' } } } } as const;
+  t.like(await run(admin.patch(BOATS, 'heavy', label, { namespace: 'shop' })), { weight: 1e20 });
+});

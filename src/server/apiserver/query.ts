@@ -93,7 +93,8 @@ export function writeOptions(
       message: `Too long: may not be more than ${FIELD_MANAGER_CHARACTERS_MAX} bytes`,
     });
   }
-  const fieldValidation = textOf(query, 'fieldValidation') ?? 'Warn';
+  const asked = textOf(query, 'fieldValidation');
+  const fieldValidation = asked ?? 'Warn';
   if (fieldValidation !== 'Strict' && fieldValidation !== 'Warn' && fieldValidation !== 'Ignore') {
     const message = `Unsupported value: ${JSON.stringify(fieldValidation)}: supported values: "", "Ignore", "Strict", "Warn"`;
     throw refusedOption(kind, { reason: 'FieldValueNotSupported', field: 'fieldValidation', message });
@@ -102,6 +103,7 @@ export function writeOptions(
   return {
     dryRun,
     fieldValidation,
+    ...(asked === undefined ? {} : { askedValidation: fieldValidation }),
     ...(fieldManager === undefined ? {} : { fieldManager }),
     ...(force === undefined ? {} : { force }),
   };

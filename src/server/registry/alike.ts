@@ -45,10 +45,16 @@ export function likenessOf({ apiVersion: _version, kind, metadata, ...members }:
 
 export class Alike {
   readonly #last = new WeakMap<Kind, Last>();
+  /** The shape of the last valid object, after admission. */
+  readonly #valid = new WeakMap<Kind, string>();
 
   /** Returns true if the last object of the kind had this content, so that it is valid. */
   isKnown(kind: Kind, { shape }: Likeness): boolean {
-    return this.#last.get(kind)?.shape === shape;
+    return this.#valid.get(kind) === shape;
+  }
+
+  noteValid(kind: Kind, { shape }: Likeness): void {
+    if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
   /** The entries for a new object; undefined: they must be computed. */

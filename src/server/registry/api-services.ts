@@ -35,11 +35,8 @@ export function isApiServiceKind(kind: { group: string; resource: string }): boo
   return kind.group === 'apiregistration.k8s.io' && kind.resource === 'apiservices';
 }
 
-/**
- * Fills in defaults, validates, and marks an APIService of this server as available, all in place. It does nothing for other
- * kinds.
- */
-export function judgeApiService(clock: Clock, kind: Kind, object: NamedObject): StatusCause[] {
+/** Fills in defaults, in place, and validates. It does nothing for other kinds. */
+export function judgeApiService(kind: Kind, object: NamedObject): StatusCause[] {
   if (!isApiServiceKind(kind)) return [];
   const causes = new Causes();
   const service = object as unknown as ApiService;
@@ -50,7 +47,13 @@ export function judgeApiService(clock: Clock, kind: Kind, object: NamedObject): 
   }
   if (spec.service !== undefined) spec.service.port ??= 443;
   checkSpec(causes, service.metadata.name ?? '', spec);
-  if (causes.list.length > 0 || spec.service !== undefined) return causes.list;
+  return causes.list;
+}
+
+/** Marks an APIService of this server as available, in place. It does nothing for other kinds. */
+export function markLocalApiService(clock: Clock, kind: Kind, object: NamedObject): void {
+  const service = object as unknown as ApiService;
+  if (!isApiServiceKind(kind) || service.spec?.service !== undefined) return;
   const local = {
     type: 'Available',
     status: 'True',
@@ -59,7 +62,6 @@ export function judgeApiService(clock: Clock, kind: Kind, object: NamedObject): 
   };
   const conditions = withCondition(service.status?.conditions, local, formatTime(clock.wallMs()));
   service.status = { ...service.status, conditions };
-  return [];
 }
 
 function checkSpec(causes: Causes, name: string, spec: NonNullable<ApiService['spec']>): void {

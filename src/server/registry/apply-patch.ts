@@ -30,6 +30,7 @@ export function applyPatch(
   const decoded = decodeKind(patched, type, {
     fieldValidation: patch.fieldValidation ?? 'Ignore',
     ...(patch.duplicates === undefined ? {} : { duplicates: patch.duplicates }),
+    stored: current,
     refuse: (problem) => unfit(shownOf(type, patch, patched), problem),
     words: patch.type === 'strategic' ? 'converter' : 'decoder',
   });

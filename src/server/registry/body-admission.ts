@@ -21,6 +21,8 @@ export interface AdmittedBody {
   old?: KubeObject;
   /** `CreateOptions` …; absent: the request has no options. */
   optionsKind?: string;
+  /** Called between mutating and validating admission. */
+  onMutated?: () => void;
 }
 
 /** @throws ApiError. */
@@ -37,12 +39,13 @@ export function admitBody(
     object: object as NamedObject,
     old: old as NamedObject | undefined,
     dryRun: dryRun === true,
-    options: optionsKind === undefined ? {} : optionsOf(optionsKind, { dryRun }),
+    options: optionsKind === undefined ? {} : optionsOf(optionsKind, asked.options),
     warnings,
     annotations: core.annotations ?? {},
   };
   const policies = mutateByPolicies(attributes);
   return after(callMutating(attributes, policies.changed, policies.again), () => {
+    sent.onMutated?.();
     judgeByPolicies(attributes);
     return callValidating(attributes);
   });

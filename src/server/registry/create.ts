@@ -9,6 +9,7 @@ import type { RegistryCore } from './core.ts';
 import { isNamespaceKind, prepareNamespace, requireOpenNamespace } from './namespaces.ts';
 import { requireOpenDefinition } from './definitions.ts';
 import { objectKey } from './keys.ts';
+import { SET_AT_CREATION } from './metadata.ts';
 import type { Asked, Planner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
@@ -48,6 +49,7 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
   const { kind, identity, options } = asked;
   const { namespace, name = '' } = object.metadata;
   requireOpenDefinition(kind, name);
+  const key = objectKey(kind, namespace, name);
   return {
     core,
     request: asked,
@@ -64,7 +66,9 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
     options: optionsOf('CreateOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
-    key: objectKey(kind, namespace, name),
+    unsent: SET_AT_CREATION,
+    key,
+    taken: view.get(key),
     result: object,
     revision: 0,
     bytes: options.bodyBytes ?? 0,
@@ -72,6 +76,7 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
     sentManagers: sent.metadata?.managedFields,
     isApply,
     isChecked: options.isChecked === true,
+    isRestored: options.isRestored === true,
     isGenerated: (sent.metadata?.name ?? '') === '',
     sentWarnings: [],
     conditions: kind.namespaced ? [requireOpenNamespace(view, kind, namespace ?? '', name)] : [],

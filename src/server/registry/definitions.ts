@@ -19,12 +19,14 @@ import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 import { forbidden } from './refusals.ts';
 
-/**
- * Fills in defaults, validates, and accepts the names of the definition, in place. It does nothing for other kinds. `current`
- * is undefined for a create.
- */
+/** The defaults of a definition, in place. It does nothing for other kinds. */
+export function fillDefinition(kind: Kind, object: NamedObject): void {
+  if (isDefinitionKind(kind) && 'spec' in object) defaultDefinition(object as unknown as Definition);
+}
+
+/** Fills in defaults, in place, and validates. It does nothing for other kinds. `current` is undefined for a create. */
 export function judgeDefinition(
-  { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: Kind; isChecked: boolean },
+  { kind, isChecked }: { kind: Kind; isChecked: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
 ): StatusCause[] {
@@ -42,11 +44,20 @@ export function judgeDefinition(
     checkDefinition(causes, definition);
   }
   if (current !== undefined && !isSame) checkDefinitionUpdate(causes, definition, current as unknown as Definition);
-  if (causes.list.length > 0 || isSame) return causes.list;
+  return causes.list;
+}
+
+/** Accepts the names of a definition whose spec is new, in place. It does nothing for other kinds. */
+export function acceptNames(
+  { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: Kind; isChecked: boolean },
+  object: NamedObject,
+  current: NamedObject | undefined,
+): void {
+  const definition = object as unknown as Definition;
+  if (!isDefinitionKind(kind) || deepEqual((current as Definition | undefined)?.spec, definition.spec)) return;
   // A release gives definitions only to groups that have none, and its own have different names.
   const others = isChecked ? [] : takenNames(view, kind, definition);
   acceptDefinition(definition, others, formatTime(clock.wallMs()));
-  return [];
 }
 
 function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenNames[] {

@@ -26,13 +26,12 @@ export function planUnchanged(kind: Kind, object: NamedObject, warnings: string[
 
 /** @throws ApiError 409 when the name is taken. */
 function planNew(draft: Draft): Plan {
-  const { core, view, kind, key, name, result } = draft;
-  const taken = view.get(key);
+  const { kind, key, name, result, taken } = draft;
   if (taken !== undefined) {
     const isGoing = decodeValue(taken).metadata.deletionTimestamp !== undefined;
     throw draft.isGenerated === true ? generatedNameTaken(kind, name) : alreadyExists(kind, name, isGoing);
   }
-  const allocation = isServiceKind(kind) ? allocateAddresses({ core, view, kind }, result, undefined) : undefined;
+  const allocation = isServiceKind(kind) ? allocateAddresses(draft, result, undefined) : undefined;
   const stored = convertToStored(kind, result);
   // The JSON that the likeness holds is that of the stored object, unless a conversion or new addresses changed it since.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
@@ -58,7 +57,7 @@ function asRead(kind: Kind, object: NamedObject): NamedObject {
 }
 
 /** False for an update that leaves the object as it is. */
-export function isWritten({ allocation, isSame, result, old }: Draft): boolean {
+function isWritten({ allocation, isSame, result, old }: Draft): boolean {
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
   return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
 }

@@ -39,20 +39,27 @@ export function likenessOfNew({ kind, result, bytes }: Draft): Likeness | undefi
 
 /** Finds out which fields the write changes. */
 export function compareFields(draft: Draft): void {
-  draft.managersOf = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
+  const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
+  let known: { entries: Entries } | undefined;
+  draft.managersOf = () => (known ??= { entries: compute() }).entries;
 }
 
 /** Writes down who manages them. */
-export function recordManagers({ result, managersOf }: Draft): void {
+export function recordManagers(draft: Draft): void {
+  const { old, result, managersOf } = draft;
+  if (old !== undefined) draft.isSame = saysTheSame(old, result);
   result.metadata = withManagedFields(result.metadata, managersOf?.());
 }
 
-function managersOfNew(draft: Draft): Draft['managersOf'] {
+type Entries = NamedObject['metadata']['managedFields'];
+
+function managersOfNew(draft: Draft): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = writerOf(core, draft.identity, draft);
-  draft.likeness ??= likenessOfNew(draft);
-  const { likeness } = draft;
+  // A write that is planned anew shows webhooks the same object.
+  writer.time = result.metadata.creationTimestamp ?? writer.time;
+  const likeness = likenessOfNew(draft);
   const known = likeness && core.alike.managedFields(kind, likeness, writer);
   if (known !== undefined) return () => known;
   const entries = startManaged(kind, undefined, result, writer);
@@ -63,15 +70,14 @@ function managersOfNew(draft: Draft): Draft['managersOf'] {
   };
 }
 
-function managersOfChanged(draft: Draft, old: NamedObject): Draft['managersOf'] {
+function managersOfChanged(draft: Draft, old: NamedObject): () => Entries {
   const { core, kind, result, sentManagers } = draft;
-  draft.isSame = saysTheSame(old, result);
   if (draft.isApply) return () => sentManagers;
   const before = old.metadata.managedFields;
   // A client may edit the entries themselves, or clear them.
   const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);
   const managedFields = (isEdited ? managedAsSent(sentManagers) : undefined) ?? before;
-  if (draft.isSame) return () => managedFields;
+  if (saysTheSame(old, result)) return () => managedFields;
   const live = { ...old, metadata: withManagedFields(old.metadata, managedFields) };
   return startManaged(kind, live, result, writerOf(core, draft.identity, draft));
 }

@@ -17,6 +17,14 @@ const SYSTEM_FIELDS = [
   'resourceVersion',
 ] as const;
 
+/** Kubernetes sets these after mutating admission. */
+export const SET_AT_CREATION = ['uid', 'creationTimestamp', 'generation', 'resourceVersion'] as const;
+export type SystemField = (typeof SET_AT_CREATION)[number];
+
+/** Those that the body of a PUT leaves to the server. */
+export const unsentOf = ({ metadata }: NamedObject): SystemField[] =>
+  SET_AT_CREATION.filter((field) => !metadata?.[field]);
+
 /** The metadata after a write of a subresource. */
 export function partMetadata(kind: Kind, subresource: string, sent: Metadata, current: Metadata): Metadata {
   // A status sent without finalizers does not mean that the object may go.

@@ -6,7 +6,7 @@ import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalid } from '#src/api/validation.ts';
 import { Causes } from '#src/api/validation/causes.ts';
 import { resizedSpec } from '#src/api/validation/resize.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { Key, Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';
 import { type Draft, isFromOutside } from './admission/attributes.ts';
@@ -14,7 +14,7 @@ import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
 import { objectKey } from './keys.ts';
 import { betweenStages } from './large-writes.ts';
-import { partMetadata, withSystemFields } from './metadata.ts';
+import { partMetadata, unsentOf, withSystemFields } from './metadata.ts';
 import { isNamespaceKind } from './namespaces.ts';
 import type { Asked, Planner } from './plan.ts';
 import { objectOf, type NamedObject } from './raw.ts';
@@ -33,6 +33,11 @@ export interface Change {
   isApply?: boolean;
   /** A PUT must name a resourceVersion for some kinds; a patch never needs one, since it is applied to the newest state. */
   isPut?: boolean;
+  /**
+   * The version that the caller has read and waited with. The plan rests on it, so that a change in between makes the write start
+   * again instead of conflicting with it.
+   */
+  from?: Value;
 }
 
 /** The fields that each subresource may write, beside those of metadata. The other fields keep their values. */
@@ -53,7 +58,7 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
   const { kind, namespace, name, identity, options } = asked;
   const key = objectKey(kind, namespace, name);
   return (view) => {
-    const value = view.get(key);
+    const value = change.from ?? view.get(key);
     if (value === undefined) {
       if (change.createInstead !== undefined) return change.createInstead(view);
       throw notFound(kind, name);
@@ -104,6 +109,7 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
     options: optionsOf(isPut ? 'UpdateOptions' : 'PatchOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
+    ...(isPut && { unsent: unsentOf(produced.object) }),
     key,
     result: updated,
     revision,
@@ -111,6 +117,7 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
     fieldManager: options.fieldManager,
     sentManagers: produced.object.metadata.managedFields,
     isApply: change.isApply === true,
+    isRestored: options.isRestored === true,
     sentWarnings: produced.warnings,
     conditions: [],
     operations: [],

@@ -1,14 +1,17 @@
 /** The subresource `scale`: the replicas of an object as an autoscaling/v1 Scale, read and written. */
 import type { Kind } from '#src/api/kinds.ts';
+import { applyConfiguration, managedAfterUpdate, managersOfField } from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import { invalid } from '#src/api/validation.ts';
-import { after } from './admission/admission.ts';
+import { after, asksOthers } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
 import { admitBody, type AdmittedBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
 import { objectKey } from './keys.ts';
+import { writerOf } from './managers.ts';
+import { withManagedFields } from './metadata.ts';
 import type { Asked, Planner } from './plan.ts';
 import { objectOf, type NamedObject } from './raw.ts';
 import { badRequest, notFound } from './refusals.ts';
@@ -144,11 +147,42 @@ export function planScale(
     const old = scaleOf(current, kind);
     scale.status = old.status;
     const body: AdmittedBody = { operation: 'UPDATE', body: SCALE, object: scale, old, optionsKind: 'UpdateOptions' };
+    if (asksOthers(core, view)) {
+      showManagers(core, asked, { current, old, scale, isApply: how.isApply === true });
+      body.onMutated = () => {
+        for (const one of [old, scale]) delete one.metadata?.managedFields;
+      };
+    }
     return after(admitBody(core, view, { asked, body, warnings }), () => {
       const admitted = { ...sent, spec: scale.spec } as KubeObject;
       const write = how.write ?? ((now: NamedObject) => withScale(kind, now, admitted));
       const produce: Change['produce'] = (now) => ({ object: write(now, admitted), warnings });
-      return planUpdate(core, asked, { produce, isApply: how.isApply === true })(view);
+      return planUpdate(core, asked, { produce, from: value, isApply: how.isApply === true })(view);
     });
   };
+}
+
+/** Mutating admission sees who manages the replicas, before and after the write. */
+function showManagers(
+  core: RegistryCore,
+  { kind, identity, options }: Asked,
+  { current, old, scale, isApply }: { current: NamedObject; old: Scale; scale: Scale; isApply: boolean },
+): void {
+  const shown = { apiVersion: 'autoscaling/v1', path: ['spec', 'replicas'] };
+  const before = managersOfField(current, kind.custom?.scale?.specReplicas ?? shown.path, shown);
+  old.metadata = withManagedFields(old.metadata, before);
+  const writer = writerOf(core, identity, { fieldManager: options.fieldManager, subresource: 'scale' });
+  const config = { spec: scale.spec } as KubeObject;
+  const entries = isApply
+    ? applyConfiguration(scaleKind(kind), old, config, { ...writer, force: true }).metadata?.managedFields
+    : managedAfterUpdate(scaleKind(kind), old, scale, writer);
+  scale.metadata = withManagedFields(scale.metadata, entries);
+}
+
+/** The kind with the type of a Scale, since that is the type of the body. */
+export function scaleKind(kind: Kind): Kind {
+  const { custom: _other, ...rest } = kind;
+  const [group, version] = ['autoscaling', 'v1'];
+  const type = { kind: 'Scale', apiVersion: `${group}/${version}`, typeName: `io.k8s.api.${group}.${version}.Scale` };
+  return { ...rest, ...type, group, version };
 }

@@ -15,7 +15,7 @@ import { planUpdate } from './patch.ts';
 import type { Asked, Planner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest, conflict } from './refusals.ts';
-import { planScale, replicasOf, type Scale, withScale } from './scale.ts';
+import { planScale, replicasOf, type Scale, scaleKind, withScale } from './scale.ts';
 
 /** Wraps the plan of an update or apply that finds no object: it needs the verb `create`, too. */
 export type Creating = (planner: Planner) => Planner;
@@ -73,7 +73,7 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
     produce: (current) => {
       const applied = applyConfiguration(kind, current, config, writer) as NamedObject;
       const { resourceVersion } = config.metadata ?? {};
-      const object = canonical(applied, kind);
+      const object = canonical(applied, kind, current);
       const metadata = { ...object.metadata };
       // A configuration may require the version that it was made from.
       if (resourceVersion === undefined) delete metadata.resourceVersion;
@@ -105,22 +105,14 @@ function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: 
       const { metadata } = withScale(kind, current, scale);
       const applied = applyConfiguration(kind, current, replicasOf(kind, scale), writer);
       const { managedFields } = applied.metadata ?? {};
-      return { ...canonical(applied, kind), metadata: withManagedFields(metadata, managedFields) };
+      return { ...canonical(applied, kind, current), metadata: withManagedFields(metadata, managedFields) };
     },
   });
 }
 
-/** The kind with the type of a Scale, since that is the type of the body. */
-function scaleKind(kind: Kind): Kind {
-  const { custom: _other, ...rest } = kind;
-  const [group, version] = ['autoscaling', 'v1'];
-  const type = { kind: 'Scale', apiVersion: `${group}/${version}`, typeName: `io.k8s.api.${group}.${version}.Scale` };
-  return { ...rest, ...type, group, version };
-}
-
 /** Brings the object into the form of a decoded body: a configuration may name empty fields that JSON leaves out. */
-function canonical(object: KubeObject, kind: Kind): NamedObject {
-  return decodeKind(object, kind, { fieldValidation: 'Ignore' }).object as unknown as NamedObject;
+function canonical(object: KubeObject, kind: Kind, stored?: KubeObject): NamedObject {
+  return decodeKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
 }
 
 function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { config: KubeObject; warnings: string[] } {

@@ -40,14 +40,20 @@ export function settleFamilies(
 ): StatusCause | undefined {
   const spec = (service.spec ??= {});
   const before = old?.spec?.type === 'ExternalName' ? undefined : old?.spec;
-  // A headless Service without a selector may have endpoints of any family, and gets no address.
-  const isFree = spec.clusterIP === 'None' && Object.keys(spec.selector ?? {}).length === 0;
-  spec.ipFamilyPolicy ??= before?.ipFamilyPolicy ?? (isFree && hasSecond ? 'RequireDualStack' : 'SingleStack');
+  const isFree = isFreeOfFamilies(spec);
+  spec.ipFamilyPolicy ??= before?.ipFamilyPolicy ?? (isFree ? 'RequireDualStack' : 'SingleStack');
   const isSame = {
     ips: same(spec.clusterIPs, before?.clusterIPs),
     families: same(spec.ipFamilies, before?.ipFamilies),
   };
-  if (before !== undefined && isSame.ips && isSame.families && spec.ipFamilyPolicy === before.ipFamilyPolicy)
+  const getsSelector = !isFree && before !== undefined && isFreeOfFamilies(before);
+  if (
+    before !== undefined &&
+    !getsSelector &&
+    isSame.ips &&
+    isSame.families &&
+    spec.ipFamilyPolicy === before.ipFamilyPolicy
+  )
     return undefined;
   const given = (spec.clusterIPs ?? []).filter((ip) => ip !== '' && ip !== 'None');
   if (spec.ipFamilyPolicy === 'SingleStack') {
@@ -58,7 +64,7 @@ export function settleFamilies(
   const refused = contradiction(spec, before) ?? inferred(spec);
   if (refused) return refused;
   if (!isFree) {
-    const isNew = spec.ipFamilyPolicy !== before?.ipFamilyPolicy;
+    const isNew = getsSelector || spec.ipFamilyPolicy !== before?.ipFamilyPolicy;
     if (spec.ipFamilyPolicy === 'RequireDualStack' && !hasSecond && isNew)
       return invalid(
         'spec.ipFamilyPolicy',
@@ -66,7 +72,7 @@ export function settleFamilies(
         'this cluster is not configured for dual-stack services',
       );
     for (const [i, family] of (spec.ipFamilies ?? []).entries())
-      if (family !== 'IPv4' && !hasSecond && before?.ipFamilies?.[i] !== family)
+      if (family !== 'IPv4' && !hasSecond && (getsSelector || before?.ipFamilies?.[i] !== family))
         return invalid(`spec.ipFamilies[${i}]`, family, 'not configured on this cluster');
   }
   if ((spec.ipFamilies ?? []).length === 0) spec.ipFamilies = ['IPv4'];
@@ -74,6 +80,10 @@ export function settleFamilies(
   if (wantsBoth && spec.ipFamilies?.length === 1) spec.ipFamilies = [...spec.ipFamilies, other(spec.ipFamilies[0])];
   return undefined;
 }
+
+/** A headless Service without a selector may have endpoints of any family, and gets no address. */
+const isFreeOfFamilies = ({ clusterIP, selector = {} }: ServiceSpec): boolean =>
+  clusterIP === 'None' && Object.keys(selector).length === 0;
 
 const same = (a: readonly string[] | undefined, b: readonly string[] | undefined): boolean =>
   b !== undefined && deepEqual(a ?? [], b);

@@ -66,7 +66,7 @@ export function serviceIpAt(serviceCidr: string, offset: number): string {
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */
 export function allocateAddresses(
-  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind },
+  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind; isRestored?: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
 ): Allocation {
@@ -82,7 +82,8 @@ export function allocateAddresses(
   else {
     if (service.spec?.clusterIP) service.spec.clusterIPs ??= [service.spec.clusterIP];
     const hasSecond = place.core.config.secondServiceCidr !== '';
-    const refused = settleFamilies(service, old, { hasSecond }) ?? refusedOf(service, old);
+    const refused =
+      settleFamilies(service, old, { hasSecond }) ?? refusedOf(service, place.isRestored === true ? service : old);
     if (refused) throw refuse(refused);
     fillClusterIps(place.core, service, { taken, refuse, before: old === undefined ? [] : clusterIpsOf(old) });
   }

@@ -7,17 +7,19 @@
 import type { StatusCause } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { invalid, validateCreate, validateFields, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
-import { mutate, validate } from './admission/admission.ts';
+import { after, mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
-import { judgeApiService } from './api-services.ts';
-import { judgeDefinition } from './definitions.ts';
+import { judgeApiService, markLocalApiService } from './api-services.ts';
+import { acceptNames, fillDefinition, judgeDefinition } from './definitions.ts';
 import { judgeDevices } from './device-rules.ts';
-import { encode, isWritten } from './encode-draft.ts';
+import { encode } from './encode-draft.ts';
 import { betweenStages } from './large-writes.ts';
 import { compareFields, likenessOfNew, recordManagers } from './managers.ts';
-import { countGeneration } from './metadata.ts';
+import { countGeneration, withManagedFields } from './metadata.ts';
 import type { Plan } from './plan.ts';
 import { checkPolicyTypes } from './policy-types.ts';
+import { refusingCauses } from './ratchet.ts';
+import type { NamedObject } from './raw.ts';
 import { allocateAddresses, isServiceKind } from './services.ts';
 import { prepareForCreate, prepareForUpdate } from './strategy.ts';
 
@@ -26,11 +28,11 @@ type Stage = (draft: Draft) => void | Promise<void>;
 
 const STAGES: readonly Stage[] = [
   fillDefaults,
-  mutate,
+  // A writer owns what it has sent, and the defaults; nobody owns what admission and strategies add.
+  compareFields,
+  mutateAsSent,
   applyStrategy,
   judge,
-  // Two stages of about equal length.
-  compareFields,
   recordManagers,
   admit,
 ];
@@ -50,19 +52,28 @@ export function planWrite(draft: Draft, from = 0): Plan | Promise<Plan> {
 
 function fillDefaults({ kind, result }: Draft): void {
   applyDefaults(kind, result);
+  fillDefinition(kind, result);
+}
+
+function mutateAsSent(draft: Draft): void | Promise<void> {
+  draft.asSent = () => {
+    const metadata = { ...withManagedFields(draft.result.metadata, draft.managersOf?.()) };
+    for (const field of draft.unsent ?? []) delete metadata[field];
+    return { ...draft.result, metadata };
+  };
+  return after(mutate(draft), () => (draft.asSent = undefined));
 }
 
 /** After mutating admission: what a LimitRange gives a Pod counts for its quality of service. */
 function applyStrategy(draft: Draft): void {
-  const { core, view, kind, result, old, identity, subresource } = draft;
+  const { core, kind, result, old, identity, subresource } = draft;
   const request = { identity, nowMs: core.clock.wallMs(), subresource };
   if (old === undefined) {
     prepareForCreate(kind, result, request);
     return;
   }
   prepareForUpdate(kind, result, old, request);
-  if (isServiceKind(kind) && subresource === '')
-    draft.allocation = allocateAddresses({ core, view, kind }, result, old);
+  if (isServiceKind(kind) && subresource === '') draft.allocation = allocateAddresses(draft, result, old);
   // The node is not something that the Pod's owner has asked for.
   if (subresource !== 'binding') countGeneration(kind, result, old);
 }
@@ -70,28 +81,35 @@ function applyStrategy(draft: Draft): void {
 /** The rules of the kind. @throws ApiError 422 with all that is wrong. */
 function judge(draft: Draft): void {
   const { core, view, kind, result, old } = draft;
-  const causes = [
-    ...(old === undefined ? judgeNew(draft) : validateUpdate(kind, result, old, draft.subresource)),
-    ...judgeDefinition({ clock: core.clock, view, kind, isChecked: draft.isChecked === true }, result, old),
-    ...judgeApiService(core.clock, kind, result),
-    ...judgeDevices({ view, kind }, result, old),
-  ];
-  if (isFromOutside(draft))
-    causes.push(...validateFields(kind, result, { current: old, subresource: draft.subresource, known: causes }));
-  if (causes.length > 0) throw invalid(kind, draft.name, causes, result);
+  const isChecked = draft.isChecked === true;
+  if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = likenessOfNew(draft);
+  // The rules of Pods look at the spec alone: they are not asked again about one that the last new Pod had.
+  const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
+  const found = causesOf(draft, result, old, isKnown || isChecked);
+  if (found.length > 0) {
+    const causes = refusingCauses(draft, found, (object, current) => causesOf(draft, object, current, false));
+    if (causes.length > 0) throw invalid(kind, draft.name, causes, result);
+  } else if (draft.likeness !== undefined) core.alike.noteValid(kind, draft.likeness);
+  acceptNames({ clock: core.clock, view, kind, isChecked }, result, old);
+  markLocalApiService(core.clock, kind, result);
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
 }
 
-/** The rules of Pods look at the spec alone: they are not asked again about one that the last new Pod had. */
-function judgeNew(draft: Draft): StatusCause[] {
-  const { core, kind, result } = draft;
-  if (draft.isChecked === true) return validateNewMetadata(kind, result);
-  if (isPodKind(kind)) draft.likeness = likenessOfNew(draft);
-  const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
-  return isKnown ? validateNewMetadata(kind, result) : validateCreate(kind, result);
+/** `isKnown`: a new object is valid beside its metadata. */
+function causesOf(draft: Draft, object: NamedObject, old: NamedObject | undefined, isKnown: boolean): StatusCause[] {
+  const { view, kind, subresource } = draft;
+  const validateNew = isKnown ? validateNewMetadata : validateCreate;
+  const causes = [
+    ...(old === undefined ? validateNew(kind, object) : validateUpdate(kind, object, old, subresource)),
+    ...judgeDefinition({ kind, isChecked: draft.isChecked === true }, object, old),
+    ...judgeApiService(kind, object),
+    ...judgeDevices({ view, kind }, object, old),
+  ];
+  if (isFromOutside(draft)) causes.push(...validateFields(kind, object, { current: old, subresource, known: causes }));
+  return causes;
 }
 
 /** Validating admission; what its plugins want to hold or to count becomes part of the transaction. */
 function admit(draft: Draft): void | Promise<void> {
-  return validate(draft, draft, isWritten(draft));
+  return validate(draft, draft);
 }

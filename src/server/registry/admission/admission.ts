@@ -4,8 +4,12 @@
  * when a write is planned anew.
  * Owns: the order. Read next: attributes.ts (the interface of a plugin), then a file per plugin.
  */
+import { isApiError, type StatusCause } from '#src/api/api-error.ts';
+import { invalid } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
+import type { WriteOptions } from '#src/client/client.ts';
 import type { RegistryCore } from '../core.ts';
+import { refusingCauses } from '../ratchet.ts';
 import { judgeKind, type AdmissionEffect, type AdmissionPlugin, type Attributes } from './attributes.ts';
 import { claimResize } from './claim-resize.ts';
 import { compiles } from './compiled-expressions.ts';
@@ -66,13 +70,14 @@ export type { Attributes } from './attributes.ts';
 /** The options of the verb as webhooks and policies see them. */
 export function optionsOf(
   kind: string,
-  { dryRun, fieldManager }: { dryRun?: boolean | undefined; fieldManager?: string | undefined },
+  { dryRun, fieldManager, askedValidation }: { [K in keyof WriteOptions]?: WriteOptions[K] | undefined },
 ): Record<string, unknown> {
   return {
     kind,
     apiVersion: 'meta.k8s.io/v1',
     ...(dryRun === true ? { dryRun: ['All'] } : {}),
     ...(fieldManager === undefined ? {} : { fieldManager }),
+    ...(askedValidation === undefined ? {} : { fieldValidation: askedValidation }),
   };
 }
 
@@ -104,19 +109,42 @@ export function mutate(attributes: Attributes): Promise<void> | undefined {
 }
 
 /**
- * Adds what the transaction has to carry beside the object to `effect`; quotas are charged last. Webhooks are not asked about a write
- * that changes nothing. @throws ApiError.
+ * Adds what the transaction has to carry beside the object to `effect`; quotas are charged last.
+ * @throws ApiError.
  */
-export function validate(attributes: Attributes, effect: AdmissionEffect, isWritten: boolean): void | Promise<void> {
+export function validate(attributes: Attributes, effect: AdmissionEffect): void | Promise<void> {
   const ask = (plugin: AdmissionPlugin): void => {
-    const added = plugin.validate?.(attributes);
+    const added = plugin === validatingPolicies ? plugin.validate?.(attributes) : ratcheted(plugin, attributes);
     if (added === undefined) return;
     effect.conditions.push(...added.conditions);
     effect.operations.push(...added.operations);
   };
   for (const plugin of PLUGINS) ask(plugin);
-  return after(isWritten ? callValidating(attributes) : undefined, () => ask(resourceQuota));
+  return after(callValidating(attributes), () => ask(resourceQuota));
 }
+
+/** A 422 of a built-in plugin is a rule like those of the kind, and a stored value is excused from it. @throws ApiError. */
+function ratcheted(plugin: AdmissionPlugin, attributes: Attributes): AdmissionEffect | undefined {
+  try {
+    return plugin.validate?.(attributes);
+  } catch (error) {
+    const found = causesIn(error);
+    if (found.length === 0) throw error;
+    const causes = refusingCauses(attributes, found, (object, old) => {
+      try {
+        plugin.validate?.({ ...attributes, object, old, warnings: [] });
+        return [];
+      } catch (again) {
+        return causesIn(again);
+      }
+    });
+    if (causes.length === 0) return undefined;
+    throw causes.length === found.length ? error : invalid(attributes.kind, attributes.name, causes);
+  }
+}
+
+const causesIn = (error: unknown): readonly StatusCause[] =>
+  isApiError(error, 'Invalid') ? (error.details?.causes ?? []) : [];
 
 /** Calls `next` at once when `before` is no promise, so that a write that waits for nothing stays synchronous. */
 export function after<A, T>(before: A | Promise<A>, next: (value: A) => T | Promise<T>): T | Promise<T> {

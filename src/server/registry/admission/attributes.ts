@@ -3,11 +3,12 @@ import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { ManagedFieldsEntry } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Condition, Operation, Key } from '#src/base/store/command.ts';
+import type { Condition, Operation, Key, Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Likeness } from '../alike.ts';
 import type { WriteContext } from '../core.ts';
+import type { SystemField } from '../metadata.ts';
 import type { NamedObject } from '../raw.ts';
 import type { Allocation } from '../services.ts';
 
@@ -46,6 +47,10 @@ export interface Attributes {
   warnings: string[];
   /** Notes for the audit log, `plugin/key` → text. */
   annotations: Record<string, string>;
+  /** The object comes from a backup: some release has accepted it. */
+  isRestored?: boolean;
+  /** Set during mutating admission: `object` as webhooks and policies see it then. */
+  asSent?: (() => NamedObject) | undefined;
 }
 
 /** A write on its way. Admission sees it as `Attributes`; the stages add what the transaction needs. */
@@ -55,6 +60,10 @@ export interface Draft extends Attributes {
   readonly result: NamedObject;
   /** modRevision of the stored object that the write starts from; 0 for a new object. */
   readonly revision: number;
+  /** For a new object: what had its name when this plan began. If the name is taken later, the write is planned anew. */
+  readonly taken?: Value | undefined;
+  /** Fields that the server has filled in, and that mutating admission does not see. */
+  readonly unsent?: readonly SystemField[];
   /** The size of the write; a large one lets other work run between its stages. */
   readonly bytes: number;
   readonly fieldManager?: string | undefined;
@@ -72,8 +81,9 @@ export interface Draft extends Attributes {
   readonly operations: Operation[];
   /** Addresses and ports that a changed Service takes and frees. */
   allocation?: Allocation;
+  /** Of a new Pod, as it will be stored. */
   likeness?: Likeness | undefined;
-  /** Set by compareFields, called by recordManagers. */
+  /** Set by compareFields; it computes the entries at its first call. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
   /** The update changes nothing but, possibly, managedFields. */
   isSame?: boolean;
@@ -126,8 +136,8 @@ export function judgeKind(resource: string): Kind {
 const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
 
 /**
- * The tables of field rules, and other newer rules, judge what enters the cluster. Its own parts make objects from stored ones, which a release with fewer
- * rules may have accepted: the Pods of an old template, the objects of a backup, the mirror of a Pod that runs already.
+ * The tables of field rules judge only what enters the cluster. Its own parts make objects from stored ones, which a release with
+ * fewer rules may have accepted: the Pods of an old template, the mirror of a Pod that runs already. ratchet.ts covers all other rules.
  */
 export function isFromOutside({ identity, isChecked }: Pick<Draft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);

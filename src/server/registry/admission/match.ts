@@ -59,8 +59,10 @@ function equivalents({ core, kind }: Attributes): Kind[] {
 }
 
 /** The object in the version in which it is shown; the body of a subresource has only one version. */
-export function shownAs({ kind, body }: Attributes, shown: Kind, object: NamedObject): NamedObject {
-  return body === undefined ? converted(kind, shown, object) : object;
+export function shownAs(attributes: Attributes, shown: Kind, object: NamedObject): NamedObject {
+  const { kind, body, asSent } = attributes;
+  if (body !== undefined) return object;
+  return converted(kind, shown, object === attributes.object && asSent !== undefined ? asSent() : object);
 }
 
 /** @throws ConversionNeeded for a custom resource whose versions a webhook converts. */

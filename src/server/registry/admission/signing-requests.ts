@@ -45,7 +45,7 @@ function requireLeave(
 /** Otherwise a user who may approve client certificates could become an administrator. */
 function restrictSubject({ kind, name }: Attributes, { spec }: CertificateSigningRequest): void {
   if (spec.signerName !== CLIENT) return;
-  const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(spec.request)));
+  const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(spec.request ?? '')));
   if (names === undefined) return;
   if (names.organizations.includes('system:masters'))
     throw forbidden(kind, name, `use of ${CLIENT} signer with system:masters group is not allowed`);

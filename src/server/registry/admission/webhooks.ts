@@ -110,7 +110,7 @@ async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook
     replaceBody(object, patchedObject(one, type, { object, patch }));
     return JSON.stringify(object) !== before;
   }
-  const patched = patchedObject(one, one.shown, { object: converted(kind, one.shown, object), patch });
+  const patched = patchedObject(one, one.shown, { object: shownAs(attributes, one.shown, object), patch });
   const result = await withConversions(attributes.core, async () => converted(one.shown, kind, patched));
   if (kind.namespaced && (result.metadata.namespace || attributes.namespace) !== attributes.namespace)
     throw new FinalRefusal(

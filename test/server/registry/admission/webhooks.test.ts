@@ -297,7 +297,7 @@ test('a webhook that denies an update or a deletion is asked once, and again whe
   );
 });
 
-test('webhooks are asked once for a write that fails after them, and validating ones not for a patch that changes nothing', async (t) => {
+test('webhooks are asked once for a write that fails after them, and for a patch that changes nothing', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   await h.f.admin.create(CONFIGMAPS, configMap('a', { k: '1' }, { app: 'a' }));
   for (const ref of [MUTATING, VALIDATING]) await register(h, ref, [{}]);
@@ -313,7 +313,18 @@ test('webhooks are asked once for a write that fails after them, and validating 
   h.reviews.length = 0;
   const same = { type: 'merge' as const, body: { data: { k: '1' } } };
   await h.f.admin.patch(CONFIGMAPS, 'a', same, { namespace: 'default' });
-  t.is(h.reviews.length, 1, 'the one that could have changed it');
+  t.is(h.reviews.length, 2, 'one of each');
+});
+
+test('a mutating webhook sees the object before the server completes it, and nobody owns what it adds', async (t) => {
+  const patch = btoa(JSON.stringify([{ op: 'add', path: '/data/added', value: 'yes' }]));
+  const h = await hooks(t, () => ({ allowed: true, patchType: 'JSONPatch', patch }));
+  await register(h, MUTATING, [{}]);
+  const options = { askedValidation: 'Strict' } as const;
+  const { metadata } = await h.f.admin.create(CONFIGMAPS, configMap('a', { k: '1' }), options);
+  t.deepEqual(Object.keys(h.reviews[0]?.object?.metadata ?? {}), ['name', 'namespace', 'labels', 'managedFields']);
+  t.like(h.reviews[0]?.options, { fieldValidation: 'Strict' });
+  t.deepEqual(Object.keys(metadata?.managedFields?.[0]?.fieldsV1?.['f:data'] ?? {}), ['.', 'f:k']);
 });
 
 test('the path of a webhook is cleaned as by the client of Go', async (t) => {

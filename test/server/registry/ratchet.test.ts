@@ -1,0 +1,138 @@
+/**
+ * Whatever a release stored can be restored, read, changed in other fields and deleted. The wrong objects are generated for every field
+ * of every kind, so a new rule is covered without a new case. `npm test` tries a fixed tenth of them, and `npm run test:long` all.
+ */
+import test from 'ava';
+import { isApiError } from '#src/api/api-error.ts';
+import { decodeKind } from '#src/api/decode.ts';
+import { kindOf, type Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { Causes } from '#src/api/validation/causes.ts';
+import { rulesOf } from '#src/api/validation/rules.ts';
+import { restoring } from '#src/backups/restore-executor.ts';
+import { messageOf } from '#src/base/fault.ts';
+import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
+import { KINDS } from '#test/kubernetes/requests/objects.ts';
+import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
+import { controlPlane } from '#test/support/control-plane.ts';
+import { serverFixture } from '#test/support/server-fixture.ts';
+import { core, DEPLOYMENTS, object, pod, PODS, refusal } from './admission/support.ts';
+
+const place = { namespace: 'default' };
+const RESTORER = { user: 'system:apiserver', groups: ['system:masters'] };
+const restorer = ({ registry }: Pick<ApiFixture, 'registry'>) => restoring(registry.clientFor(RESTORER));
+const merge = (body: object) => ({ type: 'merge', body }) as const;
+
+async function restoreChangeAndDelete(f: ApiFixture, kind: Kind, old: KubeObject): Promise<void> {
+  const where = kind.namespaced ? place : {};
+  const name = old.metadata?.name ?? '';
+  await restorer(f).create(kind, old, where);
+  await f.admin.patch(kind, name, merge({ metadata: { finalizers: ['example.com/hold'] } }), where);
+  const read = await f.admin.get(kind, name, where);
+  await f.admin.update(kind, { ...read, metadata: { ...read.metadata, labels: { ...read.metadata?.labels, a: 'b' } } });
+  await f.admin.delete(kind, name, { ...where, gracePeriodSeconds: 0 });
+  await f.admin.patch(kind, name, merge({ metadata: { finalizers: null } }), where);
+}
+
+const isTried = share(process.env['KONTIKI_SEEDS'] === undefined ? 0.1 : 1);
+/** These depend on the address and port ranges of the cluster, not on the release. */
+const OF_THE_CLUSTER =
+  /^Service .* is invalid: spec\.(clusterIPs?|ipFamil\w+|healthCheckNodePort|ports\[\d\]\.nodePort)\b/;
+
+test.serial('an object that any rule refuses today can be restored, changed in other fields and deleted', async (t) => {
+  const { json: openapi } = await (await serverFixture()).ask({ url: '/openapi/v2' });
+  const stored = KINDS.filter(({ kind }) => !kind.endsWith('Review'));
+  const rules = new Set<string>();
+  const lockedOut: string[] = [];
+  const fresh = async () => {
+    const made = await apiFixture();
+    await made.run(made.admin.create(core('serviceaccounts'), object('v1', 'ServiceAccount', 'default')));
+    return made;
+  };
+  let f = await fresh();
+  for (const step of wrongValues(openapi, stored).flatMap(({ steps }) => steps)) {
+    if (typeof step === 'string' || !isTried(step.name ?? '')) continue;
+    const sent = JSON.parse(JSON.stringify(step.body).replaceAll('$ns', 'default')) as KubeObject;
+    const kind = kindOf(sent.apiVersion ?? '', sent.kind ?? '')!;
+    let old: KubeObject;
+    try {
+      old = decodeKind(sent, kind, { fieldValidation: 'Ignore' }).object;
+    } catch {
+      continue; // No release stored a value of another type.
+    }
+    const tried = f.admin.create(kind, old, { ...(kind.namespaced && place), dryRun: true });
+    const error: unknown = await f.run(tried.catch((why: unknown) => why));
+    if (!isApiError(error, 'Invalid')) continue;
+    const rule = `${kind.kind} ${error.details?.causes?.map(({ field, reason }) => `${field} ${reason}`).join()}`;
+    if (rules.has(rule)) continue;
+    rules.add(rule);
+    try {
+      await f.run(restoreChangeAndDelete(f, kind, old));
+      if (kind.kind === 'Namespace') f = await fresh();
+    } catch (why) {
+      if (!OF_THE_CLUSTER.test(messageOf(why))) lockedOut.push(`${kind.kind} ${step.name}: ${messageOf(why)}`);
+      f = await fresh();
+    }
+  }
+  t.deepEqual(lockedOut, []);
+  t.true(rules.size > 100, `${rules.size} rules were tried`);
+});
+
+test.serial('after a new rule for Pods and workloads, a stored Deployment still gets its Pods', async (t) => {
+  const plane = await controlPlane();
+  const { admin, run, pass } = plane;
+  const labels = { app: 'web' };
+  const template = { metadata: { labels }, spec: pod('p')['spec'] };
+  const web = object('apps/v1', 'Deployment', 'web', { spec: { selector: { matchLabels: labels }, template } });
+  await run(admin.create(DEPLOYMENTS, web));
+  for (const [apiVersion, name, path] of [
+    ['v1', 'Pod', 'spec'],
+    ['apps/v1', 'ReplicaSet', 'spec.template.spec'],
+    ['apps/v1', 'Deployment', 'spec.template.spec'],
+  ] as const) {
+    const rules = rulesOf(kindOf(apiVersion, name)!);
+    const before = { create: undefined, update: undefined, ...rules };
+    const rule = (causes: Causes) => causes.invalid(`${path}.containers[0].image`, 'busybox', 'needs a tag');
+    Object.assign(rules, { create: rule, update: rule });
+    t.teardown(() => void Object.assign(rules, before));
+  }
+  await run(admin.patch(DEPLOYMENTS, 'web', merge({ spec: { replicas: 2 } }), place));
+  plane.controllers.start(1);
+  await pass(3000);
+  t.is((await run(admin.list<Pod>(PODS, place))).items.length, 2);
+  await t.throwsAsync(run(admin.create(PODS, pod('new'))), { message: /needs a tag/ });
+});
+
+test('a stored fault excuses no new one, wherever its item moves', async (t) => {
+  const f = await apiFixture();
+  const TEMPLATES = core('podtemplates');
+  const withEnv = (...names: string[]) => ({
+    template: { spec: pod('p', {}, { env: names.map((name) => ({ name })) })['spec'] },
+  });
+  await f.run(restorer(f).create(TEMPLATES, object('v1', 'PodTemplate', 'old', withEnv('a=b'))));
+  const change = (...names: string[]) => f.admin.patch(TEMPLATES, 'old', merge(withEnv(...names)), place);
+  await f.run(change('FIRST', 'a=b'));
+  t.regex((await refusal(f, change('FIRST', 'a=b', 'c=d'))).message, /invalid: \S+env\[2\].name: Invalid value: "c=d"/);
+  t.regex((await refusal(f, change('FIRST', 'a=b', 'a=b'))).message, /env\[2\]/);
+});
+
+test('a restore changes no immutable field, and stores no name that is not a key', async (t) => {
+  const f = await apiFixture();
+  const MAPS = core('configmaps');
+  const fixed = await f.run(f.admin.create(MAPS, object('v1', 'ConfigMap', 'fixed', { immutable: true })));
+  t.regex((await refusal(f, restorer(f).update(MAPS, { ...fixed, data: { a: 'b' } }))).message, /immutable/);
+  t.is((await refusal(f, restorer(f).create(MAPS, object('v1', 'ConfigMap', 'a/b')))).code, 422);
+});
+
+test('a stored value that cannot be decoded today stays in a patch and an apply of other fields', async (t) => {
+  const f = await apiFixture();
+  const LEASES = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
+  const lease = (spec: object) => object('coordination.k8s.io/v1', 'Lease', 'old', { spec });
+  await f.run(restorer(f).create(LEASES, lease({ renewTime: 'noon' })));
+  await f.run(f.admin.patch(LEASES, 'old', merge({ spec: { holderIdentity: 'a' } }), place));
+  const apply = { type: 'apply', body: lease({ leaseTransitions: 1 }) } as const;
+  const applied = await f.run(f.admin.patch(LEASES, 'old', apply, { ...place, fieldManager: 'm' }));
+  t.like(applied, { spec: { renewTime: 'noon', holderIdentity: 'a', leaseTransitions: 1 } });
+  t.is((await refusal(f, f.admin.patch(LEASES, 'old', merge({ spec: { renewTime: 'dusk' } }), place))).code, 422);
+});
