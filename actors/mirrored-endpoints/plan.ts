@@ -2,6 +2,7 @@
  * The EndpointSlices of an Endpoints object that a user made for a Service without a selector: clients of the Service read
  * slices only. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
  */
+import { TRIGGER_TIME } from '#actors/service/trigger-time.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {
@@ -23,7 +24,7 @@ const LEADER = 'control-plane.alpha.kubernetes.io/leader';
 /** Addresses mirrored of one subset. */
 export const MIRRORED_ADDRESSES_MAX = 1_000;
 /** These annotations concern the Endpoints object alone. */
-const OWN_ANNOTATIONS = new Set(['endpoints.kubernetes.io/last-change-trigger-time', LAST_APPLIED_ANNOTATION]);
+const OWN_ANNOTATIONS = new Set([TRIGGER_TIME, LAST_APPLIED_ANNOTATION]);
 
 export interface MirrorFacts {
   endpoints: Endpoints;

@@ -6,6 +6,7 @@ import { labelMapMatcher } from '#src/api/selectors.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Note } from '../plan.ts';
 import { planEndpoints } from './endpoints.ts';
+import { triggerTimeOf, withTriggerTime } from './trigger-time.ts';
 import { wantsZoneHints, zoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -90,11 +91,14 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   // The older form knows one family.
   const [primary] = familiesOf(service);
   const first = wanted.filter(({ addressType }) => addressType === primary);
+  const older = planEndpoints(service, first, endpoints);
+  const written = [...create, ...update];
+  const time = written.length === 0 ? undefined : triggerTimeOf(service, existing.filter(isOwn), written, pods);
   return {
-    create,
-    update,
+    create: create.map((slice) => withTriggerTime(slice, time)),
+    update: update.map((slice) => withTriggerTime(slice, time)),
     remove,
-    endpoints: planEndpoints(service, first, endpoints),
+    endpoints: older && withTriggerTime(older, time),
     ...(notes.length > 0 && { notes }),
   };
 }

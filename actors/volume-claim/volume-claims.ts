@@ -318,7 +318,14 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       if (volume.spec?.claimRef?.uid !== object.metadata.uid)
         await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: claimed(volume, object) }]);
       const isOurChoice = (object.spec?.volumeName ?? '') === '';
-      const annotations = { [BIND_COMPLETED]: 'yes', ...(isOurChoice ? { [BOUND_BY_CONTROLLER]: 'yes' } : {}) };
+      // Only a claim whose volume was provisioned keeps the node that the scheduler chose.
+      const wasThere =
+        volume.spec?.claimRef === undefined || BOUND_BY_CONTROLLER in (volume.metadata.annotations ?? {});
+      const annotations = {
+        [BIND_COMPLETED]: 'yes',
+        ...(isOurChoice && { [BOUND_BY_CONTROLLER]: 'yes' }),
+        ...(wasThere && SELECTED_NODE in (object.metadata.annotations ?? {}) && { [SELECTED_NODE]: null }),
+      };
       await write([patch(object, { metadata: { annotations }, spec: { volumeName: volume.metadata.name } })]);
     },
   },

@@ -1,0 +1,35 @@
+/** The annotation from which proxies measure how long a change of a Pod took to reach them. Pure. */
+import { findCondition, type ObjectMeta } from '#src/api/object.ts';
+import type { Pod } from '#src/api/objects/pod.ts';
+import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import { isReady } from '#src/api/pod-state.ts';
+
+export const TRIGGER_TIME = 'endpoints.kubernetes.io/last-change-trigger-time';
+
+/**
+ * The creation of a Service that has no slices yet, or else the earliest change of readiness that the slices do not show. Undefined:
+ * the cause has no known time, as the deletion of a Pod.
+ */
+export function triggerTimeOf(
+  service: Service,
+  before: readonly EndpointSlice[],
+  after: readonly EndpointSlice[],
+  pods: readonly Pod[],
+): string | undefined {
+  if (before.length === 0) return service.metadata.creationTimestamp;
+  const servingIn = (slices: readonly EndpointSlice[]) =>
+    new Map(
+      slices.flatMap(({ endpoints = [] }) => endpoints.map((one) => [one.targetRef?.uid, one.conditions?.serving])),
+    );
+  const [shown, written] = [servingIn(before), servingIn(after)];
+  return pods
+    .filter((pod) => written.has(pod.metadata.uid) && shown.get(pod.metadata.uid) !== isReady(pod))
+    .flatMap((pod) => findCondition(pod.status?.conditions, 'Ready')?.lastTransitionTime ?? [])
+    .toSorted()[0];
+}
+
+export function withTriggerTime<T extends { metadata: ObjectMeta }>(object: T, time: string | undefined): T {
+  const { annotations: { [TRIGGER_TIME]: _earlier, ...others } = {}, ...metadata } = object.metadata;
+  const annotations = time === undefined ? others : { ...others, [TRIGGER_TIME]: time };
+  return { ...object, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
+}
