@@ -49,13 +49,14 @@ function findOrInstall(program: keyof typeof PACKAGES): string {
 
 /**
  * Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. For a benchmark it has three members of
- * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits.
+ * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits. `isApiOnly` leaves out the
+ * controller manager and the scheduler.
  */
 export async function startControlPlane(
   programs: Programs,
   directory: string,
   port: number,
-  { isBenchmark = false } = {},
+  { isBenchmark = false, isApiOnly = false } = {},
 ): Promise<RunningCluster> {
   mkdirSync(directory, { recursive: true });
   const kubeconfig = await writeCredentials(directory, port);
@@ -109,11 +110,13 @@ export async function startControlPlane(
     'secure-port': port,
   });
   await waitFor('/readyz');
+  const running = () => ({ kubeconfig, stop, pids: started.flatMap(({ child }) => child.pid ?? []) });
+  if (isApiOnly) return running();
   const rates = isBenchmark && { 'kube-api-qps': 5000, 'kube-api-burst': 5000 };
   start('kube-controller-manager', { ...CONTROLLER_FLAGS, ...rates });
   start('kube-scheduler', { ...CLIENT_FLAGS, ...rates });
   await waitFor('/api/v1/namespaces/default/serviceaccounts/default');
-  return { kubeconfig, stop, pids: started.flatMap(({ child }) => child.pid ?? []) };
+  return running();
 }
 
 const API_SERVER_FLAGS = {

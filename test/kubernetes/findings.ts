@@ -11,16 +11,23 @@ export function bothServers(): [real: Server, ours: Server] {
   return [serverOf('REAL_KUBECONFIG'), serverOf('OURS_KUBECONFIG')];
 }
 
+/** `onAccepted` is called for each difference that the part's own file accepts. */
+type Finder = (name: string, answers: readonly Answer[], onAccepted?: () => void) => string[];
+
 /** Returns a function that describes the differences of two answers, without wording and those that `acceptedFile` or the requests accept. */
-export function finder(acceptedFile: URL, namespace: string): (name: string, answers: readonly Answer[]) => string[] {
+export function finder(acceptedFile: URL, namespace: string): Finder {
   const accepted = JSON.parse(readFileSync(acceptedFile, 'utf8')) as { difference: string; case?: string }[];
   const isOwn = (name: string, text: string) =>
     accepted.some((one) => new RegExp(one.case ?? '').test(name) && new RegExp(one.difference, 's').test(text));
-  return (name, answers) => {
+  return (name, answers, onAccepted) => {
     const [real, ours] = answers.map((answer) => plain(answer, namespace)) as [Answer, Answer];
     return differences(real, ours)
       .filter((one) => one.class !== 'wording' && !isAccepted(name, one))
       .map(describe)
-      .filter((text) => !isOwn(name, text));
+      .filter((text) => {
+        if (!isOwn(name, text)) return true;
+        onAccepted?.();
+        return false;
+      });
   };
 }

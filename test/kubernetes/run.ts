@@ -103,7 +103,7 @@ async function main(): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-beside-'));
   const port = Number(options.port);
   const started = await Promise.allSettled([
-    startControlPlane(programs, join(directory, 'real'), port),
+    startControlPlane(programs, join(directory, 'real'), port, { isApiOnly: chosen.join() === 'sequences' }),
     startKontiki(directory, port + 20),
   ]);
   try {

@@ -63,8 +63,7 @@ const STEPS: [string, Step][] = [
   ['apply that creates', apply(`${MAPS}/judged?fieldManager=bob`, asking('none'))],
   ['delete of a collection', remove(`${MAPS}?fieldSelector=metadata.name=judged`, undefined, { only: ['kind'] })],
   ['create with defaults', post(DEPLOYMENTS, workload('Deployment', 'judged'))],
-  // Repeated, since it may race with the controller's first writes to the Deployment.
-  ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } }, { until: '^200' })],
+  ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } })],
 ];
 
 /** For each step the answer, and as a second answer the reviews that the webhooks got. */
@@ -115,7 +114,8 @@ export async function playWebhooks(to: Server, namespace: string): Promise<Map<s
       const answer = await play(step);
       // Lists and scales have other cases; here only their reviews count.
       const body = step.only || name === 'scale' ? answer.body.kind : answer.body;
-      if (step.until !== undefined) reviews = reviews.slice(-2);
+      // A write that races with the controller is planned again, and the last reviews count.
+      if (name === 'scale') reviews = reviews.slice(-2);
       answers.set(`webhook: ${name}`, { ...answer, body });
       answers.set(`webhook: ${name}: reviews`, {
         status: 200,

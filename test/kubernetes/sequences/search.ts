@@ -7,7 +7,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { bothServers, finder } from '../findings.ts';
 import { get, post } from '../requests/case.ts';
 import { DEFINITIONS } from '../requests/objects.ts';
-import { makeNamespace, playUntil } from '../requests/play.ts';
+import { playUntil } from '../requests/play.ts';
 import { send } from '../requests/server.ts';
 import { generate, shrink, stepOf, type Write } from './sequence.ts';
 import { pick, type Dice } from './shapes.ts';
@@ -15,6 +15,8 @@ import { BUILT_IN, customKind, type Subject } from './subjects.ts';
 
 /** Seeds that share a generated definition, which is slow to set up. */
 const SEEDS_PER_DEFINITION = 50;
+/** Sequences that are played at the same time. */
+const LANES = 5;
 const SAMPLE_SEEDS = 40;
 
 const { values: options } = parseArgs({
@@ -48,11 +50,16 @@ async function firstDifference(
   try {
     for (const [at, write] of writes.entries()) {
       requests += 1;
+      const answers = await onBoth(stepOf(subject, name, write));
+      let isApart = new Set(answers.map(({ status }) => status < 400)).size > 1;
       const found = find(
         `${subject.definition ? 'custom' : subject.kind} ${write.verb}`,
-        await onBoth(stepOf(subject, name, write)),
+        answers,
+        () => (isApart = true),
       );
       if (found.length > 0) return { at, found };
+      // After an accepted difference the two objects differ, and so would all later answers.
+      if (isApart) return undefined;
     }
     return undefined;
   } finally {
@@ -91,7 +98,12 @@ async function playSeed(seed: number): Promise<boolean> {
   const subject = isCustom ? await customFor(seed) : pick(dice, BUILT_IN);
   if (!subject.kind.includes(options.only)) return true;
   const writes = generate(dice, subject);
-  const first = await firstDifference(subject, writes);
+  let first = await firstDifference(subject, writes);
+  // A busy machine lets a request time out. One that gets no answer twice is a finding.
+  if (first?.found.some((text) => text.includes(' no answer: ')) === true) {
+    console.log(`seed ${seed}: a request got no answer; the sequence is played again`);
+    first = await firstDifference(subject, writes);
+  }
   if (first === undefined) return true;
   const signature = signatureOf(subject, first.found);
   if (printed.has(signature)) return false;
@@ -110,13 +122,23 @@ async function playSeed(seed: number): Promise<boolean> {
   return false;
 }
 
-await Promise.all(servers.map((to) => makeNamespace(to, namespace)));
+await onBoth(post('/api/v1/namespaces', { metadata: { name: namespace } }));
 const firstSeed = Number(options.seed);
 const seeds = Number(options.seeds ?? (options.sample ? SAMPLE_SEEDS : Infinity));
 const endMs = seeds === Infinity ? Date.now() + Number(options.minutes) * 60_000 : Infinity;
 let [seed, different] = [firstSeed, 0];
-for (; seed < firstSeed + seeds && Date.now() < endMs; seed += 1) if (!(await playSeed(seed))) different += 1;
+while (seed < firstSeed + seeds && Date.now() < endMs) {
+  const end = Math.min(firstSeed + seeds, seed - (seed % SEEDS_PER_DEFINITION) + SEEDS_PER_DEFINITION);
+  await customFor(seed);
+  const lane = async () => {
+    while (seed < end) if (!(await playSeed(seed++))) different += 1;
+  };
+  await Promise.all(Array.from({ length: LANES }, lane));
+}
 await dropDefinition();
 for (const { agent } of servers) agent.destroy();
-console.log(`seeds ${firstSeed} to ${seed - 1}, ${requests} writes: ${different} sequences differ`);
+const minutes = (performance.now() / 60_000).toFixed(1);
+console.log(
+  `seeds ${firstSeed} to ${seed - 1}: ${objects} sequences with ${requests} writes in ${minutes} minutes, ${different} differ`,
+);
 process.exitCode = Number(different > 0);

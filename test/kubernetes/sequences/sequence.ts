@@ -37,6 +37,7 @@ export function generate(dice: Dice, subject: Subject): Write[] {
   const verbs = VERBS.filter((verb) => subject.definition === undefined || !['strategic', 'update'].includes(verb));
   const bodyOf = (verb: Write['verb']): Json => {
     if (verb === 'delete') return {};
+    if (verb === 'apply' || verb === 'force') return inShortestForm(object());
     if (verb === 'json') return operationsOn(dice, object());
     return verb === 'merge' || verb === 'strategic' ? patchOf(dice, object(), verb === 'strategic') : object();
   };
@@ -45,6 +46,14 @@ export function generate(dice: Dice, subject: Subject): Write[] {
     return { verb, manager: pick(dice, ['ann', 'bob', 'cy']), body: bodyOf(verb) };
   });
 }
+
+const SHORTEST: Record<string, string> = { '0.5': '500m', 1: '1', '1024Mi': '1Gi' };
+
+/** Kubernetes takes another spelling of a stored quantity for a change, with effects on all managers: see accepted.json. */
+const inShortestForm = (object: Fields): Json =>
+  JSON.parse(JSON.stringify(object), (key, value: string) =>
+    key === 'cpu' || key === 'memory' ? (SHORTEST[value] ?? value) : value,
+  );
 
 /** Removes some fields, and in a strategic patch some items of lists. */
 function patchOf(dice: Dice, value: Json, isStrategic: boolean, key = ''): Json {
