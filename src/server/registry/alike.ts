@@ -14,17 +14,14 @@ const ALIKE_CHARS_MAX = 16 * 1024;
 export interface Likeness {
   /** JSON of the members beside apiVersion, kind and metadata. */
   readonly content: string;
-  /** The name of a Pod's token volume. */
-  readonly volume: string | undefined;
-  /** `content`, and the JSON of the metadata, with a gap wherever that name stands. */
+  /** `content` with a gap wherever the name of a Pod's token volume stands. */
   readonly shape: string;
   readonly metadata: string;
 }
 
 interface Last extends Likeness {
   manager: string;
-  /** With a token volume they are JSON with the same gaps. */
-  managedFields: readonly ManagedFieldsEntry[] | string;
+  managedFields: readonly ManagedFieldsEntry[];
 }
 
 /** No JSON text has this character. */
@@ -32,15 +29,13 @@ const GAP = '\0';
 /** Every name of this form is as valid as any other. */
 const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
 
-const withGaps = (text: string, volume: string | undefined): string =>
-  volume === undefined ? text : text.replaceAll(volume, GAP);
-
 export function likenessOf({ apiVersion: _version, kind, metadata, ...members }: KubeObject): Likeness {
   const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata ?? {};
   const volumes = kind === 'Pod' ? (members as Pod).spec?.volumes : undefined;
   const volume = volumes?.find(({ name }) => TOKEN_VOLUME.test(name))?.name;
   const content = JSON.stringify(members);
-  return { content, volume, shape: withGaps(content, volume), metadata: withGaps(JSON.stringify(others), volume) };
+  const shape = volume === undefined ? content : content.replaceAll(volume, GAP);
+  return { content, shape, metadata: JSON.stringify(others) };
 }
 
 export class Alike {
@@ -58,20 +53,15 @@ export class Alike {
   }
 
   /** The entries for a new object; undefined: they must be computed. */
-  managedFields(kind: Kind, { shape, metadata, volume }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
+  managedFields(kind: Kind, { content, metadata }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
-    if (last === undefined || last.shape !== shape || last.metadata !== metadata) return undefined;
+    if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;
     if (last.manager !== writer.manager) return undefined;
-    const kept = last.managedFields;
-    const entries =
-      typeof kept === 'string' ? (JSON.parse(kept.replaceAll(GAP, volume ?? '')) as ManagedFieldsEntry[]) : kept;
-    return entries.map((entry) => ({ ...entry, time: writer.time }));
+    return last.managedFields.map((entry) => ({ ...entry, time: writer.time }));
   }
 
-  note(kind: Kind, likeness: Likeness, { manager }: Writer, entries: ManagedFieldsEntry[]): void {
+  note(kind: Kind, likeness: Likeness, { manager }: Writer, managedFields: ManagedFieldsEntry[]): void {
     if (likeness.content.length + likeness.metadata.length > ALIKE_CHARS_MAX) return;
-    const { volume } = likeness;
-    const managedFields = volume === undefined ? entries : withGaps(JSON.stringify(entries), volume);
     this.#last.set(kind, { ...likeness, manager, managedFields });
   }
 }

@@ -56,13 +56,13 @@ test('what the system finds out about a new object is stored with it', async (t)
   t.like(stored.status, { observedGeneration: 1 });
 });
 
-test('Pods that differ in the name of their token volume are alike, and each manages its own volume', async (t) => {
+test('Pods that differ in the name of their token volume are alike, and nobody manages that volume', async (t) => {
   const { admin, run } = await apiFixture({ tokens: await tokenKeys() });
   const [first, second] = [await run(admin.create(PODS, pod('a'))), await run(admin.create(PODS, pod('b')))];
   const volumeOf = ({ spec }: Pod): string => spec?.volumes?.[0]?.name ?? '';
   const fieldsOf = ({ metadata }: Pod): string => JSON.stringify(metadata.managedFields);
   t.not(volumeOf(first), volumeOf(second));
   t.is(likenessOf(first).shape, likenessOf(second).shape);
-  t.true(fieldsOf(first).includes(volumeOf(first)));
-  t.is(fieldsOf(second), fieldsOf(first).replaceAll(volumeOf(first), volumeOf(second)));
+  t.false(fieldsOf(first).includes(volumeOf(first)));
+  t.is(fieldsOf(second), fieldsOf(first));
 });
