@@ -87,7 +87,7 @@ export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']
     onChange(handler) {
       claims.onChange((type, claim, previous) => {
         const before = previous && chosenFor(previous);
-        const isLess = before !== undefined && chosenFor(claim) === undefined;
+        const isLess = before !== undefined && chosenFor(claim) === undefined && !claim.spec?.volumeName;
         const key = objectKey(claim);
         if (type === 'DELETED' || isBound(claim)) full.delete(key);
         else if (isLess) full.set(key, (full.get(key) ?? new Set()).add(before));

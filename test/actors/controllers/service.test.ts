@@ -52,6 +52,8 @@ test('a Service has a slice of its ready Pods, with the number its port name mea
     ),
   );
   const older = await plane.run(plane.admin.get<Endpoints>(ENDPOINTS, 'web', { namespace: 'default' }));
+  for (const written of [empty, slice, older])
+    t.regex(written?.metadata.annotations?.['endpoints.kubernetes.io/last-change-trigger-time'] ?? '', /^\d{4}-/);
   t.is(older.subsets?.length, 1);
   t.is(older.subsets?.[0]?.addresses?.length, 2);
   t.deepEqual(older.subsets?.[0]?.ports, [{ name: 'web', port: 8080, protocol: 'TCP' }]);
