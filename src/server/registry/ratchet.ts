@@ -64,6 +64,8 @@ function findingOf({ field = '', message }: StatusCause, object: NamedObject): F
   let value: unknown = field === '' ? { ...object, metadata: {} } : object;
   for (const [, member, item] of field.matchAll(/([^.[\]]+)|\[([^\]]*)\]/g))
     value = (value as Record<string, unknown> | null | undefined)?.[member ?? item ?? ''];
+  // A wrong label is reported at its map, whose other entries may change.
+  if (typeof value === 'object' && /^Invalid value: "[^"]/.test(message)) value = undefined;
   return { field: field.replace(/\[\d+\]/g, '[]'), message, value };
 }
 

@@ -117,6 +117,15 @@ test('a stored fault excuses no new one, wherever its item moves', async (t) => 
   t.regex((await refusal(f, change('FIRST', 'a=b', 'a=b'))).message, /env\[2\]/);
 });
 
+test('a label can be added beside a stored one that is refused today', async (t) => {
+  const f = await apiFixture();
+  const MAPS = core('configmaps');
+  await f.run(restorer(f).create(MAPS, { metadata: { name: 'old', ...place, labels: { 'a b': 'x' } } }));
+  const add = (labels: object) => f.admin.patch(MAPS, 'old', merge({ metadata: { labels } }), place);
+  await f.run(add({ c: 'x' }));
+  t.regex((await refusal(f, add({ 'd e': 'x' }))).message, /invalid: metadata.labels: Invalid value: "d e"/);
+});
+
 test('a restore changes no immutable field, and stores no name that is not a key', async (t) => {
   const f = await apiFixture();
   const MAPS = core('configmaps');
