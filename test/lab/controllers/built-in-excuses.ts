@@ -32,6 +32,11 @@ const ACCEPTED: readonly Accepted[] = [
     what: /^Pod\/\S+ (spec\.nodeName|metadata\.labels\.topology\.kubernetes\.io\/zone)$/,
     reason: 'the volume of this story fits both nodes, and a new scheduler may take the other one',
   },
+  {
+    story: /^volume-protection$/,
+    what: /^Pod\/\S+ status\.conditions\[PodScheduled\]\.message$/,
+    reason: 'a new scheduler tries a waiting Pod at once, and so has a newer reason why it waits',
+  },
 ];
 
 export function excuseFor(name: string): Excuse {

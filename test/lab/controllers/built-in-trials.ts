@@ -21,6 +21,8 @@ export type Choice = (planned: PlannedFault[]) => PlannedFault[];
 
 /** A new leader deletes the Pods of a deleted node in its second sweep. */
 const PATIENCE_MS = 130_000;
+/** In this story a Pod waits out the scheduler's longest back-off. */
+const WITH_BACKOFF = 'scheduler-tries-again';
 const FOLDER = new URL('stories/', import.meta.url);
 /** In this story the controllers also write what they write once in a new cluster. */
 const IN_NEW_CLUSTER = 'small-controllers';
@@ -54,7 +56,13 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict
     target: name === IN_NEW_CLUSTER ? simulatedTarget({ ...simulation, isNew: true }) : target,
     variant: { name, controller: { type: 'builtIn', name: 'all' }, faults: [...FAULT_KINDS], expect: [] },
     ...{ story: ALL_STORIES.get(name)!, excuse: excuseFor(name) },
-    ...{ seed: 1, references: 2, runsMax: 10_000, quietMs: 3000, patienceMs: PATIENCE_MS },
+    ...{
+      seed: 1,
+      references: 2,
+      runsMax: 10_000,
+      quietMs: name === WITH_BACKOFF ? 12_000 : 3000,
+      patienceMs: PATIENCE_MS,
+    },
     // These stories look at every state that they set, and most later looks show its history.
     choose: (planned) => choose(planned.filter((fault) => fault.kind !== 'missed-state' || !fault.throughNextStep)),
   });
