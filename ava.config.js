@@ -136,7 +136,7 @@ const named = process.argv.slice(2).map((name) => resolve(name));
 const order = isWhole ? inOrder() : new Map(named.map((path, at) => [path, at]));
 
 export default {
-  extensions: ['ts'],
+  extensions: { ts: 'module' },
   files: isWhole ? [...order.keys()].map((path) => relative(projectDir, path)) : ['test/**/*.test.ts'],
   require: ['./test/support/finish.ts'],
   workerThreads: false,
