@@ -94,7 +94,11 @@ const refusals: [title: string, settings: object, message: RegExp][] = [
     { ...base, scheduler: { binPackingWeights: { cpu: 0 } } },
     /'scheduler\.binPackingWeights' is \{"cpu":0\}; it must be resources with their weights/,
   ],
-  ['the value of a label', { ...base, labels: { zone: 'a b' } }, /'labels\.zone' is "a b"; it must be a valid Kubernetes label/],
+  [
+    'the value of a label',
+    { ...base, labels: { zone: 'a b' } },
+    /'labels\.zone' is "a b"; it must be a valid Kubernetes label/,
+  ],
   [
     'a balancer that is no address',
     { ...base, ingress: { proxyProtocolFrom: ['192.0.2.1', 'lb.example'] } },

@@ -1,6 +1,8 @@
 name: deployment
 question: Does the built-in controller of Deployments survive every fault during a rollout?
 controller: { builtIn: deployment }
+# A controller that never sees a template makes no ReplicaSet for it, so the history of revisions differs. Kubernetes does the same.
+expect: [missed-state]
 story:
   - apply:
       apiVersion: apps/v1

@@ -60,9 +60,13 @@ export class Reference {
           found: `${entry[field]}`,
         });
       }
-      const alike = expected.find(({ count }) => count === entry.count);
-      for (const difference of differentFields(alike?.fields ?? entry.fields, entry.fields))
-        if (this.varying.get(object)?.has(difference.field) !== true) differences.push({ object, ...difference });
+      const alike = expected.filter(({ count }) => count === entry.count);
+      for (const difference of differentFields(alike[0]?.fields ?? entry.fields, entry.fields)) {
+        const { field } = difference;
+        // A generated password has another value in each run, but it must have one.
+        const isMissing = !entry.fields.has(field) && alike.every(({ fields }) => fields.has(field));
+        if (isMissing || this.varying.get(object)?.has(field) !== true) differences.push({ object, ...difference });
+      }
     }
     return differences;
   }

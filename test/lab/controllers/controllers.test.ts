@@ -78,6 +78,37 @@ if (isLong)
         t.is(surpriseOf(variant, await tryTeams(variant.name, { seed })), undefined);
     });
 
+test.serial('a field whose value differs between runs is still missed when it is absent', async (t) => {
+  const emptied: ControllerModule = (ports) => {
+    const create: Client['create'] = (resource, object, options) => {
+      const {
+        data: _data,
+        stringData: _text,
+        ...rest
+      } = object as typeof object & { data?: unknown; stringData?: unknown };
+      return ports.client.create(
+        resource,
+        isFaulted && resource.resource === 'secrets' ? (rest as typeof object) : object,
+        options,
+      );
+    };
+    return start({ ...ports, client: { ...ports.client, create } });
+  };
+  let [runs, isFaulted] = [0, false];
+  const inner = targetOf(emptied);
+  const target: Target = {
+    ...inner,
+    withStage(setup, play) {
+      // Only the runs with a fault repeat the first seed.
+      isFaulted = (runs += 1) > 1 && setup.seed === 100;
+      return inner.withStage(setup, play);
+    },
+  };
+  const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+  t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
+  t.like(verdict.findings[0]?.differences[0], { field: 'data.token', found: '(absent)' });
+});
+
 test.serial('an ignored difference is excused only under the faults that are named', async (t) => {
   const play = (faults: FaultKind[]) =>
     tryTeams('generated-name', {

@@ -15,9 +15,10 @@ for (const file of readdirSync(EXAMPLES).filter((name) => name.endsWith('.yaml')
     for (const document of parseAllDocuments(readFileSync(EXAMPLES + file, 'utf8'))) {
       const object = document.toJS() as KubeObject;
       const { apiVersion = '', kind = '' } = object;
-      const resource = kindOf(apiVersion, kind)?.resource ?? kind;
+      const { resource = kind, namespaced = true } = kindOf(apiVersion, kind) ?? {};
+      const place = namespaced ? `/namespaces/${object.metadata?.namespace ?? 'default'}` : '';
       const group = apiVersion === 'v1' ? '/api/v1' : `/apis/${apiVersion}`;
-      const url = `${group}/namespaces/default/${resource}?fieldValidation=Strict`;
+      const url = `${group}${place}/${resource}?fieldValidation=Strict`;
       const answer = await server.ask({ method: 'POST', url, body: object });
       t.is(answer.status, 201, answer.text);
       t.is(answer.headers['warning'], undefined);

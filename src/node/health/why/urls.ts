@@ -1,7 +1,7 @@
 /**
  * Explains what becomes of a request from outside for a URL: the rule that takes it, those that were passed over, its handling, and the
  * Pods behind it. Pure, over the table and the matcher of the proxies, so that it says what they do.
- * ./ingress/ways.ts (where clients come in), certificates.ts (what a client is shown).
+ * src/network/ingress/entry-points.ts (where clients come in), certificates.ts (what a client is shown).
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
