@@ -8,8 +8,9 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Variant } from './experiment.ts';
 import { type PlannedFault, planFaults } from './faults.ts';
-import { type Difference, Reference } from './reference.ts';
-import { type Excuse, type Invariant, PAUSE_MS_MAX, Run, type RunSetup, type Story, type Trace } from './run.ts';
+import { Reference } from './reference.ts';
+import { type Excuse, type Invariant, PAUSE_MS_MAX, Run, type RunSetup, type Story } from './run.ts';
+import type { Difference, Trace } from './trace.ts';
 import type { Target } from './stage.ts';
 
 /**

@@ -2,8 +2,8 @@
 import type { FaultKind } from './experiment.ts';
 import type { Names } from './names.ts';
 import type { Reference } from './reference.ts';
-import type { Trace } from './run.ts';
-import type { Change, WriteRequest } from './stage.ts';
+import type { WriteRequest } from './stage.ts';
+import type { Named, SeenEvent, SeenWrite, Trace } from './trace.ts';
 
 /**
  * A write or a watch event, in words that are the same in every run: `create pods web-*`. It is not addressed by its position
@@ -23,11 +23,6 @@ export type PlannedFault = Place &
     /** `throughNextStep`: the watches stand still until the next step has changed the object again. */
     | { kind: 'missed-state'; throughNextStep: boolean }
   );
-
-/** `step` is the number of steps that had ended. */
-export type SeenWrite = WriteRequest & { step: number };
-export type SeenEvent = { resource: string; type: Change['type']; step: number } & Named;
-type Named = Pick<WriteRequest, 'namespace' | 'name' | 'generateName'>;
 
 function objectText(named: Named, names: Names): string {
   const { namespace = '' } = named;

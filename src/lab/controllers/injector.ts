@@ -2,7 +2,8 @@
  * The instances of the controller in one run, and the gates in front of them. It notes their writes and events, and carries out the
  * run's fault when its place is reached. All kinds of fault are here, for the simulator and for real processes alike.
  */
-import { eventText, type PlannedFault, type SeenEvent, type SeenWrite, writeText } from './faults.ts';
+import { eventText, type PlannedFault, writeText } from './faults.ts';
+import type { SeenEvent, SeenWrite } from './trace.ts';
 import type { Names } from './names.ts';
 import { isJudgedResource, type ObservedCluster } from './observed.ts';
 import type { AnswerFate, Change, Gate, Instance, Stage, WriteAnswer, WriteRequest } from './stage.ts';

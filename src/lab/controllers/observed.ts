@@ -1,7 +1,8 @@
 /** The cluster of one run as the experiment sees it: its objects, what was created and deleted, and the time of the last change. */
 import type { FollowedCluster, Listener, Seen } from './pretended-nodes.ts';
 import type { Api, Change, Stage, Time } from './stage.ts';
-import { TIME } from './state.ts';
+
+export const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 
 /** These change all the time, and no verdict rests on them. */
 const UNJUDGED_KINDS = new Set(['Event', 'Lease']);

@@ -1,17 +1,8 @@
 /** What the runs without faults have in common, and how another run differs from that. */
 import { Names } from './names.ts';
 import type { Snapshot } from './observed.ts';
-import type { Trace } from './run.ts';
+import type { Difference, Trace } from './trace.ts';
 import { COUNTS, emptyEntry, type State, stateOf } from './state.ts';
-
-export interface Difference {
-  /** `Kind/name`; or `story`, `invariant` or `controller` for what is about no object. */
-  object: string;
-  /** A path, or one of `count`, `created` and `deleted`. */
-  field: string;
-  expected: string;
-  found: string;
-}
 
 const ABSENT = '(absent)';
 const NOTHING = emptyEntry();

@@ -1,11 +1,12 @@
 /** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and judges it. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { PlannedFault, SeenEvent, SeenWrite } from './faults.ts';
+import type { PlannedFault } from './faults.ts';
 import { Injector } from './injector.ts';
 import type { Names } from './names.ts';
-import { ObservedCluster, type Snapshot } from './observed.ts';
+import { ObservedCluster } from './observed.ts';
 import type { Seen } from './pretended-nodes.ts';
-import type { Difference, Reference } from './reference.ts';
+import type { Reference } from './reference.ts';
+import type { Difference, Trace } from './trace.ts';
 import type { Stage } from './stage.ts';
 
 /** A cluster that has not become quiet after so many times `patience` never will. */
@@ -46,18 +47,6 @@ export interface RunSetup {
   isDeterministic: boolean;
   /** Absent in a run without faults. `names` are those with which the fault was planned. */
   faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse };
-}
-
-export interface Trace {
-  /** The first is the start of the controller. */
-  steps: { title: string; snapshot: Snapshot; tookMs: number }[];
-  writes: SeenWrite[];
-  events: SeenEvent[];
-  /** Undefined: the place of the fault did not come. */
-  reachedInStep: number | undefined;
-  /** They were found in the step after the last of `steps`, and ended the run. */
-  differences: Difference[];
-  excused: (Difference & { reason: string })[];
 }
 
 export class Run {

@@ -3,10 +3,9 @@
  * pattern are one entry, with all of their values. The order in lists does not count, and nor do times, addresses and revisions.
  */
 import type { Names } from './names.ts';
-import type { Snapshot } from './observed.ts';
+import { type Snapshot, TIME } from './observed.ts';
 import type { Seen } from './pretended-nodes.ts';
 
-export const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 const UID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 const ADDRESS = /\b\d{1,3}(?:\.\d{1,3}){3}\b/g;
 const UNCOMPARED = new Set(['resourceVersion', 'managedFields', 'generation']);

@@ -3,7 +3,7 @@ import { unreachable } from '#src/base/fault.ts';
 import type { Finding, Verdict } from './controllers.ts';
 import { FAULT_KINDS, type FaultKind, type Variant } from './experiment.ts';
 import type { PlannedFault } from './faults.ts';
-import type { Difference } from './reference.ts';
+import type { Difference } from './trace.ts';
 
 /** The finding's file has all differences, in full. */
 const DIFFERENCES_SHOWN = 5;

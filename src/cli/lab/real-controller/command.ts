@@ -4,7 +4,7 @@ import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { messageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
-import type { Program } from './instances.ts';
+import type { Program } from './program.ts';
 
 const RESTART_MS = 1000;
 /** The command has a process group of its own. It is killed when descriptor 3 ends, so also when `kontiki lab` is killed. */

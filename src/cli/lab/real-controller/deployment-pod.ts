@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ApiConnection } from './api-connection.ts';
-import type { Program } from './instances.ts';
+import type { Program } from './program.ts';
 import { NODE } from './reusable-cluster.ts';
 
 /** Marks the Pods of instances, which are not part of the verdict. */

@@ -8,6 +8,7 @@ import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { Gate, Instance, Time } from '#src/lab/controllers/stage.ts';
 import { Command } from './command.ts';
 import { DeploymentPod, INSTANCE_LABEL } from './deployment-pod.ts';
+import type { Program } from './program.ts';
 import { ApiProxy } from './proxy.ts';
 import type { Connected } from './reusable-cluster.ts';
 
@@ -16,16 +17,6 @@ const POLL_MS = 20;
 /** The first start may have to pull an image, or to compile. */
 const START_MS_MAX = 180_000;
 const EXITS_MAX = 2;
-
-/** What runs an instance. It starts the program again when that exits by itself. */
-export interface Program {
-  /** How often it has exited by itself. */
-  readonly exits: number;
-  start(): Promise<void>;
-  /** The end of its output, for an error message. */
-  lastWords(): Promise<string>;
-  kill(): Promise<void>;
-}
 
 export interface ProxyCertificate {
   authorityPem: string;
