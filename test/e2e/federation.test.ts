@@ -66,7 +66,7 @@ async function meet(
     /clusterrolebindings of cluster berlin are accepted/,
   );
   await eventually('its administrator has allowed it', 30_000, async () => (await mayRule()) === 'yes');
-  done(t, await federation(first, 'refuse', 'clusterrolebindings', '--from', 'berlin'), /no more/);
+  done(t, await federation(first, 'refuse', 'clusterrolebindings', '--from', 'berlin'), /no longer accepted/);
   await eventually('and takes it back', 30_000, async () => (await mayRule()) === 'no');
 
   const command = ['--command', '--', 'sh', '-c', 'echo here is berlin; exec sleep 600'];

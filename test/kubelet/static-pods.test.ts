@@ -36,7 +36,11 @@ test('without an API it starts all the same, and is seen there later', async (t)
   const away = (): Promise<never> => Promise.reject(new ApiError(503, 'ServiceUnavailable', 'no leader'));
   let isAway = true;
   const client = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
-  b.boot(new Proxy(client, { get: (target, name: keyof Client) => (isAway ? away : target[name]) }));
+  b.boot(
+    new Proxy(client, {
+      get: (target, name: keyof Client) => (isAway && name !== 'batchWritesMax' ? away : target[name]),
+    }),
+  );
   await b.pass(5000);
   t.is(b.running().length, 1);
   const running = b.running();

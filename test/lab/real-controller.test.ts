@@ -84,7 +84,8 @@ test.serial('a crash between two writes is found, with its write and its differe
   t.is(verdict?.played.length, 4);
   t.deepEqual(
     verdict?.findings.map(({ fault }) => fault?.what),
-    ['create secrets shop'],
+    // After the second write only the status is missing.
+    ['create secrets shop', 'create configmaps shop'],
   );
   t.like(
     verdict?.findings[0]?.differences.find(({ field }) => field === 'count'),
