@@ -6,7 +6,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { findProgram } from '#src/drivers/system/commands.ts';
+import { onPath } from '#test/support/on-path.ts';
 import { connect } from './connection.ts';
 
 const PACKAGES = { 'kube-apiserver': 'kubernetes-server=1.34.3', etcd: 'etcd=3.4.16' };
@@ -39,9 +39,9 @@ export const findPrograms = (): Programs => ({
 function findOrInstall(program: keyof typeof PACKAGES): string {
   const spec = PACKAGES[program];
   const prefix = join(homedir(), '.cache', spec.replace(/=.*/, ''));
-  const path = findProgram(program) ?? join(prefix, 'bin', program);
+  const path = onPath(program) ?? join(prefix, 'bin', program);
   if (existsSync(path)) return path;
-  if (findProgram('micromamba') === undefined)
+  if (onPath('micromamba') === undefined)
     throw new Error(`${program} is not on PATH; put it there, or install micromamba, which fetches ${spec}`);
   execFileSync('micromamba', ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', spec], { stdio: 'inherit' });
   return path;
