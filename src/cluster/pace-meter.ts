@@ -80,6 +80,7 @@ export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): 
     clock: {
       ...(clock.neverStops && { neverStops: true }),
       ...(clock.shared && { shared: clock.shared.bind(clock) }),
+      ...(clock.busyMs && { busyMs: clock.busyMs.bind(clock) }),
       monotonicMs: () => clock.monotonicMs(),
       wallMs: () => clock.wallMs(),
       soon: (fire) => clock.soon(fire),

@@ -105,3 +105,43 @@ test('a busy leader whose disk hangs gives up', async (t) => {
   await stage.until('led by another', () => (stage.leader?.name ?? name) !== name, 30_000);
   t.regex(stage.status(name)?.replica.stalled ?? '', /^DISK_HANGS/);
 });
+
+/** All three servers work most of the time, as in a rollout. */
+async function loaded(seed: number): ReturnType<typeof started> {
+  const cluster = await started(seed);
+  for (const name of ['n1', 'n2', 'n3']) keepBusy(cluster.stage.cluster.node(name).process!, 5);
+  await cluster.stage.pass(2000);
+  return cluster;
+}
+
+test('under load a leader that stands still for most of a second stays', async (t) => {
+  const { stage, leader, terms } = await loaded(5);
+  leader.clock.stallAfter(1, 900);
+  await stage.pass(3000);
+  t.is(stage.cluster.leaders.size, terms);
+});
+
+test('under load a leader that stands still for good is replaced', async (t) => {
+  const { stage, leader, terms } = await loaded(6);
+  leader.clock.freeze();
+  await stage.pass(3000);
+  t.is(stage.cluster.leaders.size, terms + 1);
+});
+
+test('load does not lengthen the election after a leader was killed', async (t) => {
+  const { stage, name } = await loaded(7);
+  const timeoutsMs = (): number[] =>
+    ['n1', 'n2', 'n3']
+      .filter((one) => one !== name)
+      .map((one) => stage.cluster.node(one).process!.node.inspect()!.members.status().electionMs);
+  t.deepEqual(timeoutsMs(), [1200, 1200]);
+  stage.cluster.crash(name, 'process');
+  await stage.until('led by another', () => (stage.leader?.name ?? name) !== name, 450);
+});
+
+test('the election timeout returns to its setting when the load ends', async (t) => {
+  const { stage, leader } = await loaded(8);
+  leader.clock.load(undefined);
+  await stage.pass(5000);
+  t.is(leader.node.inspect()!.members.status().electionMs, 300);
+});

@@ -120,6 +120,8 @@ export class Core {
   electionTimeout = 0;
   /** This member's election timeout; see Raft.setElectionTimeout. */
   electionTicks: number;
+  /** What `electionTicks` was when `electionTimeout` was drawn. */
+  electionTicksDrawnFrom = 0;
   /** The answers in this election, by voter. */
   readonly votes = new Map<NodeId, boolean>();
   campaignTransfer = false;
@@ -271,6 +273,7 @@ export class Core {
   resetElection(): void {
     this.electionElapsed = 0;
     this.restTicks = 0;
+    this.electionTicksDrawnFrom = this.electionTicks;
     this.electionTimeout = ticksOf(this.rules.electionWait(this.member));
   }
 
@@ -310,7 +313,7 @@ export class Core {
   followLeader(from: NodeId, restTicks = 0): void {
     assert(this.role !== 'leader', `two leaders, ${this.id} and ${from}, in term ${this.currentTerm}`);
     if (this.role !== 'follower') this.becomeFollower(this.currentTerm, from);
-    else if (this.leader !== from) this.resetElection();
+    else if (this.leader !== from || this.electionTicksDrawnFrom !== this.electionTicks) this.resetElection();
     this.leader = from;
     this.electionElapsed = 0;
     // Bounded: whatever another member says, a leader that is gone has to be missed.

@@ -89,7 +89,7 @@ export class Raft extends RaftView {
 
   /**
    * Set the silence before an election, in ticks, for a member that sees slow disks or links. It is kept between the configured timeout and
-   * ELECTION_STRETCH_MAX times that. Leases rest on the configured timeout, which is the shortest.
+   * ELECTION_STRETCH_MAX times that. It holds from the leader's next message. Leases rest on the configured timeout, which is the shortest.
    */
   setElectionTimeout(ticks: number): void {
     const { core } = this;

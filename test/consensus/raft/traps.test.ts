@@ -1182,7 +1182,18 @@ test('election timeouts stretch with slow disks and links, within bounds', (t) =
   one.raft.setElectionTimeout(1000);
   t.is(one.raft.electionTicks, 40);
   one.deliver('n2', heartbeat({ term: 1 }));
-  t.deepEqual(one.tick(39), [], 'from the next reset on');
+  t.deepEqual(one.tick(39), []);
+});
+
+test('a changed election timeout holds for the leader that a member follows already', (t) => {
+  const one = core({ voters: three });
+  one.deliver('n2', heartbeat({ term: 1 }));
+  one.raft.setElectionTimeout(40);
+  one.deliver('n2', heartbeat({ term: 1 }));
+  t.deepEqual(one.tick(39), []);
+  one.raft.setElectionTimeout(10);
+  one.deliver('n2', heartbeat({ term: 1 }));
+  t.not(only(one.tick(20), 'vote').length, 0);
 });
 
 trap('raft §5.4.1: a vote goes only to a log that is at least as up to date', 'vote-for-shorter-log', (t) => {

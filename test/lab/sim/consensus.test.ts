@@ -48,7 +48,7 @@ if (isLong)
  */
 const SEEN_ELSEWHERE: [number, Profile, string][] = [
   [11, 'calm', '2c28a859'],
-  [12, 'flaky', 'c07dcb3a'],
+  [12, 'flaky', 'c7e969ed'],
   [13, 'hostile', '3af8fb65'],
   [14, 'hostile', '499dd118'],
 ];

@@ -101,6 +101,11 @@ export class Consensus {
     peers.onMessage(RAFT_CHANNEL, (from, message) => this.#receive(from, message));
     peers.onDisconnect((name) => {
       if (this.#isStopped) return;
+      if (name === raft.leader) {
+        // The random wait begins now. Counted from the last heartbeat it may be over for all followers, and they would split the vote.
+        this.ticker.catchUp();
+        this.#adaptElectionTimeout(false);
+      }
       this.#guard(() => raft.unreachable(name));
       this.#roundLater();
     });
@@ -288,14 +293,17 @@ export class Consensus {
 
   #woke(): void {
     this.#logWrites.woke();
-    const ticks = this.#pace.adapted(this.#raft.configuration, this.#parts.store.keyCount);
-    if (ticks !== undefined) {
-      this.#parts.mark('replica: election timeout adapted');
-      this.#guard(() => this.#raft.setElectionTimeout(ticks));
-    }
+    this.#adaptElectionTimeout(this.#raft.hearsLeader);
     this.#readRounds.expire();
     this.#parts.tick();
     this.#roundLater();
+  }
+
+  #adaptElectionTimeout(hasLeader: boolean): void {
+    const ticks = this.#pace.adapted(this.#raft.configuration, this.#parts.store.keyCount, hasLeader);
+    if (ticks === undefined) return;
+    this.#parts.mark('replica: election timeout adapted');
+    this.#guard(() => this.#raft.setElectionTimeout(ticks));
   }
 
   /** Leases rest on the time. The core is told it right before anything that a lease may vouch for. */

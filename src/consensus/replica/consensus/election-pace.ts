@@ -1,9 +1,11 @@
 /**
  * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, a slow
- * network and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its bounds.
+ * network, load and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its
+ * bounds.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
+import { ELECTION_STRETCH_MAX } from '#src/consensus/raft/raft.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
 
@@ -16,16 +18,20 @@ const ROUND_TRIPS_IN_ELECTION = 10;
  * it: with 35,000 keys on a loaded machine they were up to 500 ms.
  */
 const PAUSE_MS_PER_THOUSAND_KEYS = 30;
+/**
+ * It is one configured timeout for each such share of the time that this thread works. A leader has twice a follower's work, and
+ * when it also competes for processors, it stands still for several hundred milliseconds.
+ */
+const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
+const LOAD_WINDOW_MS = 500;
+/** Longer than the longest timeout: followers have nothing to do while the leader stands still. */
+const LOAD_FORGOTTEN_MS = 3000;
 const SLOW_SYNC_FORGOTTEN_MS = 10_000;
 /** Links measure their round trips once a second. */
 const ROUND_TRIPS_KEPT_MS = 1000;
 /** The usual write is the middle one of so many. */
 const SYNCS_KEPT = 15;
 
-/**
- * Adapts the election timeout, the silence after which a follower asks for votes: a slow disk, here or at the leader, a slow
- * network and the garbage collection of a large state must not look like a lost leader. The core keeps the timeout within its bounds.
- */
 export class ElectionPace {
   readonly #clock: Clock;
   readonly #peers: Peers;
@@ -39,6 +45,9 @@ export class ElectionPace {
   #syncs = 0;
   #roundTripMs = 0;
   #roundTripSeenMs = 0;
+  #window: { beganMs: number; busyMs: number } | undefined;
+  /** The highest load of late, in configured timeouts. */
+  #load = { timeouts: 0, seenMs: 0 };
 
   constructor(options: { clock: Clock; peers: Peers; settings: ReplicaSettings }) {
     this.#clock = options.clock;
@@ -67,9 +76,13 @@ export class ElectionPace {
     this.#slowestNotedMs = this.#clock.monotonicMs();
   }
 
-  /** The new election timeout in ticks, or undefined when it stays as it is. */
-  adapted(configuration: Configuration, keyCount: number): number | undefined {
+  /**
+   * The new election timeout in ticks, or undefined when it stays as it is. Load counts only while there is a leader to be patient
+   * with: it explains no closed link, and must not slow down an election.
+   */
+  adapted(configuration: Configuration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();
+    this.#measureLoad(now);
     if (now - this.#slowestNotedMs > SLOW_SYNC_FORGOTTEN_MS) {
       this.#slowestSyncMs /= 2;
       this.#slowestNotedMs = now;
@@ -81,6 +94,7 @@ export class ElectionPace {
     const { electionMs, heartbeatMs, tickMs } = this.#settings;
     const wantedMs = Math.max(
       electionMs,
+      hasLeader ? electionMs * this.#load.timeouts : 0,
       heartbeatMs + SYNCS_IN_ELECTION * this.#slowestSyncMs,
       ROUND_TRIPS_IN_ELECTION * this.#roundTripMs,
       PAUSE_MS_PER_THOUSAND_KEYS * Math.floor(keyCount / 1000),
@@ -89,6 +103,18 @@ export class ElectionPace {
     if (ticks === this.#ticks) return undefined;
     this.#ticks = ticks;
     return ticks;
+  }
+
+  #measureLoad(nowMs: number): void {
+    const window = this.#window;
+    if (window !== undefined && nowMs - window.beganMs < LOAD_WINDOW_MS) return;
+    const busyMs = this.#clock.busyMs?.() ?? 0;
+    this.#window = { beganMs: nowMs, busyMs };
+    if (window === undefined) return;
+    const share = (busyMs - window.busyMs) / (nowMs - window.beganMs);
+    const timeouts = Math.min(Math.floor(share / BUSY_SHARE_PER_TIMEOUT), ELECTION_STRETCH_MAX);
+    if (timeouts >= this.#load.timeouts || nowMs - this.#load.seenMs > LOAD_FORGOTTEN_MS)
+      this.#load = { timeouts, seenMs: nowMs };
   }
 
   /** The round trip to the slowest member of the quickest majority: one far member must not slow down the others. */

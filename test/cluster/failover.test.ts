@@ -1,0 +1,16 @@
+/** Whole nodes in virtual time: how soon a leader follows one whose process was killed. */
+import test from 'ava';
+import { Stage } from './stage.ts';
+
+test('followers of a resting leader do not stand at the same moment when its link closes', async (t) => {
+  for (const seed of [1, 4, 5]) {
+    const stage = new Stage({ seed, nodes: 3 });
+    await stage.cluster.up();
+    await stage.pass(3000 + seed * 37);
+    const { name } = stage.leader!;
+    stage.cluster.crash(name, 'process');
+    // After a split vote the next election is at least 300 ms later.
+    await stage.pass(200);
+    t.not(stage.leader?.name ?? name, name, `seed ${seed}`);
+  }
+});
