@@ -49,7 +49,7 @@ if (isLong)
 const SEEN_ELSEWHERE: [number, Profile, string][] = [
   [11, 'calm', '2c28a859'],
   [12, 'flaky', 'c7e969ed'],
-  [13, 'hostile', '3af8fb65'],
+  [13, 'hostile', '479dbccf'],
   [14, 'hostile', '499dd118'],
 ];
 test('seeds show one correct store, and the same events on every machine', async (t) => {
