@@ -118,7 +118,7 @@ $ kontiki transfer-leader
 n1 leads now`,
   },
   'cluster-version': {
-    about: 'It rises automatically. See [downgrades](../repair.md#go-back).',
+    about: 'It rises automatically. See [downgrades](../repair.md#downgrade).',
     text: `
 $ kontiki cluster-version
 NAME   COMMAND VERSION   SUPPORTED

@@ -309,7 +309,7 @@ const PROCEDURES: Procedure[] = [
     },
   },
   {
-    ...{ section: 'Restore', what: 'a new cluster from a snapshot, with the volumes of a backup' },
+    ...{ section: 'Restore the cluster', what: 'a new cluster from a snapshot, with the volumes of a backup' },
     async run(site) {
       const { place } = JSON.parse(await site.kontiki('backup', 'now', '--json')) as { place: string };
       await site.kontiki('snapshot', 'save', site.path('snapshot'));
@@ -335,7 +335,7 @@ test('each procedure has its section in the manual', (t) => {
   const headings = [...(pageOf('repair.md') + pageOf('operations.md')).matchAll(/^#+ (.*)$/gm)].map(
     ([, heading]) => heading,
   );
-  for (const section of [...PROCEDURES.map((one) => one.section), 'Upgrade', 'Go back'])
+  for (const section of [...PROCEDURES.map((one) => one.section), 'Upgrade', 'Downgrade'])
     t.true(headings.includes(section), section);
 });
 

@@ -20,7 +20,7 @@ export const REMOVE_FLAGS = { ...FLAGS, force, 'leave-volumes': leave };
 
 const GOING_BACK =
   "Before a downgrade, set the highest version that the older release supports: see its 'kontiki version', " +
-  "or this command's output before the upgrade; see 'Go back' in docs/repair.md";
+  "or this command's output before the upgrade; see 'Downgrade' in docs/repair.md";
 
 interface MemberRow {
   name: string;

@@ -150,7 +150,7 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
   const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
-  const remedy = `${wayDown(used, release.commandVersionMax)} first; see 'Go back' in docs/repair.md`;
+  const remedy = `${wayDown(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 

@@ -116,7 +116,7 @@ export function planOf(
   };
 }
 
-/** What lowers the command version, as 'Go back' in docs/repair.md tells. */
+/** What lowers the command version, as 'Downgrade' in docs/repair.md tells. */
 export function wayDown(now: number, to: number): string {
   const isOpened = to < SEALED_VERSION && now >= SEALED_VERSION;
   return `${isOpened ? "'kontiki secrets off', and then " : ''}'kontiki cluster-version ${to}'`;
