@@ -1,4 +1,7 @@
-/** Who belongs to a federation: invitations, admission and removal. The leader of the federation decides; others pass requests on to it. */
+/**
+ * Federation membership: invitations, admission and removal. The federation's leader decides; other clusters forward requests
+ * to it.
+ */
 import type { StoreView } from '#src/base/store/view.ts';
 import { apartText } from '#src/cluster/clocks.ts';
 import { createSecret, hashOf } from '#src/cluster/join.ts';
@@ -29,11 +32,11 @@ import {
 } from './shared-records.ts';
 
 const INVITES_MAX = 100;
-/** Certificates of one cluster are dated by its clock and checked by the others'. */
+/** Allowed clock skew: a cluster dates its certificates by its own clock, and the others check them by theirs. */
 const CLOCKS_APART_MS = 60_000;
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 250;
-/** Removed members that are remembered, to be informed of it when they come again. */
+/** How many removed members are remembered, to tell them when they reconnect. */
 const REMOVED_MAX = 100;
 
 export interface Admitting {
@@ -50,7 +53,7 @@ async function write({ member }: Pick<Admitting, 'member'>, transaction: Transac
   return result?.ok === true;
 }
 
-/** Makes an invitation for one cluster, and returns its secret. Faults: FEDERATION_INVITES. */
+/** Creates an invitation for one cluster, and returns its secret. Faults: FEDERATION_INVITES. */
 export async function invite(options: Admitting & { random: Random }, lifeMs: number): Promise<string> {
   const nowMs = options.clock.wallMs();
   const known = recordsIn<InviteRecord>(await confirmed(options), INVITES);
@@ -71,7 +74,7 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
   return secret;
 }
 
-/** Lets a cluster in that has an invitation. Runs where the federation is led. Idempotent, since an answer can be lost. */
+/** Admits a cluster that has an invitation. Runs on the federation's leader. Idempotent, since a response can be lost. */
 export async function admit(options: Admitting, request: AdmitRequest): Promise<AdmitAnswer> {
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
@@ -132,13 +135,13 @@ function newRecord(request: AdmitRequest, member: string, nowMs: number): Member
   return { ...place, member, addresses, certificatePem, release, isWitness, joinedAtMs: Math.round(nowMs) };
 }
 
-/** A record as it was read has a field of the store. */
+/** Strips the field that the store adds to a record on reading. */
 function plain<T extends object>(record: T): T {
   const { revision: _own, ...rest } = record as T & { revision?: number };
   return rest as T;
 }
 
-/** A cluster that was a member before is another one now: what its old disk had promised must never count for it. */
+/** A cluster that rejoins gets a new member id, so that the votes and acknowledgements of its old disk never count for it. */
 function nextMember({ replica }: Member, cluster: ClusterName): string {
   const last = lastRemoved(replica.members.status(), cluster);
   return last === undefined ? cluster : memberOf(cluster, lifeOf(last) + 1);
@@ -152,7 +155,7 @@ async function addLearner({ member, clock }: Admitting, id: string): Promise<voi
   });
 }
 
-/** Only one change of members is under way at a time. */
+/** Only one membership change runs at a time. */
 async function whenQuiet(clock: Clock, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -165,7 +168,7 @@ async function whenQuiet(clock: Clock, change: () => Promise<void>): Promise<voi
   }
 }
 
-/** Ends the membership of a cluster. Runs where the federation is led. */
+/** Removes a cluster. Runs on the federation's leader. */
 export async function remove(options: Admitting, cluster: ClusterName): Promise<void> {
   const { member, clock } = options;
   const { members } = member.replica;
@@ -205,7 +208,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
 /** Deletes one key, whether it is there or not. */
 const removalOf = (key: string): Operation => ({ type: 'deleteRange', from: key, to: `${key}!`, limit: 1 });
 
-/** The other members, as links need them. */
+/** The other members, in the form that the links need. */
 export function othersIn(view: StoreView, self: string): Others {
   const others: Others = {};
   for (const [member, { cluster, certificatePem }] of recordsIn<RemovedRecord>(view, REMOVED))

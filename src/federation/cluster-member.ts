@@ -1,6 +1,6 @@
 /**
- * The life of a cluster's member: it runs where the cluster is led, and nowhere else. It ends when its disk is taken over, and is opened
- * again while this node leads.
+ * The lifecycle of a cluster's Raft member, which runs only on the cluster's leader. It stops when another process takes over
+ * its disk, and is reopened while this node leads.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -22,15 +22,15 @@ const NOT_STARTED: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** A member that has ended by itself is opened again after this. */
+/** The delay before a member that stopped by itself is reopened. */
 const REOPEN_MS = 500;
-/** The note that a batch is on the disk: here a sync says so by itself, and the note can go with the next one. */
+/** The WAL's note that a batch is durable. A sync is atomic here, so the note can be written with the next one. */
 const isLate = (path: string): boolean => path.endsWith('/synced');
 
-/** The links of one opening. */
+/** The links of one run of the member. */
 export interface MemberLinks {
   peers: Peers;
-  /** Of the certificate by which the others know this cluster. */
+  /** The key of the certificate that the other clusters have pinned. */
   privateKeyPem?: string;
   close(): Promise<void>;
 }
@@ -41,11 +41,11 @@ export interface ClusterMemberOptions {
   proposer: Proposer;
   reader: Reader;
   times: FederationTimes;
-  /** The membership of this cluster, from its own store; undefined when it takes part in no federation. */
+  /** This cluster's membership, from its own store; undefined if it is in no federation. */
   membership: () => Membership | undefined;
-  /** `term`: that of the cluster's leader. Of two processes of a member the one with the newer term counts. */
+  /** `term` is that of the cluster's leader. Of two processes of a member, the one with the newer term wins. */
   connect: (membership: Membership, term: number) => Promise<MemberLinks>;
-  /** Called with each member that runs, and the function that this returns at its end. */
+  /** Called when a member starts. The returned function is called when it stops. */
   onMember: (member: Member) => () => void;
   replica?: MemberOptions['replica'];
 }
@@ -63,7 +63,7 @@ export class ClusterMember {
   #term: number | undefined;
   #running: Running | undefined;
   #retry: Timer | undefined;
-  /** One opening or end after the other. */
+  /** Serializes opening and closing. */
   #work: Promise<void> = Promise.resolve();
 
   constructor(options: ClusterMemberOptions) {
@@ -75,20 +75,20 @@ export class ClusterMember {
     return this.#running?.member;
   }
 
-  /** This node leads the cluster in this term, or no longer. */
+  /** Sets the term in which this node leads the cluster, or that it no longer does. */
   lead(term: number | undefined): void {
     this.#term = term;
     void this.refresh();
   }
 
-  /** To be called when the cluster's membership may be another. Resolves when the member runs, or has ended, accordingly. */
+  /** Call when the cluster's membership may have changed. Resolves when the member has started or stopped accordingly. */
   refresh(): Promise<void> {
     this.#retry?.cancel();
     this.#work = this.#work.then(() => this.#settle());
     return this.#work;
   }
 
-  /** Another cluster leads the federation afterwards, if this one did and can. */
+  /** Transfers the federation's leadership to another cluster, if this one leads and another can. */
   async handOver(): Promise<void> {
     await this.#running?.member.replica.handOver();
   }

@@ -1,7 +1,7 @@
 /**
- * What a node does for the federation of its cluster. Every node takes links of other clusters. The leader runs the cluster's member, and
- * executes what operators and joining clusters ask.
- * Read next: cluster-member.ts (the member's life), admission.ts (who belongs to the federation), links/connect.ts.
+ * A node's part in the federation. Every node accepts links from other clusters. The leader runs the cluster's member, and
+ * handles requests from operators and joining clusters.
+ * Read next: cluster-member.ts (the member's lifecycle), admission.ts (membership), links/connect.ts.
  */
 import type { Reader } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
@@ -53,9 +53,9 @@ const INVITE_MS_DEFAULT = 3_600_000;
 const INVITE_MS_MAX = 30 * 86_400_000;
 const TRIES_MAX = 40;
 const TRY_PAUSE_MS = 250;
-/** All Pods are counted this often. */
+/** The interval at which the requests of all Pods are summed. */
 const CAPACITY_MS = 15_000;
-/** A new member is waited for this long; it continues by itself. */
+/** How long to wait for a new member; it continues in the background afterwards. */
 const SETTLE_MS = 15_000;
 
 export interface CoordinatorOptions {
@@ -64,14 +64,14 @@ export interface CoordinatorOptions {
   proposer: Proposer;
   reader: Reader;
   clusterId: string;
-  /** Hex; they open the private keys in the store, and the first one seals. */
+  /** In hex. Any of them decrypts the private keys in the store; the first one encrypts. */
   clusterKeys: () => readonly string[];
   servingAuthorityPem: string;
   release: string;
   times: FederationTimes;
-  /** HOST:PORT at which the cluster's nodes take links. */
+  /** The HOST:PORT at which each of the cluster's nodes accepts links. */
   nodeAddresses: () => string[];
-  /** What the Pods of this cluster may use and do use; undefined when it is not known yet. */
+  /** The cluster's allocatable and requested resources; undefined until they are known. */
   capacity: () => Promise<Capacity | undefined>;
   works: readonly FederationWork[];
 }
@@ -81,7 +81,7 @@ export class Coordinator {
   readonly #member: ClusterMember;
   #credentials: { of: string; issued: Promise<LinkCredentials> } | undefined;
   #links: ClusterLinks | undefined;
-  /** Called when the others say that this cluster was removed, while it leaves. */
+  /** Called if the others report this cluster's removal while it is leaving. */
   #leaves: (() => void) | undefined;
   #room: { untilMs: number; known: Capacity | undefined } = { untilMs: 0, known: undefined };
 
@@ -98,7 +98,7 @@ export class Coordinator {
 
   // ── links ───────────────────────────────────────────────────────────────
 
-  /** The server that another cluster asks for by this name. */
+  /** The TLS identity for the server name that another cluster asks for. */
   async identityFor(serverName: string): Promise<LinkIdentity | undefined> {
     const name = parseLinkName(serverName);
     const view = this.#options.reader.local();
@@ -108,7 +108,7 @@ export class Coordinator {
     return { ...(await this.#credentialsOf(self)), authorityPem: other.certificatePem };
   }
 
-  /** Takes a link if this node runs the cluster's member. */
+  /** Accepts a link if this node runs the cluster's member. */
   take(link: Link, kind: LinkKind, serverName: string): boolean {
     const name = parseLinkName(serverName);
     if (this.#links === undefined || name === undefined) return false;
@@ -302,7 +302,7 @@ export class Coordinator {
     const self = selfOf(this.#options.reader.local());
     if (self === undefined) throw notMember();
     if (force !== true && this.#membership() !== undefined) {
-      // The others may end the links before the answer has come, and say why.
+      // The others may close the links, with a reason, before the response arrives.
       const removed = Promise.withResolvers<void>();
       this.#leaves = removed.resolve;
       const asked = this.#byLeader('federation/remove', self.cluster, (member) =>
@@ -390,7 +390,7 @@ export class Coordinator {
     throw new Fault('REPLICA_NOT_LEADER', `${federation.self} does not lead the federation`, 'elsewhere');
   }
 
-  /** Does the work where the federation is led. */
+  /** Runs the request on the federation's leader. */
   #byLeader<T>(path: string, body: unknown, here: (member: Member) => Promise<T>): Promise<unknown> {
     return this.#again(
       async () => {
@@ -398,7 +398,7 @@ export class Coordinator {
         const { federation } = member;
         if (federation.leadingTerm() !== undefined) return await here(member);
         const leader = federation.members().find(({ isLeader }) => isLeader);
-        // A witness gives the lead away at once.
+        // A witness transfers leadership at once.
         if (leader === undefined || leader.isSelf || leader.isWitness) {
           const message =
             'no cluster leads the federation now: a majority of its clusters must be up and see each other';
@@ -437,7 +437,7 @@ const notMember = (): Fault => {
   return new Fault('FEDERATION_NONE', message, 'never');
 };
 
-/** A member keeps the certificate with which it came, whatever the cluster says that leads the federation. */
+/** A member keeps the certificate it joined with, whatever the federation's leader says. */
 const pinned = (others: Others, known: Others): Others =>
   Object.fromEntries(
     Object.entries(others).map(([member, other]) => [
@@ -446,7 +446,7 @@ const pinned = (others: Others, known: Others): Others =>
     ]),
   );
 
-/** A record as it was read has a field of the store. */
+/** Strips the field that the store adds to a record on reading. */
 function plain(self: SelfRecord): SelfRecord {
   const { revision: _own, ...rest } = self as SelfRecord & { revision?: number };
   return rest;

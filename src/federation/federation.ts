@@ -1,8 +1,8 @@
 /**
- * A federation: clusters that share a small replicated state, with none of them above the others. It is a Raft group whose members are
+ * A federation: clusters that share a small replicated state, without a central control cluster. It is a Raft group whose members are
  * clusters. The leader of each cluster runs the cluster's member, on a disk that is the cluster's own replicated store. So a member fails
  * only with the majority of its cluster, and the federation only with the majority of its clusters.
- * Owns: the shared state, links between clusters, who belongs to the federation.
+ * Owns: the shared state, links between clusters, membership.
  * Imports: std, ports, store, replica, wire, and the records of cluster. Never: Kubernetes objects, HTTP.
  * Read next: own-records.ts (keys of the shared state), member.ts (a cluster's member), cluster-disk.ts (its disk).
  */
@@ -13,7 +13,8 @@ import type { ClusterView } from './own-records.ts';
 import type { ClusterName } from './shared-records.ts';
 
 /**
- * The federation, as the leader of a cluster reads and writes it. It exists only there, and ends when another node leads the cluster.
+ * The federation as the leader of a cluster reads and writes it. It exists only on that node, until another node leads the
+ * cluster.
  */
 export interface Federation {
   /** A random id: two federations may have the same name. */
@@ -32,18 +33,21 @@ export interface Federation {
   members(): ClusterView[];
   /** The term of the federation in which this cluster leads; undefined while another one does. */
   leadingTerm(): number | undefined;
-  /** Calls `handle` with that term, also now if this cluster leads, and with undefined at its end. Returns a function that ends this. */
+  /**
+   * Calls `handle` with the term when this cluster becomes leader or already is, and with undefined when that ends. Returns a
+   * function that unsubscribes.
+   */
   onLeadership(handle: (term: number | undefined) => void): () => void;
-  /** The certificate by which the links of another cluster are known, as this one has pinned it; undefined: it has none. */
+  /** The pinned certificate that authenticates another cluster's links, if there is one. */
   certificateOf?(cluster: ClusterName): string | undefined;
-  /** The key of this cluster's own certificate. A witness signs nothing, and gives none. */
+  /** The key of this cluster's own certificate. A witness signs nothing, and has none here. */
   readonly privateKeyPem?: string;
   /**
-   * Asks the leader of another cluster. `body` is a value of JSON, or bytes. Faults: FEDERATION_UNKNOWN_CLUSTER, WIRE_UNREACHABLE (never
-   * sent), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), or what the other side threw.
+   * Sends a request to the leader of another cluster. `body` is a JSON value, or bytes. Faults: FEDERATION_UNKNOWN_CLUSTER,
+   * WIRE_UNREACHABLE (never sent), WIRE_TIMEOUT and WIRE_LOST (outcome unknown), or what the other side threw.
    */
   ask(cluster: ClusterName, path: string, body: unknown, options?: { timeoutMs?: number }): Promise<unknown>;
-  /** Answers the other clusters' questions for this path. */
+  /** Handles other clusters' requests for this path. */
   onAsk(path: string, handle: (from: ClusterName, body: unknown) => Promise<unknown>): void;
   /** Opens a stream of bytes to the leader of another cluster, in either direction of the links. Faults as `ask`; WIRE_REFUSED. */
   openStream(cluster: ClusterName, path: string, header: unknown): Promise<ByteStream>;
@@ -52,7 +56,7 @@ export interface Federation {
 }
 
 /**
- * A part of the cluster's leader that works with the federation, such as the planner of placements. It is called once for each
- * `Federation`, and the function that it returns when that ends.
+ * A component on the cluster's leader that uses the federation, such as the placement planner. It is called once for each
+ * `Federation`, and the returned function when that ends.
  */
 export type FederationWork = (federation: Federation) => () => void;

@@ -1,8 +1,9 @@
 /**
- * A cluster may have two processes of its member for a moment: the old leader does not know yet that another one leads. The old one writes
- * nothing any more, so its votes and acknowledgements are as good as late messages. But an answer to a heartbeat says that the sender knows
- * no newer term *now*, and a read rests on it. The new process may have voted in a newer term. So such an answer, and that of a leader to a
- * read, leaves only when the cluster has confirmed that no other process has taken over.
+ * Fences a stale process of a cluster's member. Two can run for a moment, while the old leader does not yet know of the new
+ * one. The old one can no longer write, so its votes and acknowledgements are harmless, like delayed messages. But a
+ * heartbeat response claims that the sender knows no newer term *now*, and linearizable reads depend on that, while the new
+ * process may have voted in a newer term. So heartbeat responses, and a leader's responses to reads, are sent only after the
+ * cluster has confirmed that no other process has taken over.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -10,18 +11,12 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 
-/** Answers that wait for the cluster; more are dropped, as a network would. */
+/** Responses that wait for confirmation; further ones are dropped, as a network would drop them. */
 const WAITING_MAX = 256;
 
-/**
- * A cluster may have two processes of its member for a moment: the old leader does not know yet that another one leads. The old one writes
- * nothing any more, so its votes and acknowledgements are as good as late messages. But an answer to a heartbeat says that the sender knows
- * no newer term *now*, and a read rests on it. The new process may have voted in a newer term. So such an answer, and that of a leader to a
- * read, leaves only when the cluster has confirmed that no other process has taken over.
- */
 export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
   let waiting = 0;
-  /** The newest round of reads that was confirmed to each member; a heartbeat without a new one asks nothing. */
+  /** The newest read round that was confirmed to each member; a heartbeat without a newer one needs no confirmation. */
   const confirmed = new Map<string, { term: number; context: number }>();
 
   function needsProof(to: string, message: Message): boolean {
@@ -53,7 +48,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
   };
 }
 
-/** The methods as functions, of a class too. */
+/** The methods as bound functions, including those of a class. */
 export function boundTo(peers: Peers): Peers {
   return {
     self: peers.self,

@@ -1,11 +1,11 @@
 /**
- * As whom other clusters act in this one. They have no rights but those that roles and bindings of this cluster give to these names, so its
- * administrator decides what it accepts, with the means that he knows. Pure.
+ * The users and groups as which other clusters act in this one. They have only the permissions that this cluster's RBAC
+ * grants to these names, so its administrator decides what it accepts with ordinary roles and bindings. Pure.
  */
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { ClusterName } from './shared-records.ts';
 
-/** Enough that nobody finds another certificate with the same ones. */
+/** Enough to make a second certificate with the same digits infeasible. */
 const FINGERPRINT_DIGITS = 32;
 
 export interface Sender {
@@ -16,33 +16,33 @@ export interface Sender {
 /** Every cluster of a federation is in this group. */
 export const groupOf = (federationName: string): string => `kontiki:federation:${federationName}`;
 /**
- * What a cluster has written, as the cluster that leads the federation relays it: for ordinary workloads, which must continue when their home
- * is lost and can confirm nothing.
+ * The group for what a cluster wrote, as relayed by the federation's leader. It is for ordinary workloads, which must
+ * continue when their home is lost and cannot confirm anything.
  */
 export const homeGroupOf = (federationName: string, home: ClusterName, certificatePem: string | undefined): string =>
   `${groupOf(federationName)}:from:${home}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
-/** As such they ask for what is to be in a namespace that is not there yet. */
+/** The group that is authorized for objects in a namespace that does not exist yet. */
 export const newNamespacesGroupOf = (federationName: string): string => `${groupOf(federationName)}:new-namespaces`;
-/** The people of all clusters, whatever they ask for. */
+/** The users of all clusters, for any request. */
 export const anyVisitorOf = (federationName: string): string => `${groupOf(federationName)}:any-visitor`;
-/** The same, when they ask for what they may do at home. */
+/** The same users, for requests that their own cluster allows. */
 export const visitorsGroupOf = (federationName: string): string => `${groupOf(federationName)}:visitors`;
 
 /**
- * A cluster by its certificate, since anybody in a federation may remove a cluster and let another one in under the same name. Without a
- * certificate nobody has rights of his own.
+ * Identifies a cluster by its certificate, since any member may remove a cluster and admit another under the same name. A
+ * cluster without a certificate has no permissions of its own.
  */
 export const userOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
   `kontiki:cluster:${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
 /**
- * The people of a cluster, when they look into this one. What their cluster may send is judged by what it does; what they ask for is not, so
- * they have no part in its rights.
+ * The users of a cluster, when they access this one. They do not inherit their cluster's permissions: its objects are checked
+ * for what they do, but their requests are not.
  */
 export const visitorOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
   userOf(cluster, certificatePem).replace('cluster', 'visitor');
 
-/** `CLUSTER:FINGERPRINT`: a cluster that joins again under its name is another author. */
+/** `CLUSTER:FINGERPRINT`: a cluster that rejoins under its name is a different author. */
 export type Author = string;
 
 export const authorOf = (cluster: ClusterName, certificatePem: string | undefined): Author =>
@@ -53,11 +53,11 @@ export const clusterOfAuthor = (author: Author): ClusterName => author.split(':'
 const fingerprintOf = (certificatePem: string): string =>
   toHex(sha256(new TextEncoder().encode(certificatePem.trim()))).slice(0, FINGERPRINT_DIGITS);
 
-/** The same subject, when its cluster has another certificate. */
+/** The same subject with its cluster's new certificate. */
 export const knownBy = (subject: string, certificatePem: string): string =>
   subject.replace(/[^:]*$/u, fingerprintOf(certificatePem));
 
 const ONE = /^kontiki:(?:cluster|visitor|federation:[^:]+:from):([^:]+):/u;
 
-/** The cluster that a user or group stands for; undefined: it is for others, or for all. */
+/** The cluster that a user or group stands for; undefined for other subjects, and for those of all clusters. */
 export const clusterOf = (subject: string): ClusterName | undefined => ONE.exec(subject)?.[1];

@@ -1,5 +1,5 @@
 /**
- * The joiner's side of an admission. An invitation proves each side to the other, as a join token of nodes does:
+ * The joining cluster's side of admission. An invitation authenticates each side to the other, like a node's join token:
  *
  *   federation1.<hex SHA-256 of the inviting cluster's serving authority>.<secret>
  */
@@ -35,7 +35,7 @@ export function parseInvitation(text: unknown): Invitation {
   throw new Fault('FEDERATION_REQUEST', message, 'never');
 }
 
-/** The faults of the handshake, as they are called here. */
+/** Maps the handshake's fault codes to the federation's. */
 const CODES: Readonly<Record<string, string>> = {
   CLUSTER_TOKEN: 'FEDERATION_INVITATION',
   CLUSTER_JOIN_REFUSED: 'FEDERATION_REFUSED',
@@ -50,7 +50,7 @@ export async function askToJoin(
   try {
     return (await askWithToken({ http, crypto, server }, proof, {
       ...{ path: '/cluster/v1/federation/admit', body: request, timeoutMs: TIMEOUT_MS },
-      // One of the names in every serving certificate: behind address translation a cluster has addresses that it does not know.
+      // A name that every serving certificate has: behind NAT, a cluster has addresses that it does not know.
       serverName: 'kubernetes',
     })) as AdmitAnswer;
   } catch (error) {
@@ -59,5 +59,5 @@ export async function askToJoin(
   }
 }
 
-/** Whether the request may be repeated: the answer may have been lost. */
+/** Whether the request may be retried, because the response may have been lost. */
 export const mayAskAgain = (error: unknown): boolean => isFault(error) && error.retry !== 'never';

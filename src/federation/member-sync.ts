@@ -1,6 +1,6 @@
 /**
- * The periodic work of a member: it publishes its cluster's record, and stores those of the others in its cluster. Where the federation is led, it
- * also gives a vote to members that have caught up. A witness does not keep the lead, since no planner runs there.
+ * A member's periodic work: it publishes its cluster's record, and stores the others' records in its cluster. The
+ * federation's leader also promotes members that have caught up. A witness does not stay leader, since it runs no planner.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { putRecord, unchanged } from '#src/cluster/record-data.ts';
@@ -25,7 +25,7 @@ const DUTY_WAITS: ExpiringProblemKind = {
 };
 
 const LOOK_MS = 1000;
-/** Capacity changes with every Pod. A part of it is too little to write. */
+/** Capacity changes with every Pod; a change below this fraction is not written. */
 const CAPACITY_PART = 1 / 20;
 
 /** What a cluster reports about itself. */
@@ -37,7 +37,7 @@ export interface MemberSyncOptions {
   clock: Clock;
   log: Log;
   facts: () => Promise<OwnFacts>;
-  /** Keeps the certificates and addresses of the others where this member finds them at its next start. */
+  /** Stores the others' certificates and addresses for this member's next start. */
   keepOthers: (others: Others) => Promise<void>;
   onRemoved: (why: string) => void;
 }
@@ -54,7 +54,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     const known = records.get(membership.cluster);
     if (known?.member !== membership.member) {
       if (view.get(REMOVED + membership.member) !== undefined) onRemoved('the federation has removed this cluster');
-      // Only the founder has to introduce itself: others were admitted with a record.
+      // Only the founder has to write its own record: the others got theirs on admission.
       if (membership.isFounder !== true || records.size > 0) return;
     }
     const now = await facts();
@@ -72,7 +72,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
   }
 
   async function storeOthers(view: StoreView): Promise<void> {
-    // A member that has just joined knows nobody yet, but was given the member that admits it.
+    // A member that has just joined knows only the member that admitted it.
     if (memberRecords(view).size === 0) return;
     const others = othersIn(view, membership.member);
     const text = JSON.stringify(others);

@@ -1,6 +1,6 @@
 /**
- * The member of one cluster (or witness) in the group of a federation: a replica over the disk and the links that it is given.
- * Read next: cluster-member.ts (its life on the leader of a cluster), member-sync.ts (what the leader of the federation does).
+ * The Raft member of one cluster or witness in a federation: a replica on the given disk and links.
+ * Read next: cluster-member.ts (its lifecycle on a cluster's leader), member-sync.ts (what the federation's leader does).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -29,11 +29,11 @@ export interface MemberOptions {
   peers: Peers;
   membership: Membership;
   times: FederationTimes;
-  /** Whether this process is still the only one of its member. Absent: its disk can be held by one only. */
+  /** Whether this is still the member's only process. Absent if only one process can open its disk. */
   isHeld?: () => Promise<boolean>;
   /** What the links of this member know of the others. */
   others?: () => Others;
-  /** Of the certificate by which the others know this member. */
+  /** The key of the certificate that the other members have pinned. */
   privateKeyPem?: string | undefined;
   /** For experiments and tests. */
   replica?: Partial<Pick<ReplicaOptions, 'mark' | 'mutations'>>;
@@ -45,7 +45,7 @@ export interface Member {
   readonly federation: Federation;
   readonly replica: Replica;
   start(): void;
-  /** `transfer`: another cluster leads first, if this one did. */
+  /** With `transfer`, leadership first moves to another cluster, if this one leads. */
   stop(options: { transfer: boolean }): Promise<void>;
 }
 
@@ -88,10 +88,13 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   };
 }
 
-/** By the member's name, which its link has proven. The records say only what the leader, or another member, has written. */
+/**
+ * Derived from the member's name, which its link has authenticated. The records could have been written by the leader or
+ * another member.
+ */
 const clusterOf = (member: string): ClusterName => member.split('.', 1)[0]!;
 
-/** The lines of this group must not look like those of the cluster's own. */
+/** This group's log lines must be distinguishable from those of the cluster's own Raft group. */
 function scopedLog(log: Log): Log {
   return {
     ...log.scope('federation'),
@@ -99,7 +102,7 @@ function scopedLog(log: Log): Log {
   };
 }
 
-/** Links find a cluster by its records. The group wants an address for each member, and gets this one. */
+/** Links find a cluster by its records. Raft needs an address for each member, and gets this placeholder. */
 export const addressOf = (member: string): string => `${member}:1`;
 
 function federationOf(
@@ -155,7 +158,7 @@ function federationOf(
     certificateOf(cluster) {
       const record = records().get(cluster);
       if (cluster === membership.cluster && membership.certificatePem !== undefined) return membership.certificatePem;
-      // The shared state says what the cluster that leads has written. The links go by what this cluster has pinned.
+      // The shared state has whatever the federation's leader wrote. The links use what this cluster has pinned.
       return record && (others === undefined ? record : others()[record.member])?.certificatePem;
     },
     ask: async (cluster, path, body, { timeoutMs = ASK_TIMEOUT_MS } = {}) =>
@@ -173,7 +176,7 @@ function askedOf(payload: unknown): { path: string; body: unknown } {
   throw new Fault('FEDERATION_REQUEST', 'a question of another cluster names no path', 'never');
 }
 
-/** What a leader confirms is only true if no other process of its member has voted meanwhile (fencing.ts). */
+/** A leader's read confirmation holds only if no other process of its member has voted meanwhile (fencing.ts). */
 function fencedReader(reads: Pick<Reader, keyof Reader>, isHeld: () => Promise<boolean>): Reader {
   return {
     ageMs: () => reads.ageMs(),

@@ -1,12 +1,12 @@
 /**
- * What a cluster keeps in its own store of the federation that it belongs to. The Kubernetes API does not show it.
+ * What a cluster stores about its federation in its own store. The Kubernetes API does not show it.
  *
  *   /kontiki/federation/self     who this cluster is in which federation, and its key
  *   /kontiki/federation/others   certificates and addresses of the other clusters, for every node of this one
  *   /kontiki/federation/disk/    the disk of the cluster's member (disk/cluster-disk.ts)
  *
- * A backup has all of it. But a cluster that is restored, or recovered from what was left of it, may have forgotten a vote or an entry that
- * it had acknowledged. It has a new id then, and takes no part under the old membership: like a member with an empty disk it is removed by the
+ * A backup has all of it. But a cluster that is restored, or recovered after a lost quorum, may have forgotten a vote or an entry that
+ * it had acknowledged. It has a new id then, and cannot use the old membership: like a member with an empty disk it is removed by the
  * others and joins again under a new name in the group.
  */
 import type { StoreView } from '#src/base/store/view.ts';
@@ -25,13 +25,13 @@ export interface ClusterView extends Place {
   isSelf: boolean;
   /** It leads the federation, as far as this cluster knows. */
   isLeader: boolean;
-  /** It votes; a cluster that has just joined does so when it has caught up. */
+  /** Whether it votes; a new cluster does once it has caught up. */
   isVoter: boolean;
   /** It runs nothing and only votes. */
   isWitness: boolean;
   /** Absent until the cluster has reported it. */
   capacity?: Capacity;
-  /** The time since this cluster last heard it, in milliseconds; 0 for itself. Infinity: never since this member was opened. */
+  /** The time since this cluster last heard from it, in ms: 0 for itself, Infinity if never since this member was opened. */
   lastHeardMs: number;
   /** How many entries of the shared log it lacks; only the leader of the federation knows. */
   lagEntries?: number;
@@ -46,7 +46,7 @@ export interface Membership {
   cluster: ClusterName;
   /** The member's name in the group; it is never used twice. */
   member: string;
-  /** It has begun the federation. */
+  /** Whether it created the federation. */
   isFounder?: boolean;
   /** The certificate with which it joined. */
   certificatePem?: string;
@@ -57,12 +57,12 @@ export interface SelfRecord extends Membership {
   clusterId: string;
   /** The certificate of the cluster's authority for links, which the others have pinned. */
   certificatePem: string;
-  /** The authority with its private key, sealed with the cluster's key, in hex. */
+  /** The CA with its private key, encrypted with the cluster key, in hex. */
   sealedAuthority: string;
   place: Place;
-  /** HOST:PORT where other clusters reach this one, when the operator knows better than its nodes. */
+  /** The HOST:PORT at which other clusters reach this one, if the operator overrides the nodes' addresses. */
   addresses?: string[];
-  /** The others have removed this cluster, and say so. */
+  /** The others have reported that they removed this cluster. */
   removed?: string;
 }
 
@@ -71,7 +71,7 @@ export interface Other {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
-  /** It was removed from the federation. It may still connect, to be informed of it. */
+  /** It was removed from the federation, and may still connect to learn that. */
   isRemoved?: boolean;
 }
 
@@ -86,13 +86,13 @@ export function othersOf(view: StoreView): Others {
   return getRecord<{ others: Others }>(view, OTHERS_KEY)?.others ?? {};
 }
 
-/** Returns true while the cluster takes part in a federation. */
+/** Whether the cluster is an active member of a federation. */
 export function isFederated(view: StoreView, clusterId: string): boolean {
   const self = view.get(SELF_KEY) === undefined ? undefined : selfOf(view);
   return self !== undefined && endedMembership(self, clusterId) === undefined;
 }
 
-/** Why this cluster takes no part in the federation that it has a membership in; undefined when it does. */
+/** Why this cluster's membership is no longer valid; undefined if it is. */
 export function endedMembership(self: SelfRecord, clusterId: string): string | undefined {
   if (self.removed !== undefined) return self.removed;
   if (self.clusterId === clusterId) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Who may write what of the shared state. A cluster reports about itself, of its own share and of objects whose home it is; for the objects of others
- * it may only ask for changes. What the leader of the federation decides, nobody else writes. The leader refuses the rest, so that a cluster
- * with a fault, or in the wrong hands, changes nothing that runs elsewhere. The leader itself can write any record, so each cluster also
- * checks the signatures of objects (workloads/envelope.ts).
+ * Who may write which part of the shared state. A cluster writes its own record, its shares, and the objects whose home it
+ * is; for other objects it may only propose edits. Only the federation's leader writes placements. The leader refuses
+ * everything else, so that a faulty or compromised cluster changes nothing that runs elsewhere. The leader itself can write
+ * any record, so each cluster also verifies the signatures of objects (workloads/envelope.ts).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -16,10 +16,10 @@ import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
 import { boundTo } from './fencing.ts';
 import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from './shared-records.ts';
 
-/** The name of a cluster follows. */
+/** Key prefixes that are followed by the owning cluster's name. */
 const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
 const BY_LEADER = [PLACEMENTS, REMOVED];
-/** The same refusal comes again with each attempt of the other cluster. */
+/** Limits logging: the same refusal recurs with each retry of the other cluster. */
 const SAY_AGAIN_MS = 60_000;
 
 interface ObjectOwner {
@@ -28,12 +28,12 @@ interface ObjectOwner {
 }
 
 /**
- * What other clusters may change in the record of an object: the changes that they ask for, and which of them it has. In the record of a
- * Secret those are encrypted together with its content, so there the leader cannot tell them apart.
+ * The fields of an object's record that other clusters may change: their edits, and the ids of those that it contains. In a
+ * Secret's record these are encrypted with the content, so the leader cannot check them separately.
  */
 const ASKED = new Set(['edits', 'heard', 'sealed', 'revision']);
 
-/** Why a cluster may not do this; undefined: it may. `view`: the shared state as it is. */
+/** Why a cluster may not make this write; undefined if it may. `view` is the current shared state. */
 export function ownershipViolation(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
   const { conditions, operations } = transaction;
   if (conditions.some((condition) => isOutrun(condition, view))) return undefined;
@@ -45,8 +45,8 @@ export function ownershipViolation(from: ClusterName, transaction: Transaction, 
 }
 
 /**
- * The record has been written since the cluster read it. The store does nothing then, and the cluster computes its change again. A refusal
- * would concern everything that came with it.
+ * The record has changed since the cluster read it. The store will reject the write as a conflict, and the cluster recomputes
+ * it. A refusal would fail the whole batch.
  */
 const isOutrun = (condition: Condition, view: StoreView): boolean =>
   condition.type === 'modRevision' &&
@@ -87,7 +87,7 @@ function recordOf({ head, tail }: Extract<Operation, { type: 'put' }>): ObjectOw
   }
 }
 
-/** All that only the home writes. */
+/** The fields that only the home may write. */
 const heldIn = (record: ObjectOwner): string =>
   JSON.stringify(
     Object.entries(record)
@@ -102,7 +102,7 @@ interface OwnershipOptions {
   nowMs: () => number;
 }
 
-/** Links whose requests to write are looked at before the replica gets them. */
+/** Wraps the links so that proposals are authorized before the replica gets them. */
 export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
   const said = new Map<string, number>();
   function check(member: string, payload: unknown): void {
@@ -131,7 +131,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
   return { ...boundTo(peers), onRequest };
 }
 
-/** None in nonsense, which the replica refuses itself. */
+/** Returns none for a malformed message, which the replica refuses itself. */
 function transactionsIn(payload: unknown): Transaction[] {
   const { items = [], version = 1 } = (payload ?? {}) as Partial<ProposalMessage>;
   try {

@@ -1,10 +1,10 @@
-/** What clusters ask of each other when one joins, and the checks of what comes from outside. */
+/** The requests that clusters exchange during a join, and their validation. */
 import { Fault } from '#src/base/fault.ts';
 import { printable } from '#src/cluster/join.ts';
 import type { Others } from './own-records.ts';
 import type { ClusterName, Place } from './shared-records.ts';
 
-/** Rises when clusters with an older number could not take part any more. */
+/** Incremented when clusters with an older number become incompatible. */
 export const FEDERATION_PROTOCOL = 1;
 const LABELS_MAX = 32;
 const ADDRESSES_MAX = 16;
@@ -54,7 +54,7 @@ export function checkAddresses(value: unknown): string[] {
   return value as string[];
 }
 
-/** Region, zone and labels; what is missing stays out. */
+/** Validates region, zone and labels; absent fields stay absent. */
 export function checkPlace(input: unknown): Place {
   const { region, zone, labels } = (input ?? {}) as Record<string, unknown>;
   const place: Place = {};

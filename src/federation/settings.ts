@@ -1,11 +1,11 @@
-/** The named limits of a federation, and the pace of its group. */
+/** A federation's limits and Raft timing. */
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 
 /** Times that an operator may change, in milliseconds. */
 export interface FederationTimes {
-  /** The leader of the federation is heard this often. */
+  /** The heartbeat interval of the federation's leader. */
   federationHeartbeatMs: number;
-  /** Without it for this long, and up to as much again, another cluster asks for votes. It is longer than an election inside a cluster. */
+  /** The shortest election timeout; the longest is twice that. It is longer than an election inside a cluster. */
   federationElectionMs: number;
   /** A cluster that is silent for this long loses its replicas to the others. */
   clusterGraceMs: number;
@@ -17,7 +17,7 @@ export const FEDERATION_TIMES: FederationTimes = {
   clusterGraceMs: 60_000,
 };
 
-/** The log of the federation lies in the clusters' own stores, so it is kept short. */
+/** The federation's log is kept in the clusters' own stores, so it must stay short. */
 export const WAL_SEGMENT_BYTES = 64 * 1024;
 
 export function replicaSettings({
@@ -46,9 +46,9 @@ export function replicaSettings({
   };
 }
 
-/** The wait for an answer of another cluster. */
+/** The timeout of a request to another cluster. */
 export const ASK_TIMEOUT_MS = 10_000;
-/** The wait for a majority of the clusters. */
+/** The timeout of a request that needs a majority of the clusters. */
 export const DEADLINE_MS = 20_000;
-/** A federation has a handful of clusters; each hears every other. */
+/** A federation is small, since its clusters form a full mesh. */
 export const CLUSTERS_MAX = 50;

@@ -3,8 +3,8 @@
  * cluster/record-data.ts write and read it).
  *
  *   members/CLUSTER      who belongs to the federation, and what it reports about itself
- *   removed/MEMBER       who belonged to it, to be informed of it
- *   invites/HASH         who may join
+ *   removed/MEMBER       former members, to tell them of their removal
+ *   invites/HASH         open invitations
  *   objects/…            what is to run in several clusters
  *   placements/…         which cluster runs how much of it
  *   shares/CLUSTER/…     what a cluster reports about its share
@@ -32,13 +32,13 @@ export interface Room {
 }
 
 export interface Capacity {
-  /** What the Pods of all ready nodes may use. */
+  /** The allocatable resources of all ready nodes. */
   allocatable: Room;
-  /** What the Pods that are placed have asked for. */
+  /** The requests of all scheduled Pods. */
   requested: Room;
 }
 
-/** The place of a cluster, as its operator gives it. */
+/** A cluster's location and labels, as set by its operator. */
 export interface Place {
   region?: string;
   zone?: string;
@@ -50,9 +50,9 @@ export interface MemberRecord extends Place {
   member: string;
   /** It only votes: it runs nothing. */
   isWitness?: boolean;
-  /** HOST:PORT of nodes that take links; none when nobody can dial this cluster. */
+  /** The HOST:PORT of the nodes that accept links; empty if this cluster cannot be dialed. */
   addresses: string[];
-  /** The certificate that the nodes of this cluster show. No other is accepted for its name. */
+  /** The certificate that this cluster's nodes present. No other is accepted for its name. */
   certificatePem: string;
   /** The release of its program. */
   release: string;
@@ -68,7 +68,7 @@ export interface RemovedRecord {
 
 export interface InviteRecord {
   expiresMs: number;
-  /** The certificate of the cluster that has joined with it. It may ask again, since an answer can be lost. */
+  /** The certificate of the cluster that joined with it. That cluster may retry, since a response can be lost. */
   usedBy?: string;
 }
 

@@ -1,4 +1,4 @@
-/** The state of a federation, for people and tools. Pure. */
+/** The state of a federation, for users and tools. Pure. */
 import type { ClusterView } from './own-records.ts';
 
 /** A cluster that was heard within this time counts as up. */
@@ -11,7 +11,7 @@ export type FederationStatus =
       federation: string;
       id: string;
       self: string;
-      /** Why this cluster takes no part although it has joined. */
+      /** Why this cluster's membership is no longer valid. */
       ended?: string;
       /** Absent: none is known. */
       leader?: string;
@@ -20,7 +20,7 @@ export type FederationStatus =
       members: (Omit<ClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
       /** The time since a majority of the clusters last confirmed the shared state; null: never since this node leads its cluster. */
       stateAgeMs: number | null;
-      /** How many more clusters may fail before nothing can be decided; below 0: nothing can be now. */
+      /** How many more clusters may fail without losing the quorum; negative if it is lost. */
       mayFail: number;
     };
 

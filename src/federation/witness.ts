@@ -1,6 +1,6 @@
 /**
- * A witness: a member without a cluster, on an ordinary disk. With two clusters its vote decides when they do not see each other. It dials
- * the clusters, so nothing has to reach it.
+ * A witness: a member without a cluster, on an ordinary disk. Its vote breaks the tie when two clusters are partitioned. It
+ * dials the clusters, so it needs no open port.
  */
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { hex } from '#src/cluster/join.ts';
@@ -21,7 +21,7 @@ import type { Place } from './shared-records.ts';
 const FILE = 'witness.json';
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** What a witness keeps of itself, beside the log. */
+/** What a witness stores besides the log. */
 interface Kept extends SealedAuthority {
   version: 1;
   bond: Membership;

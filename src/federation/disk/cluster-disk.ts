@@ -1,13 +1,14 @@
 /**
- * A Disk whose files lie in the cluster's own replicated store: the disk of the cluster's member of a federation. Writes stay in memory
- * until `sync`, which is one proposal for all that has changed in the file. Its conditions are the term of the cluster's leader and the
- * opening of this disk. So neither a deposed leader nor an earlier member of the same leader can write a vote or an entry.
+ * A Disk whose files are kept in the cluster's own replicated store: the disk of the cluster's member of a federation. Writes
+ * stay in memory until `sync`, which is one proposal for all changes in the file. Its conditions are the term of the
+ * cluster's leader and the disk's owner record. So neither a deposed leader nor an earlier member of the same leader can
+ * write a vote or an entry.
  *
- *   owner            the last opening
+ *   owner            who opened the disk last
  *   names/PATH       a directory, or a file with its number and size
  *   pages/FILE/…     the content of a file
  *
- * A sync is there whole or not at all, unless it is larger than SYNC_BYTES_MAX.
+ * A sync is atomic, unless it is larger than SYNC_BYTES_MAX.
  */
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
@@ -33,8 +34,8 @@ interface Page {
 }
 
 /**
- * The content of one file in the cluster's store. Pages that were never written are zeros and take no room. The log only appends, so
- * most syncs add a record to a page instead of writing the page again:
+ * The content of one file in the cluster's store. Pages that were never written are zeros and take no space. The log only
+ * appends, so most syncs add a record to a page instead of writing the page again:
  *
  *   PAGE.OFFSET   the bytes from this offset of the page on, without the zeros at their end
  */
@@ -45,7 +46,7 @@ class Content {
   readonly #pages = new Map<number, Page>();
   readonly #checkRoom: () => void;
 
-  /** `checkRoom` throws when there is no room for another page. */
+  /** `checkRoom` throws if there is no space for another page. */
   constructor(id: number, checkRoom: () => void) {
     this.id = id;
     this.#checkRoom = checkRoom;
@@ -55,7 +56,7 @@ class Content {
     return this.#pages.size;
   }
 
-  /** Takes a record of the store. */
+  /** Loads one record from the store. */
   load(name: string, bytes: Uint8Array): void {
     const [number, from] = name.split('.').map(Number) as [number, number];
     const page = this.#page(number);
@@ -94,7 +95,7 @@ class Content {
     this.size = size;
   }
 
-  /** The operations that bring the store up to date. `prefix`: that of this file's pages. */
+  /** The operations that bring the store up to date. `prefix` is the key prefix of this file's pages. */
   takeChanges(prefix: string): Operation[] {
     const operations: Operation[] = [];
     for (const [number, page] of this.#pages) {
@@ -119,7 +120,7 @@ class Content {
 function changesOf(page: Page, changed: Part, prefix: string): Operation[] {
   const touched = page.stored.filter(({ from, to }) => from < changed.to && to > changed.from);
   const isWhole = touched.every(({ from, to }) => from >= changed.from && to <= changed.to);
-  // A record that is overwritten in part would have to be cut: the page is written as one record instead.
+  // A partly overwritten record would have to be split, so the page is rewritten as one record instead.
   const from = isWhole ? changed.from : 0;
   const bytes = trimmed(page.bytes.subarray(from, isWhole ? changed.to : PAGE_BYTES)).slice();
   const gone = isWhole ? touched : page.stored;
@@ -134,7 +135,7 @@ function changesOf(page: Page, changed: Part, prefix: string): Operation[] {
   return operations;
 }
 
-/** The bytes without the zeros at their end. */
+/** The bytes without trailing zeros. */
 function trimmed(bytes: Uint8Array): Uint8Array {
   let { length } = bytes;
   while (length > 0 && bytes[length - 1] === 0) length -= 1;
@@ -152,9 +153,9 @@ function* partsOf(offset: number, length: number): Generator<Part & { number: nu
   }
 }
 
-/** The bytes of one proposal; what is larger is written in several. */
+/** The size limit of one proposal; a larger sync is split. */
 const SYNC_BYTES_MAX = 512 * 1024;
-/** What an operation takes beside its bytes. */
+/** The overhead of one operation. */
 const OPERATION_BYTES = 100;
 /** The space for all files: the shared state of a federation, twice while a snapshot is taken, and its log. */
 export const DISK_BYTES_MAX = 128 * 1024 * 1024;
@@ -174,14 +175,15 @@ export interface ClusterDiskOptions {
 }
 
 export interface ClusterDisk extends Disk {
-  /** Whether no other has opened this disk at a time after the call. Faults: those of a read that a quorum confirms. */
+  /** Whether this process still owned the disk at some time after the call. Faults: those of a linearizable read. */
   isHeld(): Promise<boolean>;
 }
 
 type Name = { directory: true } | { file: number; size: number };
 
 /**
- * Opens the disk, and ends all earlier openings. Faults: DISK_LOCKED when this node no longer leads the cluster, and those of a proposal.
+ * Opens the disk, and fences all earlier owners. Faults: DISK_LOCKED if this node no longer leads the cluster, and those of a
+ * proposal.
  */
 export async function openClusterDisk(options: ClusterDiskOptions): Promise<ClusterDisk> {
   const { proposer, term, prefix, reader } = options;
@@ -191,7 +193,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
     deadlineMs: DEADLINE_MS,
   });
   if (opened?.ok !== true) throw deposed(term);
-  // This node has applied the opening, and with it every write before. No other can follow.
+  // This node has applied its owner record, and so every earlier write. No earlier owner can write after it.
   return new StoredDisk(options, reader.local(), [
     fence,
     { type: 'modRevision', key: owner, revision: opened.revisions[0]! },
@@ -224,7 +226,7 @@ class StoredDisk implements ClusterDisk {
   readonly #directories = new Set<string>(['']);
   /** The names in the store, as text. */
   readonly #stored = new Map<string, string>();
-  /** By the number of a file: how many records of its pages the store has at most. */
+  /** By file number: an upper bound on the number of its page records in the store. */
   readonly #kept = new Map<number, number>();
   #nextId = 1;
   #writing: Promise<void> = Promise.resolve();
@@ -292,7 +294,7 @@ class StoredDisk implements ClusterDisk {
     return Promise.resolve((PAGES_MAX - this.#pageCount()) * PAGE_BYTES);
   }
 
-  /** The opening is the lock. `lost` is called when another has taken its place. */
+  /** The owner record is the lock. `lost` is called when another process replaces it. */
   lock(lost?: (fault: Fault) => void): Promise<void> {
     this.#lost = lost;
     return Promise.resolve();
@@ -369,7 +371,7 @@ class StoredDisk implements ClusterDisk {
     };
   }
 
-  /** One write after the other: a later one must not be there without an earlier one. */
+  /** Writes are serialized: a later one must not be durable without an earlier one. */
   #sync(content: Content | undefined): Promise<void> {
     this.#writing = this.#writing.catch(() => undefined).then(() => this.#write(content)); // each caller gets the result of its own write
     return this.#writing;
@@ -386,7 +388,7 @@ class StoredDisk implements ClusterDisk {
         if (result?.ok !== true) throw deposed(this.#options.term);
       }
     } catch (error) {
-      // Nobody knows what the store has: the disk must be opened and read again.
+      // The outcome is unknown, so the disk must be reopened and read again.
       const cause = isFault(error, 'DISK_LOCKED') ? error : undefined;
       this.#failure =
         cause ?? new Fault('DISK_IO', `the cluster did not take a write: ${messageOf(error)}`, 'never', error);
@@ -448,7 +450,7 @@ function* inProposals(operations: readonly Operation[]): Generator<Operation[]> 
   if (part.length > 0) yield part;
 }
 
-/** Runs `work` at once, and gives a rejected promise when it throws. */
+/** Runs `work` synchronously, and returns a rejected promise if it throws. */
 function settled<T>(work: () => T): Promise<T> {
   return new Promise((resolve) => resolve(work()));
 }

@@ -1,4 +1,4 @@
-/** The wire between clusters: of one opening of a member, to all other members. */
+/** The links from one run of a member to all other members. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -12,13 +12,13 @@ import { WideTransport } from './transport.ts';
 
 const BACK = 'federation.dial';
 const BACK_TIMEOUT_MS = 10_000;
-/** The reason of a refusal begins so when it is final. */
+/** The prefix of a refusal's reason if the refusal is final. */
 const REMOVED = 'removed from the federation:';
 
 export interface ConnectOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
   membership: Membership;
-  /** Of two processes of one member the one with the higher number counts. */
+  /** Of two processes of one member, the one with the higher term wins. */
   term: number;
   credentials: LinkCredentials;
   others: () => Others;
@@ -69,7 +69,7 @@ export async function connectClusters(options: ConnectOptions): Promise<ClusterL
     if (reason.includes(REMOVED))
       onRemoved(`${others()[member]?.cluster ?? member} says that this cluster was removed`);
   });
-  // Each side dials, since one may be behind address translation.
+  // Both sides dial, since one may be behind NAT.
   wire.reachOut(true);
   for (const [member, { isRemoved }] of Object.entries(others()))
     if (isRemoved !== true) wire.setAddress(member, addressOf(member));

@@ -3,7 +3,7 @@ import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity } from '#src/base/ports/transport.ts';
 import { hex, unhex } from '#src/cluster/join.ts';
 
-/** Of the sealed private key. */
+/** The encryption context of the private key. */
 export const CONTEXT = 'kontiki federation v1';
 const DAYS = 3650;
 
@@ -12,7 +12,7 @@ export interface SealedAuthority {
   sealedAuthority: string;
 }
 
-/** A new authority for the links of a cluster. `clusterKey`: hex; it opens the private key, as that of the other roots. */
+/** Creates the CA for a cluster's links. `clusterKey`, in hex, encrypts its private key, like those of the other roots. */
 export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<SealedAuthority> {
   const authority = await crypto.createAuthority({ commonName: 'kontiki-federation-ca', validityDays: DAYS });
   const text = new TextEncoder().encode(JSON.stringify(authority));
@@ -22,7 +22,7 @@ export async function createLinkAuthority(crypto: Crypto, clusterKey: string): P
 
 export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
 
-/** A certificate for this process, with a key that is never stored. Of several keys one fits. Faults: SEAL_BROKEN. */
+/** Issues a certificate for this process, with a key that is never stored. Each cluster key is tried. Faults: SEAL_BROKEN. */
 export async function issueLinkCredentials(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
@@ -39,7 +39,7 @@ export async function issueLinkCredentials(
   return { certificatePem, privateKeyPem };
 }
 
-/** Of several keys one fits. Faults: SEAL_BROKEN. */
+/** Tries each cluster key. Faults: SEAL_BROKEN. */
 export async function openLinkAuthority(
   crypto: Crypto,
   clusterKeys: string | readonly string[],

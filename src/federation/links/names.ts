@@ -6,15 +6,8 @@
  *   back-NUMBER.MEMBER.FEDERATION.kontiki-federation one that was asked for, because the other side cannot dial this member
  */
 
-/**
- * The names that a link between clusters asks for (SNI). The name says who dials, so that the other side can ask for the certificate that
- * it has pinned for exactly this member:
- *
- *   MEMBER.FEDERATION.kontiki-federation             a link that this member has dialed
- *   back-NUMBER.MEMBER.FEDERATION.kontiki-federation one that was asked for, because the other side cannot dial this member
- */
 export const SUFFIX = '.kontiki-federation';
-/** The stream, from node to node of one cluster, of a link that came in at another node than the leader. */
+/** The stream that forwards a link to the cluster's leader from the node that accepted it. */
 export const RELAY = 'federation.link';
 const NAME =
   /^(?:back-(\d{1,15})\.)?([a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?(?:\.[1-9]\d{0,8})?)\.([0-9a-f-]{36})\.kontiki-federation$/;

@@ -1,11 +1,11 @@
-/** A link of another cluster that came in at a node which does not lead: its frames go through a stream to the leader. */
+/** Forwards the frames of another cluster's link through a stream, from the node that accepted it to the leader. */
 import { messageOf } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Link, LinkKind } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 
-/** Frames that the other end does not take. Consensus sends again, and streams have windows of their own. */
+/** The buffer limit if the other end does not read. Raft retransmits, and streams have their own flow control. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const DRAIN_ABOVE_BYTES = 1024 * 1024;
 

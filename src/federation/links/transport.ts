@@ -1,6 +1,6 @@
 /**
- * The Transport of the wire between clusters. It finds a cluster by the member's name: at one of its nodes, whichever answers. A cluster
- * that cannot be dialed, behind address translation, dials itself; when a stream to it is needed, it is asked to dial for that.
+ * The Transport between clusters. It resolves a member's name to whichever of that cluster's nodes answers. A cluster behind
+ * NAT cannot be dialed and dials itself; when a stream to it is needed, it is asked to dial back.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -11,11 +11,11 @@ import type { Other } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
 import { formatLinkName, type LinkName } from './names.ts';
 
-/** A far cluster has this long for the handshake. */
+/** The handshake timeout for a remote cluster. */
 const CONNECT_MS = 5000;
-/** Of two clusters the one with the lower name dials. The other does so, too, if no link has come after this. */
+/** Of two clusters, the one with the lower name dials. The other dials too if there is no link after this delay. */
 const YIELD_MS = 1000;
-/** A cluster that was asked to dial has this long. */
+/** The timeout for a cluster that was asked to dial back. */
 const BACK_MS = 15_000;
 
 interface WideTransportOptions {
@@ -25,20 +25,16 @@ interface WideTransportOptions {
   federationId: string;
   credentials: LinkCredentials;
   other: (member: string) => Other | undefined;
-  /** Asks this member to dial, over a link that it has made. */
+  /** Asks this member to dial back, over a link that it has opened. */
   askBack: (member: string, back: number) => Promise<void>;
 }
 
 type Accept = (link: Link, kind: LinkKind) => void;
 
-/**
- * The Transport of the wire between clusters. It finds a cluster by the member's name: at one of its nodes, whichever answers. A cluster
- * that cannot be dialed, behind address translation, dials itself; when a stream to it is needed, it is asked to dial for that.
- */
 export class WideTransport implements Transport {
   readonly #options: WideTransportOptions;
   #accept: Accept | undefined;
-  /** When each member was last let in, monotonic ms. */
+  /** When a link from each member was last accepted, in monotonic ms. */
   readonly #came = new Map<string, number>();
   readonly #awaited = new Map<number, { member: string; resolve: (link: Link) => void; timer: Timer }>();
   #lastBack = 0;
@@ -47,7 +43,7 @@ export class WideTransport implements Transport {
     this.#options = options;
   }
 
-  /** Links come from the node's door, see `take`. */
+  /** Links arrive at the node's peer port; see `take`. */
   listen({ accept }: { accept: Accept }): Promise<LinkListener> {
     this.#accept = accept;
     const close = (): Promise<void> => {
@@ -56,7 +52,7 @@ export class WideTransport implements Transport {
       this.#awaited.clear();
       return Promise.resolve();
     };
-    // Each opening of the member has new certificates.
+    // Each run of the member has new certificates.
     return Promise.resolve({ port: 0, renew: () => undefined, close });
   }
 
@@ -98,7 +94,7 @@ export class WideTransport implements Transport {
     }
   }
 
-  /** Two links made at the same time would end each other. */
+  /** Two links opened at the same time would close each other. */
   async #yield(member: string): Promise<void> {
     const { clock, self } = this.#options;
     if (self < member) return;
@@ -151,7 +147,7 @@ export class WideTransport implements Transport {
   }
 }
 
-/** The pinned certificate has proved the member's name. The names in certificates say nothing here. */
+/** The pinned certificate has authenticated the member's name; the names inside certificates are ignored. */
 function linkOf(link: Link, member: string): Link {
   return {
     peer: { commonName: member, organizations: [], address: link.peer.address },

@@ -1,9 +1,9 @@
-/** Whether a cluster is one of those that an affinity, a weight or an override names. */
+/** Whether a cluster matches an affinity, a weight rule or an override. */
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Member } from './member.ts';
 import type { ClusterAffinity, FieldRequirement } from './policy.ts';
 
-/** All that is given must match, and what is excluded never does. Nothing given matches every cluster. */
+/** All given terms must match, and an excluded cluster never does. An empty affinity matches every cluster. */
 export function matchesCluster(affinity: ClusterAffinity | undefined, member: Member): boolean {
   if (affinity === undefined) return true;
   const { exclude, clusterNames, labelSelector, fieldSelector } = affinity;
@@ -20,7 +20,6 @@ function matchesField({ key, operator, values = [] }: FieldRequirement, member: 
   return operator === 'NotIn' ? !isIn : isIn;
 }
 
-/** Whether a cluster is one of those that an affinity, a weight or an override names. */
 export function fieldValues(member: Member, field: string): string[] {
   if (field === 'cluster') return [member.name];
   if (field === 'zone') return member.zones;

@@ -11,7 +11,7 @@ const COMBINATIONS_MAX = 20_000;
 
 export interface Candidate {
   member: Member;
-  /** Replicas that it could hold, with those that it has. */
+  /** How many replicas it could hold, including those that it has. */
   room: number;
   /** The object runs there already. */
   isHolder: boolean;
@@ -29,7 +29,7 @@ export interface Wanted {
   left: ReadonlySet<string>;
 }
 
-/** Why a cluster cannot have the object; undefined when it can. Where it runs already, taints and a missing API do not count. */
+/** Why a cluster cannot run the object; undefined if it can. Taints and a missing API are ignored where it already runs. */
 export function reasonAgainst(
   member: Member,
   affinity: ClusterAffinity | undefined,
@@ -52,7 +52,7 @@ export function reasonAgainst(
 const constraintFields = ({ spreadConstraints = [] }: Placement): SpreadField[] =>
   spreadConstraints.map(({ spreadByField = 'cluster' }) => spreadByField);
 
-/** The best first: by overflow tier, those that have it already, room, name. */
+/** Sorts the best first: by overflow tier, whether they already run it, capacity, and name. */
 export function inOrder(candidates: Candidate[]): Candidate[] {
   return candidates.toSorted(
     (a, b) =>
@@ -71,14 +71,14 @@ interface Groups {
 function groupsOf(constraints: SpreadConstraint[] | undefined, field: SpreadField): Groups | undefined {
   const found = constraints?.find(({ spreadByField = 'cluster' }) => spreadByField === field);
   if (found === undefined) return undefined;
-  // Karmada selects nothing when maxGroups is left out; people who leave it out mean "no limit".
+  // Karmada selects nothing if maxGroups is omitted; users who omit it mean "no limit".
   return {
     min: found.minGroups ?? 1,
     max: found.maxGroups === undefined || found.maxGroups === 0 ? Infinity : found.maxGroups,
   };
 }
 
-/** The clusters that spread constraints leave, or a text that says which constraint cannot be kept. */
+/** The clusters that satisfy the spread constraints, or a message that names the constraint that cannot be met. */
 export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | string {
   const constraints = wanted.placement.spreadConstraints;
   const byCluster = groupsOf(constraints, 'cluster') ?? { min: 1, max: Infinity };
@@ -92,7 +92,7 @@ export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | s
 const tooFew = (field: string, wanted: number, found: number): string =>
   `spreadConstraints ask for at least ${wanted} ${field}s, and ${found} can be used`;
 
-/** The first ones; when they are too small for all replicas, the last of them give way to those with the most room. */
+/** The first clusters; if they are too small for all replicas, the last ones are replaced by those with the most capacity. */
 function withRoom(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
   const chosen = ordered.slice(0, max);
   if (replicas === undefined) return chosen;
@@ -147,7 +147,7 @@ function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionWish): Reg
   });
 }
 
-/** The regions with the highest score together that have enough clusters; fewer of them, where these alone would do. */
+/** The highest-scoring set of regions that has enough clusters; fewer regions if those suffice. */
 function bestRegions(regions: Region[], { byRegion, byCluster }: RegionWish): Region[] | undefined {
   const ordered = regions.toSorted((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1));
   const fits = (some: Region[]): boolean => some.reduce((sum, one) => sum + one.members.length, 0) >= byCluster.min;

@@ -1,4 +1,4 @@
-/** What an object needs to run: ConfigMaps, Secrets and others that travel along with it when its policy says `propagateDeps`. */
+/** An object's dependencies: the ConfigMaps, Secrets and other objects that are propagated with it under `propagateDeps`. */
 import type { KubeObject } from '#src/api/object.ts';
 
 export interface Dependency {
@@ -52,7 +52,7 @@ export interface PodTemplate {
   spec?: PodSpec;
 }
 
-/** The Pods that an object makes; undefined: it makes none. */
+/** The object's Pod template, if it has one. */
 export function podTemplateOf(object: KubeObject): PodTemplate | undefined {
   interface Template {
     template?: PodTemplate;

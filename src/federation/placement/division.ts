@@ -10,7 +10,7 @@ export type Shares = Map<string, number>;
 const FNV_OFFSET = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 
-/** The order of names when two clusters have the same claim: it depends on the object, so that not all remainders go to one cluster. */
+/** Breaks ties between clusters. The order depends on the object, so that remainders do not all go to one cluster. */
 export function tieOrder(uid: string): (a: string, b: string) => number {
   let hash = FNV_OFFSET;
   for (const byte of new TextEncoder().encode(uid)) hash = Math.imul(hash ^ byte, FNV_PRIME);
@@ -45,8 +45,8 @@ export function divideByWeight(replicas: number, clusters: Weighted[], uid: stri
 }
 
 /**
- * The method never gives less than the exact part minus half the number of clusters. So much is given at once, so that a million
- * replicas do not take a million steps.
+ * The method never gives less than the exact quota minus half the number of clusters. That much is assigned at once, so that
+ * a million replicas do not take a million steps.
  */
 function certainParts(replicas: number, clusters: Weighted[]): Claim[] {
   const weights = clusters.reduce((sum, { weight }) => sum + weight, 0);

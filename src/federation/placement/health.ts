@@ -1,7 +1,6 @@
-/** Whether the copy of an object in one cluster does its work, judged by its status. */
+/** Whether an object's copy in one cluster is healthy, judged by its status. */
 import type { KubeObject } from '#src/api/object.ts';
 
-/** Whether the copy of an object in one cluster does its work, judged by its status. */
 export type Health = 'Healthy' | 'Unhealthy' | 'Unknown';
 
 interface Counted {
@@ -50,7 +49,7 @@ const RULES: Record<string, Rule> = {
   PodDisruptionBudget: ({ status }) => (status?.currentHealthy ?? 0) >= (status?.desiredHealthy ?? 0),
 };
 
-/** Kinds without a rule are `Unknown`, which never moves anything. */
+/** Kinds without a rule are `Unknown`, which never causes a failover. */
 export function healthOf(object: KubeObject): Health {
   const rule = RULES[object.kind ?? ''];
   if (rule === undefined) return 'Unknown';

@@ -1,6 +1,5 @@
 /** The parts of an image's name that an override may change. */
 
-/** The parts of an image's name that an override may change. */
 export interface ImageOverrider {
   component: 'Registry' | 'Repository' | 'Tag';
   operator: 'add' | 'remove' | 'replace';
@@ -16,7 +15,7 @@ interface ImageParts {
   Tag: string;
 }
 
-/** `add` appends the value to the part, and makes the part when it is absent. */
+/** `add` appends the value to the part, or creates the part if it is absent. */
 export function imageWith(image: string, { component, operator, value = '' }: ImageOverrider): string {
   const parts = partsOf(image);
   if (component === 'Tag') parts.Tag = changedTag(parts.Tag, operator, value);

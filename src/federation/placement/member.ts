@@ -9,7 +9,7 @@ export interface Taint {
   timeAdded?: string;
 }
 
-/** What a node can still take: plain numbers by resource (`cpu` in thousandths of a core, the others in units), `pods` among them. */
+/** A node's free resources: plain numbers by resource, including `pods` (`cpu` in millicores, the others in units). */
 export type Amounts = Record<string, number>;
 
 export interface Member {
@@ -19,7 +19,7 @@ export interface Member {
   region?: string;
   zones: string[];
   taints: Taint[];
-  /** It leaves the federation: nothing is placed there anymore. */
+  /** It is leaving the federation, so nothing more is placed there. */
   isLeaving: boolean;
   /** `apiVersion/kind` of all that it serves; undefined while it has not reported. */
   serves?: ReadonlySet<string>;
@@ -27,7 +27,7 @@ export interface Member {
   free: Amounts[];
 }
 
-/** How many replicas with this request the nodes of a member could still take. */
+/** How many more replicas with this request fit on a member's nodes. */
 export function roomOf(member: Member, request: Amounts): number {
   return member.free.reduce((sum, node) => sum + roomOfNode(node, { ...request, pods: 1 }), 0);
 }

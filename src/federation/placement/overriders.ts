@@ -117,7 +117,7 @@ function changeLists(object: KubeObject, field: 'command' | 'args', overriders: 
   return object;
 }
 
-/** `add` sets a key in any case; `remove` and `replace` pass over keys that are absent. */
+/** `add` always sets a key; `remove` and `replace` skip keys that are absent. */
 function changeMap(object: KubeObject, field: 'labels' | 'annotations', overriders: MapOverrider[]): KubeObject {
   const metadata = (object.metadata ??= {});
   const map = new Map(Object.entries(metadata[field] ?? {}));

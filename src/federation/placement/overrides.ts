@@ -20,9 +20,9 @@ export interface OverridePolicy extends KubeObject {
 }
 
 /**
- * The copy of an object for a cluster. All matching policies apply: those of the whole cluster first, the least precise first, so that
- * the last word is that of the most precise one in the object's namespace. The object itself is not changed.
- * Faults: FEDERATION_OVERRIDE names the policy and the field.
+ * An object's copy for one cluster; the object itself is not changed. All matching policies apply: cluster-wide ones first,
+ * and the least specific first, so that the most specific one in the object's namespace wins. Faults: FEDERATION_OVERRIDE
+ * names the policy and the field.
  */
 export function overridden<T extends KubeObject>(object: T, policies: OverridePolicy[], member: Member): T {
   const namespace = object.metadata?.namespace;
@@ -45,7 +45,7 @@ export function overridden<T extends KubeObject>(object: T, policies: OverridePo
   return copy;
 }
 
-/** A policy without selectors concerns every object; -1: it does not concern this one. */
+/** A policy without selectors matches every object. Returns -1 if it does not match this one. */
 function precisionOf({ spec }: OverridePolicy, object: KubeObject): number {
   if (spec.resourceSelectors === undefined || spec.resourceSelectors.length === 0) return 0;
   const found = selects(spec.resourceSelectors, object);

@@ -1,7 +1,7 @@
 /**
- * Where an object of the federation runs, and with how many replicas in each cluster. Pure: the same input gives the same answer on
- * every cluster.
- * Read next: member.ts (what users write).
+ * Decides in which clusters an object runs, and with how many replicas. Pure: the same input gives the same result in every
+ * cluster.
+ * Read next: policy.ts (what users write).
  */
 import { matchesCluster } from './affinity.ts';
 import { type Candidate, inOrder, reasonAgainst, spread, type Wanted } from './choose.ts';
@@ -13,9 +13,9 @@ export interface Workload {
   uid: string;
   /** `apiVersion/kind` */
   type: string;
-  /** Undefined for kinds without replicas: each chosen cluster gets them whole. */
+  /** Undefined for kinds without replicas: each chosen cluster gets the whole object. */
   replicas: number | undefined;
-  /** What one replica asks of a node. */
+  /** The resource requests of one replica. */
   request: Amounts;
 }
 
@@ -29,15 +29,15 @@ export interface PlaceInput {
   affinityName?: string;
   /** Clusters that it had to leave, while the old copy may still be there. */
   left?: ReadonlySet<string>;
-  /** Divide again instead of leaving what runs where it is. */
+  /** Divide from scratch instead of keeping running replicas where they are. */
   isFresh?: boolean;
 }
 
 export type Placed =
   | { reason: 'Success'; shares: Shares; affinityName?: string }
-  /** No cluster may have it: it is taken away everywhere. */
+  /** No cluster is eligible, so it is removed everywhere. */
   | { reason: 'NoClusterFit'; message: string }
-  /** The clusters are too full: what runs stays. */
+  /** The clusters lack capacity, so the current placement stays. */
   | { reason: 'Unschedulable'; message: string };
 
 const DUPLICATED: ReplicaScheduling = { replicaSchedulingType: 'Duplicated' };
@@ -80,7 +80,7 @@ function placeIn(
 
 const success = (shares: Shares): Placed => ({ reason: 'Success', shares });
 
-/** Left out: each cluster has all replicas. Given without a type, they are divided, as Karmada's default says. */
+/** If omitted, each cluster gets all replicas. If given without a type, they are divided, which is Karmada's default. */
 const schedulingOf = (placement: Placement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
 const isDivided = (one: ReplicaScheduling): boolean => one.replicaSchedulingType !== 'Duplicated';
 const hasStaticWeights = ({ replicaDivisionPreference = 'Weighted', weightPreference }: ReplicaScheduling): boolean =>
@@ -168,7 +168,7 @@ function scaledDown(replicas: number, kept: Shares, { uid, isAggregated }: Divid
   );
 }
 
-/** What runs stays, and only the difference is divided, by free room. Earlier tiers are filled before later ones get any. */
+/** Running replicas stay, and only the increase is divided, by free capacity. Earlier tiers are filled first. */
 function scaledUp(more: number, free: Candidate[], options: Dividing & { kept: Shares }): Placed {
   const { kept, uid, isAggregated } = options;
   const shares = new Map(kept);

@@ -1,7 +1,4 @@
-/**
- * The policies of `policy.karmada.io/v1alpha1`, as far as they are acted on. The definitions of these kinds refuse the other fields by
- * name.
- */
+/** The supported fields of the policies in `policy.karmada.io/v1alpha1`. The CRDs refuse the other fields by name. */
 import type { ResourceSelector } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';

@@ -1,8 +1,8 @@
-/** Taints of clusters and what tolerates them. Two come by themselves: on a cluster that is silent and on one that is not ready. */
+/** Cluster taints and their tolerations. Two taints are automatic: for an unreachable cluster and for one that is not ready. */
 import type { Taint } from './member.ts';
 import type { ClusterToleration } from './policy.ts';
 
-/** On a cluster that the federation does not hear. */
+/** Set on a cluster that the federation does not hear from. */
 export const UNREACHABLE = 'cluster.karmada.io/unreachable';
 /** On a cluster without a ready node. */
 export const NOT_READY = 'cluster.karmada.io/not-ready';
@@ -20,13 +20,13 @@ function tolerates(
   return operator === 'Exists' || (key !== '' && value === (taint.value ?? ''));
 }
 
-/** Nobody knows what runs in a cluster with this taint: the others take over without waiting for it. */
+/** It is unknown what runs in a cluster with this taint, so the others take over without waiting for it. */
 export const isSilent = (taints: readonly Taint[]): boolean =>
   taints.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
 
 /**
- * When a placement must leave a cluster because of its NoExecute taints: a time in ms, or undefined for never. A taint that is not
- * tolerated counts at once, one that is tolerated for some seconds after these; the earliest counts.
+ * When a placement must leave a cluster because of its NoExecute taints, in ms; undefined for never. An untolerated taint
+ * applies at once, and one with `tolerationSeconds` after that time; the earliest wins.
  */
 export function mustLeaveAtMs(taints: Taint[], tolerations: ClusterToleration[] = []): number | undefined {
   const times = taints

@@ -1,22 +1,22 @@
 /**
  * UDP to Services of other clusters. The datagrams of all clients of an outlet travel on one connection to each of its clusters; there each
- * client has a socket of its own, by which the answers find back. As with UDP everywhere, what cannot be sent now is dropped.
+ * client has a socket of its own, which routes the replies back. As with UDP everywhere, what cannot be sent now is dropped.
  *
  *   clients ─UDP─▶ outlet ─frames over TLS─▶ relay of the other cluster ─a socket for each client─▶ Service there
  */
 import { createSocket, type RemoteInfo, type Socket as Datagrams } from 'node:dgram';
 import type { Socket } from 'node:net';
 
-/** Clients of one outlet, or of one connection from another cluster. One more takes the place of that which was quiet for longest. */
+/** The limit of clients per outlet, or per connection from another cluster. A new one replaces the longest idle. */
 const FLOWS_MAX = 4096;
-/** As the kernel remembers UDP that was answered. */
+/** Matches the kernel's conntrack timeout for UDP flows that got a reply. */
 const FLOW_IDLE_MS = 120_000;
 const SWEEP_MS = 10_000;
-/** What waits for a slow connection; more is dropped. */
+/** The send buffer of a slow connection; further datagrams are dropped. */
 const WAITING_BYTES_MAX = 1024 * 1024;
-/** Datagrams that wait until their connection is there. */
+/** How many datagrams are buffered while their connection is being opened. */
 const FIRST_MAX = 64;
-/** A connection that is in use and silent for so long is given up: its machine may have lost its power. */
+/** A connection that is in use and silent for this long is closed: its machine may have lost power. */
 const SILENT_MS = 5_000;
 const PING_MS = 2_000;
 const NO_BYTES = Buffer.alloc(0);
@@ -29,7 +29,7 @@ export interface Way {
 
 interface Tunnel {
   way: Way | undefined;
-  /** Until there is a way. */
+  /** Buffered until the connection is open. */
   waiting: Buffer[];
   flows: Set<number>;
   heardMs: number;
@@ -50,7 +50,7 @@ export interface DatagramOutletOptions {
   clusters: () => readonly string[];
 }
 
-/** The side of the clients: a port of this node. */
+/** The client side: a UDP port of this node. */
 export class DatagramOutlet {
   readonly #options: DatagramOutletOptions;
   readonly #socket: Datagrams = createSocket('udp4');
@@ -71,7 +71,7 @@ export class DatagramOutlet {
     ];
   }
 
-  /** Returns false when the address or the port is not to be had. */
+  /** Returns false if the address or port is unavailable. */
   async bind(port: number, host: string): Promise<boolean> {
     return await new Promise((resolve) => {
       this.#socket.once('error', () => resolve(false));
@@ -116,7 +116,7 @@ export class DatagramOutlet {
     return client;
   }
 
-  /** That with the fewest clients, or a new one while a cluster has none. */
+  /** The tunnel with the fewest clients, or a new one if a cluster has none. */
   #tunnel(): Tunnel {
     if (this.#tunnels.length < Math.max(1, this.#options.clusters().length)) {
       const tunnel: Tunnel = { way: undefined, waiting: [], flows: new Set(), heardMs: performance.now() };
@@ -134,7 +134,7 @@ export class DatagramOutlet {
       return;
     }
     const { socket } = way;
-    // The port was given up while the other cluster was dialled; an answer would have no socket to go through.
+    // The port was closed while the other cluster was dialled, so there is no socket for replies.
     if (this.#isClosed) {
       socket.destroy();
       return;
@@ -185,7 +185,7 @@ export class DatagramOutlet {
   }
 }
 
-/** The side of the Service: each client of the connection gets a socket until that is idle, or the connection ends. */
+/** The Service side: each client of the connection gets a socket until it is idle or the connection closes. */
 export function serveDatagrams(socket: Socket, service: { host: string; port: number }): void {
   const flows = new Map<number, { own: Datagrams; usedMs: number }>();
   const end = (flow: number): void => {
@@ -195,7 +195,7 @@ export function serveDatagrams(socket: Socket, service: { host: string; port: nu
   const open = (flow: number): { own: Datagrams; usedMs: number } => {
     const own = createSocket('udp4');
     own.on('message', (datagram) => write(socket, encodeFrame({ flow, datagram })));
-    own.on('error', () => undefined); // Nobody listens there now; the client finds out by itself.
+    own.on('error', () => undefined); // Nothing listens there now; the client will time out.
     return { own, usedMs: 0 };
   };
   const read = frameReader(({ flow, datagram }) => {
@@ -234,7 +234,7 @@ function write(socket: Socket, frame: Buffer): void {
 /** Datagrams on a connection between two relays: FLOW (4 bytes), LENGTH (2 bytes), and the datagram. */
 const HEADER_BYTES = 6;
 
-/** Of a frame that only asks whether the other side is there, and of its answer. Clients have numbers from 1. */
+/** The flow number of a ping frame and its reply. Clients are numbered from 1. */
 const PING_FLOW = 0;
 
 interface Frame {

@@ -1,6 +1,6 @@
 /**
- * Finds a relay of another cluster that takes a connection. The clusters are used in turn, and so are their nodes. When one is slow the next is
- * tried at the same time: nobody should wait because a cluster has lost its power.
+ * Finds a relay of another cluster that accepts a connection. Clusters and their nodes are used round-robin. If one is slow,
+ * the next is tried in parallel, so that a cluster without power delays no client.
  */
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Outlet, RelayTable } from '#src/federation/services/relay-table.ts';
@@ -10,11 +10,11 @@ import { ACCEPTED, type Head, headOf } from './head.ts';
 const CONNECT_MS = 5_000;
 /** Two round trips between continents, and some time for the other side. */
 const SLOW_MS = 1_000;
-/** An address that did not answer is tried after the others for so long. */
+/** An address that did not answer is tried last for this long. */
 const AVOID_MS = 30_000;
 const SESSIONS_MAX = 1_000;
 const CONTEXTS_MAX = 100;
-/** The other side of a silent connection is asked whether it is there: a machine that lost its power ends nothing. */
+/** The TCP keep-alive delay: a machine that lost power does not close its connections. */
 const KEEP_ALIVE_MS = 60_000;
 
 interface Place {
@@ -32,7 +32,7 @@ export class Dialer {
   readonly #options: DialerOptions;
   #turn = 0;
   readonly #avoided = new Set<string>();
-  /** A connection that continues an earlier session needs no certificates, and a third of the processor time. By address and authority. */
+  /** TLS sessions by address and CA. A resumed session needs no certificates, and a third of the processor time. */
   readonly #sessions = new Map<string, Buffer>();
   readonly #contexts = new Map<string, SecureContext>();
 
@@ -40,7 +40,7 @@ export class Dialer {
     this.#options = options;
   }
 
-  /** Undefined: no cluster takes it. */
+  /** Undefined if no cluster accepts the connection. */
   async reach(outlet: Outlet, peers: RelayTable['peers']): Promise<Way | undefined> {
     const { service, servicePort, protocol } = outlet;
     const head: Head = { service, port: servicePort, ...(protocol && { protocol }) };
@@ -96,8 +96,8 @@ export class Dialer {
   }
 
   /**
-   * Kept, since it takes long to read the key and the certificates. The first connection has a key exchange that also holds against quantum
-   * computers. Its secret protects those that continue its session (RFC 8446 §7.1), so the quick exchange is enough for them.
+   * Cached, since parsing the key and certificates is slow. The first connection uses a post-quantum key exchange. Its secret
+   * protects resumed sessions (RFC 8446 §7.1), so the fast exchange is enough for them.
    */
   #contextFor(authorityPem: string, isContinued: boolean): SecureContext {
     const name = `${isContinued} ${authorityPem}`;
@@ -113,7 +113,7 @@ export class Dialer {
     return context;
   }
 
-  /** `isWanted`: another one may have been quicker, and the Service must not get a connection for nothing. */
+  /** `isWanted` is false if another attempt won; the Service must not get a needless connection. */
   async #dial({ address, authorityPem }: Place, head: Head, isWanted: () => boolean): Promise<TLSSocket | undefined> {
     const colon = address.lastIndexOf(':');
     const known = `${address} ${authorityPem}`;
@@ -143,7 +143,7 @@ export class Dialer {
       });
       if (answer !== ACCEPTED[0]) throw new Error('refused');
       socket.setTimeout(0);
-      // What came with the answer is not decrypted yet. Node drops it when this side ends in the same turn.
+      // Data that came with the response is not decrypted yet. Node drops it if this side ends in the same turn.
       await new Promise((resolve) => setImmediate(resolve));
       return socket;
     } catch {

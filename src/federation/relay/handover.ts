@@ -1,7 +1,7 @@
 /**
- * Connections outlive a restart of the node. A relay whose node has ended continues until the relay of the restarted node takes its place; then it
- * takes no new connections, and ends with its last one. They find each other by a file in the folder in which both run: it names the newest
- * relay. `kontiki down` removes the file, and with it the relay.
+ * Lets connections outlive a restart of the node. A relay whose node has exited keeps running until the restarted node's
+ * relay replaces it; then it accepts no new connections, and exits when its last one closes. A file in their common folder
+ * names the newest relay. `kontiki down` removes the file, which stops the relay.
  */
 import { randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import type { Relay } from './relay.ts';
 const LOOK_MS = 100;
 /** The time for which a relay waits for the next start of its node. */
 const ALONE_MS_MAX = 60_000;
-/** Connections that are older end with the relay. */
+/** Connections that are still open after this are closed with the relay. */
 const LAST_MS_MAX = 24 * 3_600_000;
 
 function holder(): string | undefined {
@@ -23,17 +23,12 @@ function holder(): string | undefined {
   }
 }
 
-/**
- * Connections outlive a restart of the node. A relay whose node has ended continues until the relay of the restarted node takes its place; then it
- * takes no new connections, and ends with its last one. They find each other by a file in the folder in which both run: it names the newest
- * relay. `kontiki down` removes the file, and with it the relay.
- */
 export interface Succession {
-  /** The node has ended. Resolves when the relay is needed no more. */
+  /** Call when the node has exited. Resolves when the relay is no longer needed. */
   outlive: (relay: Relay) => Promise<void>;
 }
 
-/** Takes the place of an earlier relay, which gives its ports back before this resolves. */
+/** Replaces an earlier relay, which releases its ports before this resolves. */
 export async function succeed(): Promise<Succession> {
   const self = randomUUID();
   const isFirst = holder() === undefined;

@@ -1,4 +1,4 @@
-/** The first bytes of a connection between two relays: which Service is meant, and whether it is reached. */
+/** The header of a connection between two relays: the target Service, and whether it was reached. */
 import type { Readable } from 'node:stream';
 
 export interface Head {
@@ -24,7 +24,7 @@ export function headOf(head: Head): Buffer {
   return Buffer.concat([length, text]);
 }
 
-/** Undefined: the other side has sent something else, or nothing for too long. What follows the head stays in the stream. */
+/** Undefined if the peer sent something else or timed out. Bytes after the header stay in the stream. */
 export async function readHead(stream: Readable): Promise<Head | undefined> {
   const length = (await readBytes(stream, LENGTH_BYTES))?.readUInt16BE();
   if (length === undefined || length > HEAD_BYTES_MAX) return undefined;

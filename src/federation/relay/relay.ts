@@ -1,10 +1,10 @@
 /**
- * Carries connections and datagrams between Pods and Services of other clusters: a program of its own beside the node, since no traffic of users
- * shares an event loop with consensus. Between clusters it speaks TLS 1.3 with certificates both ways.
+ * Carries connections and datagrams between Pods and Services of other clusters: a companion process, so that user traffic
+ * never shares an event loop with consensus. Between clusters it speaks TLS 1.3 with mutual authentication.
  *
  *   Pod ─▶ outlet on its node ─TLS─▶ relay of the other cluster ─▶ Service there
  *
- * Owns: sockets. Read next: dialer.ts (the way out, the first bytes between relays), datagrams.ts (UDP), services/exports.ts.
+ * Owns: sockets. Read next: dialer.ts (outgoing connections), datagrams.ts (UDP), services/exports.ts.
  */
 import { randomBytes } from 'node:crypto';
 import { connect as connectTcp, createServer as createTcpServer, type Server, type Socket } from 'node:net';
@@ -20,11 +20,11 @@ import { ACCEPTED, readHead, REFUSED } from './head.ts';
 /** Connections of all outlets and other clusters together. */
 const CONNECTIONS_MAX = 10_000;
 const CONNECT_MS = 5_000;
-/** The other side of a silent connection is asked whether it is there: a machine that lost its power ends nothing. */
+/** The TCP keep-alive delay: a machine that lost power does not close its connections. */
 const KEEP_ALIVE_MS = 60_000;
 const TICKET_KEY_BYTES = 48;
 const LISTENERS_MAX = 20;
-/** A port that another node of this machine has is tried again. */
+/** The retry interval for a port that another node on this machine holds. */
 const LISTEN_AGAIN_MS = 1_000;
 const LISTEN_ATTEMPTS = 3;
 const ANY_PORT = 0;
@@ -59,14 +59,14 @@ export class Relay {
     if (isFirst) await this.#open();
     else if (now !== known) {
       this.#server?.setSecureContext(this.#context());
-      // A removed cluster must not come back with the session of an earlier connection.
+      // A removed cluster must not resume an earlier TLS session.
       this.#server?.setTicketKeys(randomBytes(TICKET_KEY_BYTES));
     }
     this.#openOutlets();
     this.#openDatagrams();
   }
 
-  /** Takes no new connections. Those of TCP that are there continue. */
+  /** Stops accepting connections. Open TCP connections continue. */
   close(): void {
     this.#isClosed = true;
     this.#server?.close();
@@ -77,7 +77,7 @@ export class Relay {
     return this.#connections;
   }
 
-  /** A cluster that is asked for nothing and offers nothing has no authority here, so nobody of it gets in. */
+  /** A cluster that neither imports nor exports anything has no CA here, so its connections are refused. */
   #context(): object {
     const { certificatePem, privateKeyPem } = this.#listen!;
     const ca = Object.values(this.#table.peers).map(({ authorityPem }) => authorityPem);
@@ -102,7 +102,7 @@ export class Relay {
     else this.#sendToNode({ type: 'log', message: `no port of ${host} is free for connections of other clusters` });
   }
 
-  /** An earlier relay of this node may still be giving the port back, and firewalls know it. */
+  /** Retries the same port: an earlier relay of this node may still be releasing it, and firewalls are opened for it. */
   async #listenAt(server: Server, port: number, host: string): Promise<boolean> {
     for (let attempt = 1; attempt < LISTEN_ATTEMPTS; attempt += 1) {
       if (await listening(server, port, host)) return true;
@@ -194,7 +194,8 @@ export class Relay {
       if (this.#outlets.has(port)) continue;
       const server = createTcpServer({ allowHalfOpen: true }, (socket) => void this.#send(socket, port));
       this.#outlets.set(port, server);
-      // Another node of this machine may have it: its relay has the same table. When that node ends, this one takes its place.
+      // Another node on this machine may hold the port; its relay has the same table. This one takes over when that node
+      // stops.
       void listening(server, port, this.#listen!.podSide).then((isBound) => {
         if (!isBound) setTimeout(() => this.#openAgain(port, server), LISTEN_AGAIN_MS).unref();
       });
@@ -207,7 +208,7 @@ export class Relay {
     this.#openOutlets();
   }
 
-  /** A connection of a Pod here: the clusters are tried one after the other until one takes it. */
+  /** Forwards a local Pod's connection, trying the clusters in turn until one accepts it. */
   async #send(socket: Socket, port: number): Promise<void> {
     const isTaken = this.#take(socket);
     const outlet = this.#outlet(port, undefined);
@@ -228,13 +229,13 @@ export class Relay {
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
     if (this.#connections >= CONNECTIONS_MAX) return false;
     this.#connections += 1;
-    // Two pipelines alone come close to the usual limit.
+    // Two pipelines alone come close to the default limit of listeners.
     socket.setMaxListeners(LISTENERS_MAX).once('close', () => (this.#connections -= 1));
     return true;
   }
 }
 
-/** Each direction ends by itself; an error ends both. */
+/** Each direction closes independently; an error closes both. */
 function join(one: Socket, other: Socket): void {
   const ended = (error: unknown): void => {
     if (error !== undefined && error !== null) for (const socket of [one, other]) socket.destroy();

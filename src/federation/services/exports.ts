@@ -1,6 +1,6 @@
 /**
- * Services over clusters, after the Multi-Cluster Services API (KEP-1645): what clusters report about the Services that they export, and what
- * becomes of several exports of one name. Pure.
+ * Services across clusters, following the Multi-Cluster Services API (KEP-1645): what clusters report about the Services that
+ * they export, and how several exports of one name are merged. Pure.
  *
  *   exports/CLUSTER/NAMESPACE/NAME   an exported Service, by its cluster
  */
@@ -27,7 +27,7 @@ export interface ExportedEndpoints {
 }
 
 export interface ExportRecord {
-  /** When the ServiceExport was made: of exports that differ the oldest counts. */
+  /** When the ServiceExport was created; in a conflict the oldest export wins. */
   createdAt: string;
   type: 'ClusterSetIP' | 'Headless';
   ports: ImportedPort[];
@@ -43,7 +43,7 @@ export interface ExportRecord {
   endpoints?: ExportedEndpoints[];
 }
 
-/** Why a ServiceExport is not valid, as its condition names it; undefined: it is. */
+/** Why a ServiceExport is not valid, as its condition names it; undefined if it is. */
 export function invalidExport(service: Service | undefined): 'NoService' | 'InvalidServiceType' | undefined {
   if (service === undefined) return 'NoService';
   return service.spec?.type === 'ExternalName' ? 'InvalidServiceType' : undefined;
@@ -101,11 +101,11 @@ export interface MergedExport extends Omit<ExportRecord, 'createdAt' | 'ready' |
   behind: Map<string, ClusterName[]>;
   /** The reasons of conflicts. */
   conflicts: string[];
-  /** What the relays of the clusters are asked for; absent: the Service of this name. */
+  /** The name requested from the clusters' relays; by default this Service's name. */
   asked?: ServiceKey;
 }
 
-/** One Service of all exports of a name. There is at least one. */
+/** Merges all exports of a name into one Service. There must be at least one. */
 export function mergeExports(exports: Map<ClusterName, ExportRecord>): MergedExport {
   const byAge = [...exports].toSorted(([a, one], [b, other]) =>
     one.createdAt === other.createdAt ? (a < b ? -1 : 1) : one.createdAt < other.createdAt ? -1 : 1,

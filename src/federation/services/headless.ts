@@ -1,6 +1,6 @@
 /**
- * Headless Services over clusters. Pods of other clusters have no address here, so each of their endpoints gets a Service with an address of
- * this cluster that leads to it through the relays. DNS gives these addresses beside those of the own endpoints. Pure.
+ * Headless Services across clusters. Pods of other clusters have no address here, so each remote endpoint gets a local
+ * Service that leads to it through the relays. DNS returns these addresses together with the local endpoints. Pure.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -16,7 +16,7 @@ import {
 } from './exports.ts';
 import type { RelayTable } from './relay-table.ts';
 
-/** Endpoints of one Service that a cluster publishes; DNS may give a part of them. */
+/** How many endpoints of one Service a cluster publishes; DNS may return a subset. */
 const ENDPOINTS_MAX = 100;
 const NAME_CHARS_MAX = 40;
 const HASH_DIGITS = 10;
@@ -74,7 +74,7 @@ export interface RemoteEndpoint {
   cluster: ClusterName;
   host: string;
   ports: ImportedPort[];
-  /** The name under which its own Service is made, as if a cluster exported that. */
+  /** The name under which its Service is created, as if a cluster exported that name. */
   name: string;
 }
 
@@ -92,14 +92,14 @@ export function remoteEndpoints(
   );
 }
 
-/** The hash keeps it apart from exported Services, and tells long names apart. */
+/** The hash avoids collisions with exported Services, and between long names. */
 function endpointName(service: string, cluster: ClusterName, host: string): string {
   const hash = toHex(sha256(new TextEncoder().encode(`${service}/${cluster}/${host}`))).slice(0, HASH_DIGITS);
   const text = `${service}-${cluster}-${host}`.slice(0, NAME_CHARS_MAX).replace(/-+$/, '');
   return `${text}-${hash}`;
 }
 
-/** A Service of its own, as imports.ts makes it of exports. */
+/** An export for this endpoint alone, from which imports.ts derives a Service. */
 export function endpointExport(
   { cluster, ports }: RemoteEndpoint,
   { since }: MergedExport,

@@ -1,4 +1,4 @@
-/** Writes what a cluster has of the exports of others, only where it differs from what was written last, and removes what is left of them. */
+/** Writes the objects that a cluster derives from exports, if they differ from the last write, and deletes obsolete ones. */
 import { isApiError } from '#src/api/api-error.ts';
 import { importedName } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -15,7 +15,7 @@ const MANAGER = 'kontiki-federation';
 
 export const keyOf = ({ metadata }: KubeObject): ServiceKey => `${metadata?.namespace}/${metadata?.name}`;
 
-/** The exported name that a Service was made for; undefined: it is an ordinary one. */
+/** The exported name that a Service was derived from; undefined for an ordinary Service. */
 export function derivedFrom({ metadata }: KubeObject): string | undefined {
   const name = metadata?.labels?.[SERVICE_LABEL];
   return name !== undefined && metadata?.name === importedName(name) ? name : undefined;
@@ -85,7 +85,7 @@ export class ImportWrites {
     }
   }
 
-  /** The last export of a name is gone, and with it all that was made for it. Returns true when there was nothing to do. */
+  /** Deletes everything derived from a name whose last export is gone. Returns true if there was nothing to do. */
   async removeImports({ wanted, services, slicesOf }: Leftovers, term: number): Promise<boolean> {
     let isAllGone = true;
     const resource = this.#local.resourceOf(IMPORT_TYPE);
@@ -94,7 +94,7 @@ export class ImportWrites {
       isAllGone = false;
       await this.#errors.apart('import', keyOf(one), () => this.#delete(resource, one, term));
     }
-    // By the Service the next leader sees that there is something left.
+    // While the Service exists, the next leader sees that the cleanup is unfinished.
     for (const service of services.values()) {
       const name = derivedFrom(service);
       if (name === undefined || wanted.has(`${service.metadata.namespace}/${name}`)) continue;

@@ -1,4 +1,7 @@
-/** What a cluster has of a Service that clusters export: a ServiceImport, and a Service with its endpoints that leads there. Pure. */
+/**
+ * The objects that a cluster derives from an exported Service: a ServiceImport, and a Service with endpoints that lead there.
+ * Pure.
+ */
 import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -35,7 +38,7 @@ export interface ImportInput {
   relays: readonly RelayPlace[];
   /** Whether another Service has this outlet. */
   isTaken: (port: number) => boolean;
-  /** Of a headless Service: the endpoints in other clusters, with the addresses that lead to them. */
+  /** For a headless Service: the endpoints in other clusters, with their local addresses. */
   far?: readonly (RemoteEndpoint & { ip: string })[];
 }
 
@@ -65,7 +68,7 @@ export function planImport(input: ImportInput): Imported {
   return { service: serviceOf(input, numbers), outlets, slices: [...nearest, ...farSlices(input, outlets, relays)] };
 }
 
-/** A port keeps its outlet for as long as it is there, since Pods may have connections. */
+/** A port keeps its outlet for as long as it exists, since Pods may have open connections. */
 function outletNumbers({ merged, derived, isTaken }: ImportInput): Record<string, number> {
   const before = numbersOf(derived);
   const used = new Set(Object.values(before));
@@ -161,7 +164,7 @@ function nearSlices(
     .filter(({ endpoints, ports }) => (endpoints ?? []).length > 0 && (isHeadless || (ports ?? []).length > 0));
 }
 
-/** The relays of all nodes; each node takes its own, if it has one. */
+/** The relays of all nodes; each node prefers its own. */
 function farSlices(input: ImportInput, outlets: Outlet[], relays: readonly RelayPlace[]): EndpointSlice[] {
   if (outlets.length === 0 || relays.length === 0) return [];
   const nameOf = namesOf(input.merged.ports);

@@ -1,4 +1,4 @@
-/** Runs the relay of a node while its cluster has a table for it. A relay that dies is started again. */
+/** Runs a node's relay while its cluster has a table for it, and restarts it if it dies. */
 import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -23,7 +23,7 @@ export interface RelaySupervisorOptions {
   companions: Companions;
   clock: Clock;
   log: Log;
-  /** Where other clusters reach this node; the port is taken if it is free. */
+  /** The address at which other clusters reach this node; the port is used if it is free. */
   host: string;
   port: number;
   /** Where Pods reach this node. */
@@ -31,7 +31,7 @@ export interface RelaySupervisorOptions {
   /** The same as one address. */
   datagramSide: string;
   credentials: () => Promise<LinkCredentials>;
-  /** Reports to the cluster the port at which the relay takes connections of other clusters. */
+  /** Publishes the port at which the relay accepts connections from other clusters. */
   announce: (port: number) => Promise<void>;
 }
 
@@ -39,7 +39,7 @@ export class RelaySupervisor {
   readonly #relay: KeptCompanion;
   readonly #announcing: Loop;
   #table: RelayTable | undefined;
-  /** Where the relay takes connections of other clusters. */
+  /** The port at which the relay accepts connections from other clusters. */
   #port = 0;
 
   constructor(options: RelaySupervisorOptions) {
@@ -61,7 +61,7 @@ export class RelaySupervisor {
         effect: 'Services of other clusters are not reached through this node.',
       },
     });
-    // Without it no other cluster finds this node, so it is tried until it is done.
+    // Other clusters cannot find this node without it, so it is retried until it succeeds.
     this.#announcing = createLoop({
       ...{ clock, pauseMs: RETRY_MS },
       look: async () => {
@@ -78,7 +78,7 @@ export class RelaySupervisor {
     });
   }
 
-  /** Undefined: the cluster belongs to no federation, or no cluster exports a Service. */
+  /** The table is undefined if the cluster is in no federation, or no cluster exports a Service. */
   use(table: RelayTable | undefined): void {
     this.#table = table;
     if (table === undefined) {
@@ -88,7 +88,7 @@ export class RelaySupervisor {
     else this.#relay.start();
   }
 
-  /** The node ends. The relay continues with the connections that it has until the next start. */
+  /** Called when the node stops. The relay keeps serving its open connections until the next start. */
   stop(): void {
     this.#table = undefined;
     this.#announcing.stop();
@@ -110,5 +110,5 @@ export class RelaySupervisor {
 export const RELAY_ANNOTATION = 'kontiki/relay';
 /** The folder of a node's relay, in the node's data directory. */
 export const RELAY_FOLDER = 'relay';
-/** A file there that names the newest relay of the node. Without it there shall be none. */
+/** A file in that folder that names the node's newest relay. If it is missing, relays exit. */
 export const HOLDER_FILE = 'holder';

@@ -42,15 +42,15 @@ export type ToRelay =
       port: number;
       /** The address of the outlets. */
       podSide: string;
-      /** The one address at which Pods reach this node: answers to datagrams must come from it. */
+      /** The single address at which Pods reach this node: UDP replies must come from it. */
       datagramSide: string;
       certificatePem: string;
       privateKeyPem: string;
     }
   | { type: 'table'; table: RelayTable }
-  /** The cluster needs no relay any more. Without this word a relay continues when its node ends. */
+  /** The cluster no longer needs a relay. Without this message, a relay keeps running when its node exits. */
   | { type: 'end' };
 
 export type FromRelay =
-  /** The port at which it takes connections of other clusters. */
+  /** The port at which it accepts connections from other clusters. */
   { type: 'listening'; port: number } | { type: 'log'; message: string };

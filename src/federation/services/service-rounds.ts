@@ -1,7 +1,7 @@
 /**
- * Services over clusters, on the leader of a cluster: reports what it exports, and makes of all exports ServiceImports, with Services that
- * lead there, and the table of the nodes' relays.
- * Read next: exports.ts and imports.ts (the pure part), exports.ts.
+ * Reconciles Services across clusters, on a cluster's leader: publishes its exports, and derives from all exports the
+ * ServiceImports, their Services and the table for the nodes' relays.
+ * Read next: exports.ts and imports.ts (the pure parts).
  */
 import { importedName } from '#src/api/clusterset.ts';
 import { deepEqual, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
@@ -51,7 +51,7 @@ const OTHER_TYPES = [IMPORT_TYPE, 'v1/Service', 'discovery.k8s.io/v1/EndpointSli
 const RELAYS = 'relays/';
 
 export interface ServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 'graceMs'> {
-  /** Gives the table to the relays of all nodes; undefined: there is nothing to relay. */
+  /** Gives the table to the relays of all nodes; undefined if there is nothing to relay. */
   keepTable: (table: RelayTable | undefined) => Promise<void>;
   /** The address at which Pods reach a node. */
   addressOf: (node: Node) => string | undefined;
@@ -78,11 +78,11 @@ class ServiceRounds {
   readonly #errors: ObjectErrors;
   readonly #acceptance: Acceptance;
   readonly #recorder: EventRecorder;
-  /** It was said what this cluster accepts. */
+  /** Whether this cluster's acceptance roles have been created. */
   #isReady = false;
-  /** Exports that are not accepted here, so that this is said once. */
+  /** Exports that are not accepted here, so that each is reported once. */
   readonly #unaccepted = new Set<string>();
-  /** The table that the relays were sent; undefined: nobody knows, since another node has led the cluster. */
+  /** The table last sent to the relays; undefined if unknown, because another node led the cluster. */
   #table: string | undefined;
   /** An earlier leader has imported something. */
   #hasImports: boolean | undefined;
@@ -90,7 +90,7 @@ class ServiceRounds {
   readonly #outlets = new Map<number, ServiceKey>();
   /** The endpoints of headless Services in other clusters, in this round. */
   readonly #far = new Map<ServiceKey, RemoteEndpoint[]>();
-  /** The slices of this round by the Service that they are of. */
+  /** This round's EndpointSlices, by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
   constructor(options: ServicesOptions, federation: Federation) {
@@ -121,7 +121,7 @@ class ServiceRounds {
     this.#errors.beginRound();
     const view = this.#federation.reader.local();
     const members = new Set(this.#federation.members().map(({ name }) => name));
-    // The cluster that begins a federation introduces itself a moment later.
+    // The founding cluster writes its own record a moment later.
     if (!members.has(this.#federation.self)) return;
     const writes = new SharedWrites(this.#federation, view);
     this.#forgetRemoved(view, members, writes);
@@ -155,7 +155,7 @@ class ServiceRounds {
     return exportsIn(view, new Set(this.#federation.members().map(({ name }) => name)));
   }
 
-  /** Those that are found here: a namespace of this cluster gets Services of others when it takes part. */
+  /** The exports that are visible here: a namespace imports Services only if it is shared. */
   async #accepted(view: StoreView, exports: ReturnType<typeof exportsIn>): Promise<ReturnType<typeof exportsIn>> {
     const namespaces = new Map(this.#local.of('v1/Namespace').map((one) => [one.metadata?.name ?? '', one]));
     const accepted: ReturnType<typeof exportsIn> = new Map();
@@ -176,7 +176,7 @@ class ServiceRounds {
     return accepted;
   }
 
-  /** Where a cluster runs what was written here, its namespace is the same as the one here. */
+  /** If a cluster runs this cluster's objects in a namespace, that namespace is the same as the one here. */
   #namespacesOfOurs(view: StoreView): (cluster: ClusterName) => ReadonlySet<string> {
     const known = new Map<ClusterName, Set<string>>();
     return (cluster) => {
@@ -206,7 +206,7 @@ class ServiceRounds {
     return items.some((service) => derivedFrom(service) !== undefined);
   }
 
-  /** What removed clusters have reported. Others do not read it any more. */
+  /** Deletes what removed clusters have published. Nobody reads it any more. */
   #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: SharedWrites): void {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
@@ -224,7 +224,7 @@ class ServiceRounds {
     );
   }
 
-  /** Clusters that are silent are tried only when no other has the port. */
+  /** Unreachable clusters are tried only if no other has the port. */
   #reachable(merged: MergedExport): MergedExport {
     const heard = this.#heard();
     const behind = [...merged.behind].map(([port, clusters]): [string, ClusterName[]] => {
@@ -245,7 +245,7 @@ class ServiceRounds {
     return this.#slices.get(key) ?? [];
   }
 
-  /** Those that answer; without any, all. */
+  /** The nodes that answer, or all if none does. */
   #nodes(): Node[] {
     const nodes = this.#local.of<Node>('v1/Node');
     const up = nodes.filter(({ status }) => (findCondition(status?.conditions, 'Ready')?.status ?? 'True') === 'True');
@@ -334,7 +334,7 @@ class ServiceRounds {
     return all;
   }
 
-  /** With the addresses that lead there. Those in silent clusters keep theirs, but count only when there are no others. */
+  /** With their local addresses. Endpoints in unreachable clusters keep theirs, but are used only if there are no others. */
   #farAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
     const all = (this.#far.get(key) ?? []).flatMap((endpoint) => {
@@ -394,7 +394,7 @@ class ServiceRounds {
     await this.#keep(table);
   }
 
-  /** Those that this process has just given are not in its cache yet. */
+  /** Outlets that this process has just assigned are not in its cache yet. */
   #noteOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);
     for (const service of services.values()) {

@@ -1,12 +1,12 @@
 /**
- * What this cluster accepts of the others. Each of them acts here as a user of its own (`identities.ts`), with the rights that roles and
- * bindings of this cluster give it, and this is judged here, each time before something is written, whatever the sender has looked at.
+ * What this cluster accepts from the others. Each of them acts here as a user of its own (`identities.ts`), with the rights that roles and
+ * bindings of this cluster give it, and is authorized here before every write, whatever the sender has checked.
  *
  *   ClusterRole        kontiki:federation:workloads   what ordinary workloads are made of
- *   RoleBinding        kontiki:federation:WORLD       in each namespace that takes part
- *   ClusterRoleBinding kontiki:federation:WORLD       what a namespace that is not there yet begins with
+ *   RoleBinding        kontiki:federation:WORLD       in each shared namespace
+ *   ClusterRoleBinding kontiki:federation:WORLD       permissions in a namespace that does not exist yet
  *
- * Changes that were made to a copy may be from any cluster that has one, and the leading cluster can repeat an old record. What is accepted
+ * Changes that were made to a copy may be from any cluster that has one, and the leading cluster can replay an old record. What is accepted
  * from one cluster alone is therefore confirmed by that cluster, over its own link.
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -52,7 +52,7 @@ const CONFIRM_MS = 3000;
 const BOOTSTRAPPING_LABEL = 'kubernetes.io/bootstrapping';
 const EVERYBODY = 'system:serviceaccounts';
 
-/** What a home is asked: whether it has written this. */
+/** The request that asks a home cluster to confirm that it wrote this. */
 export interface Confirmation {
   object: KubeObject;
   overrides: unknown[];
@@ -70,7 +70,7 @@ interface Rights {
 export interface Sent {
   key: ObjectKey;
   record: ObjectRecord;
-  /** Without changes that its home has not taken over yet. */
+  /** Without the edits that its home has not applied yet. */
   base: KubeObject;
   /** As it would be written here. */
   copy: KubeObject;
@@ -80,7 +80,7 @@ export interface Sent {
 /** Why something is not accepted, with the command that allows it. */
 export interface Refusal {
   message: string;
-  /** It may be accepted in a moment, and what is there of it already stays. */
+  /** It may be accepted shortly, so an existing copy stays. */
   isWaiting?: true;
 }
 
@@ -99,7 +99,7 @@ export class Acceptance {
   readonly #judged = new Remembered<Promise<Refusal | undefined>>();
   /** Clusters that have not answered in this round. */
   readonly #silent = new Set<ClusterName>();
-  /** The answers of this cluster's roles, as long as these do not change. */
+  /** Cached authorization results, until this cluster's roles change. */
   readonly #answers = new Map<string, Promise<boolean>>();
 
   constructor({ client, federation, local }: Judging) {
@@ -108,7 +108,7 @@ export class Acceptance {
     this.#local = local;
   }
 
-  /** Undefined: it is accepted. */
+  /** Undefined if it is accepted. */
   async refusal(sent: Sent): Promise<Refusal | undefined> {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
@@ -120,7 +120,7 @@ export class Acceptance {
     return why;
   }
 
-  /** Before the first leader has said what is accepted, nobody knows it. */
+  /** Nothing can be decided until the first leader has created the acceptance roles. */
   isReady(): boolean {
     const marker = groupOf(this.#federation.name);
     return this.#local
@@ -139,7 +139,7 @@ export class Acceptance {
     return (await this.#missing([need], sender)) === undefined;
   }
 
-  /** At the end of a round: what is still propagated. */
+  /** Called at the end of a round with what is still propagated. */
   keep(keys: { has(key: string): boolean }): void {
     this.#judged.keep(keys);
     this.#silent.clear();
@@ -169,7 +169,7 @@ export class Acceptance {
     );
     if ((await this.#missing(needs, anybody)) === undefined) {
       if (record.edits === undefined) return undefined;
-      // Anybody may have made them, also somebody whose namespace of this name is another one.
+      // Any cluster may have made these edits, including one whose namespace of this name is unrelated.
       return (await this.#missing(newlyNamed(base, copy), this.#anybody(isNew))) === undefined ? undefined : late;
     }
     const own = { ...anybody, user: userOf(home, this.#federation.certificateOf?.(home)) };
@@ -196,15 +196,16 @@ export class Acceptance {
   }
 
   /**
-   * Whether others may change an object of this cluster so. They may change what they could send; else only what does not reach further than
-   * before: propagating an object shares that object, not the others in its namespace.
+   * Whether other clusters may make this edit to an object of this cluster. They may change anything that they could send.
+   * Otherwise the edit must not extend the object's access: propagating an object shares that object, not the others in its
+   * namespace.
    */
   async refusedEdit(before: KubeObject, after: KubeObject, isEditable: boolean): Promise<string | undefined> {
     const kind = this.#kindOf(before);
     const { name = '', namespace = '' } = before.metadata ?? {};
     if (kind === undefined) return undefined;
     const rights = this.#present();
-    // Also an account that was copied here may have got rights.
+    // A ServiceAccount that was copied here may also have been granted permissions.
     const here = this.#surroundings(rights, undefined, this.#federation.self);
     const known = new Set(beyond(before, namespace, here).map(({ why }) => why));
     const update: Need = {
@@ -225,7 +226,10 @@ export class Acceptance {
     return `this cluster does not accept it${missing.why === undefined ? '' : `: ${missing.why}`}; '${command}' allows it`;
   }
 
-  /** `home`: the cluster that has written it, as the others say. Those whom this cluster calls authenticated are its own people. */
+  /**
+   * `home` is the cluster that wrote it, according to the others. Only this cluster's own users are in its authenticated
+   * group.
+   */
   #anybody(isNew: boolean, home?: ClusterName): Sender {
     const { name } = this.#federation;
     const own = home === undefined ? [] : [homeGroupOf(name, home, this.#federation.certificateOf?.(home))];
@@ -258,7 +262,7 @@ export class Acceptance {
     };
   }
 
-  /** The first need for which the sender has no right. */
+  /** The first required permission that the sender lacks. */
   async #missing(needs: readonly Need[], sender: Sender): Promise<Need | undefined> {
     for (const need of needs) if (!(await this.#isAllowed(need, sender))) return need;
     return undefined;
@@ -279,7 +283,7 @@ export class Acceptance {
   }
 
   async #isFrom(home: ClusterName, record: ObjectRecord): Promise<boolean> {
-    // One that is lost must not hold up the others for each of its objects.
+    // An unreachable home must not delay the round once for each of its objects.
     if (this.#silent.has(home)) return false;
     try {
       const answer = await this.#federation.ask(home, CONFIRM_PATH, confirmationOf(record), { timeoutMs: CONFIRM_MS });
@@ -292,7 +296,7 @@ export class Acceptance {
   }
 }
 
-/** What an object of the same namespace names only since it was changed. */
+/** The references to objects in the same namespace that the edit adds. */
 function newlyNamed(before: KubeObject, after: KubeObject): Need[] {
   const namespace = after.metadata?.namespace ?? '';
   const named = new Set(dependenciesOf(before).map((one) => `${one.kind}/${one.name}`));
@@ -313,7 +317,7 @@ function rightsIn(objects: KubeObject[]): Rights {
     if (kind === 'Namespace') namespaces.add(metadata.name ?? '');
     if (kind === 'ServiceAccount') accounts.set(`${metadata.namespace}/${metadata.name}`, object);
     if (kind !== 'RoleBinding' && kind !== 'ClusterRoleBinding') continue;
-    // All clusters begin with some, for example to ask for the keys of tokens.
+    // Every cluster has some by default, for example to read the token signing keys.
     if (metadata.labels?.[BOOTSTRAPPING_LABEL] !== undefined) continue;
     for (const subject of (object as RoleBinding | ClusterRoleBinding).subjects ?? []) {
       const account = accountOf(subject, metadata.namespace);
@@ -334,7 +338,7 @@ function accountOf(
   return name.startsWith(`${EVERYBODY}:`) ? `${name.slice(EVERYBODY.length + 1)}/` : undefined;
 }
 
-/** What a running Pod reaches beyond its containers; undefined: nothing. Whoever gets into it has that, too. */
+/** What a running Pod can access beyond its containers, if anything. Whoever can exec into it gets the same access. */
 export async function reachOf(client: Client, pod: Pod): Promise<string | undefined> {
   const { name = '', namespace = '' } = pod.metadata;
   const [bindings, clusterBindings] = await Promise.all([
@@ -371,7 +375,7 @@ export function acceptCommand({
     'kontiki federation accept',
     ...(what === undefined ? [] : [what]),
     ...(place === undefined || place === '' ? [] : [`--namespace ${place}`]),
-    // A right to one ServiceAccount is not one to all.
+    // Permission for one ServiceAccount is not permission for all.
     ...(subresource === 'account' ? [`--name ${need?.name}`] : []),
     ...(from === undefined ? [] : [`--from ${from}`]),
   ].join(' ');

@@ -1,6 +1,6 @@
 /**
- * `kontiki federation accept`: the roles and bindings by which an administrator lets other clusters do more here, or less. Whoever prefers to
- * write them by himself gets the same.
+ * `kontiki federation accept` and `refuse`: the roles and bindings that grant or revoke permissions of other clusters.
+ * Writing them by hand has the same effect.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -40,9 +40,9 @@ const BEYOND = new Map([
   ['services/externalips', 'Services with externalIPs'],
 ]);
 
-/** What `accept` and `refuse` are given. */
+/** The arguments of `accept` and `refuse`. */
 interface Asked {
-  /** A resource as kubectl names it, one of `BEYOND`, or: all, users, new-namespaces. Absent: a namespace takes part. */
+  /** A resource as kubectl names it, one of `BEYOND`, or: all, users, new-namespaces. If absent, a namespace is shared. */
   what?: string;
   namespace?: string;
   from?: string;
@@ -75,7 +75,7 @@ function parse({ client }: LocalWriter, body: unknown, federation: Federation): 
     .map(({ name }) => name);
   if (asked.from !== undefined && !names.includes(asked.from))
     throw bad(`the federation has no other cluster '${asked.from}'; it has ${names.join(', ') || 'none'}`);
-  // People have several names for a resource, and take back by one what they have given by another.
+  // A resource has several names, and users may revoke by one what they granted by another.
   const kind = asked.what === undefined ? undefined : kindOf(client.kinds(), asked.what);
   if (kind !== undefined) asked.what = kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`;
   return asked;
@@ -116,7 +116,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   return { message: `${description} of ${whom} ${description.endsWith('s') ? 'are' : 'is'} accepted${place}` };
 }
 
-/** What is there already stays; only rights and webhooks end at once. */
+/** Existing copies stay; only permissions and webhooks are removed at once. */
 export async function refuse(writer: LocalWriter, federation: Federation, body: unknown): Promise<{ message: string }> {
   const asked = parse(writer, body, federation);
   const { what, namespace, from } = asked;
@@ -142,7 +142,7 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
   return { message: 'it is no longer accepted' };
 }
 
-/** A cluster that was removed and has joined again has another certificate, and nobody else can say that it is the same one. */
+/** A cluster that rejoined has a new certificate, and only the administrator can confirm that it is the same cluster. */
 async function knowAgain({ client, term }: LocalWriter, federation: Federation, cluster: string): Promise<void> {
   const certificate = certificateFor(federation, cluster);
   await trustAgain({ client, term }, cluster, authorOf(cluster, certificate));
@@ -167,7 +167,7 @@ function certificateFor(federation: Federation, cluster: string): string {
   throw new Fault('FEDERATION_REQUEST', `cluster ${cluster} is not known well enough yet; try again`, 'later');
 }
 
-/** Of all bindings, also of those that people have written by themselves. */
+/** Reads all bindings, including hand-written ones. */
 export async function accepts({ client }: LocalWriter, { name }: Federation): Promise<Accepted[]> {
   const lists = [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS].map((resource) =>
     client.list<RoleBinding | ClusterRoleBinding>(resource),

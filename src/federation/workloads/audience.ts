@@ -1,6 +1,6 @@
 /**
- * Which clusters may run and change an object, and which may read a Secret. The home decides that by its own policies and signs it. The
- * placement, which the leading cluster writes, can only choose among them. Pure.
+ * Which clusters may run and change an object, and which may read a Secret. The home derives this from its own policies and
+ * signs it. The placement, which the leading cluster writes, can only choose among them. Pure.
  */
 import type { Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -14,7 +14,7 @@ import type { ObjectKey, ObjectRecord, PlacementRecord } from './records.ts';
 const HELPERS_MAX = 4;
 
 export interface Audience {
-  /** Those that its policies admit, and those that still have a copy from before. Without the home. */
+  /** The clusters that its policies admit, and those that still have an earlier copy; excludes the home. */
   sites: ClusterName[];
   /** Of a Secret. */
   keys?: KeyHolders;
@@ -25,7 +25,7 @@ export interface KeyHolders {
   readers: Author[];
   /** They may have to take over while the home is lost. Each can read it when one of its helpers sees it placed there. */
   standby: Record<Author, Author[]>;
-  /** The overrides are encrypted, too. A reader of an earlier release would write them back in clear. */
+  /** The overrides are encrypted, too. A reader of an earlier release would write them back unencrypted. */
   hidesOverrides: boolean;
 }
 
@@ -50,7 +50,7 @@ export function admits(record: ObjectRecord, member: Member, isStranger: boolean
 function policyAdmits({ placement = {} }: PropagationSpec, member: Member, isStranger: boolean): boolean {
   const { clusterAffinity, clusterAffinities = [] } = placement;
   const groups = clusterAffinities.flatMap((group) => [group, ...(group.overflowAffinities ?? [])]);
-  // Any member can remove a cluster and let another one in under its name.
+  // Any member can remove a cluster and admit another under its name.
   const isNamed = (one: { clusterNames?: string[] } | undefined): boolean => (one?.clusterNames ?? []).length > 0;
   return (groups.length > 0 ? groups : [clusterAffinity]).some(
     (one) => matchesCluster(one, member) && !(isStranger && isNamed(one)),
@@ -67,7 +67,7 @@ export interface AudienceInput {
   placement: PlacementRecord | undefined;
   /** Whether a cluster reports a copy. */
   hasCopy: (cluster: ClusterName) => boolean;
-  /** As the home has signed it last. */
+  /** The audience that the home signed last. */
   before: Audience | undefined;
   known: KnownMembers;
 }
@@ -76,7 +76,7 @@ export function audienceOf(input: AudienceInput): Audience {
   const { record, records, members, before, hasCopy, known } = input;
   const others = members.filter(({ name }) => name !== record.home);
   const admitted = others.filter((one) => admits(record, one, known.isStranger(one.name), records));
-  // What was changed in a copy counts also when the policy has left that cluster meanwhile.
+  // Edits of a copy still count if the policy has left that cluster meanwhile.
   const isLeaving = ({ name }: Member): boolean =>
     hasCopy(name) && !known.isStranger(name) && before?.sites.includes(name) === true;
   const sites = others.filter((one) => admitted.includes(one) || isLeaving(one)).map(({ name }) => name);

@@ -1,9 +1,9 @@
 /**
- * Labels that people set on a Cluster object, in any cluster of the federation (`kubectl label cluster`). Policies select clusters by them. They
- * come on top of those that the cluster reports about itself. Each Cluster object notes the labels that it was written with, so that a change by
- * people can be distinguished from one that comes from another cluster. Pure.
+ * Labels that users set on a Cluster object, in any cluster of the federation (`kubectl label cluster`). Policies select
+ * clusters by them. They override those that the cluster reports about itself. Each Cluster object records the labels that it
+ * was written with, so that a user's change can be distinguished from one that comes from another cluster. Pure.
  *
- *   labels/CLUSTER   what people have changed: a value, or null for a label that they have taken away
+ *   labels/CLUSTER   users' changes: a value, or null for a removed label
  */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -29,7 +29,7 @@ export function labelChanges(view: StoreView): Map<ClusterName, LabelChanges> {
   return new Map(all.flatMap(([cluster, { labels }]) => (isChanges(labels) ? [[cluster, labels]] : [])));
 }
 
-/** The labels of a cluster with what people have changed. */
+/** The labels of a cluster with what users have changed. */
 export const labelled = (own: Labels, changes: LabelChanges = {}): Labels =>
   Object.fromEntries(
     Object.entries({ ...own, ...changes }).filter((entry): entry is [string, string] => entry[1] !== null),
@@ -41,7 +41,7 @@ export interface ShownLabels {
   noted: Labels;
 }
 
-/** `wanted`: people have changed it, and the federation must have this first. */
+/** `wanted` is a user's change, which must be written to the shared state first. */
 export function labelsOf(
   object: KubeObject | undefined,
   own: Labels,
@@ -51,7 +51,7 @@ export function labelsOf(
   const shown = { labels: all, noted: all };
   if (object === undefined) return { shown };
   const now = object.metadata?.labels ?? {};
-  // An earlier release has noted none. What it did not write itself is from people.
+  // An earlier release recorded none. Labels that it did not write are from users.
   const known = notedIn(object) ?? Object.fromEntries(Object.entries(now).filter(([key]) => own[key] !== undefined));
   if (deepEqual(now, known)) return { shown };
   const next: LabelChanges = { ...changes };
@@ -71,6 +71,6 @@ function notedIn(object: KubeObject): Labels | undefined {
     const noted: unknown = JSON.parse(object.metadata?.annotations?.[SHARED_LABELS_ANNOTATION] ?? 'null');
     return isChanges(noted) ? labelled({}, noted) : undefined;
   } catch {
-    return undefined; // Somebody has damaged it.
+    return undefined; // The annotation is malformed.
   }
 }

@@ -1,4 +1,4 @@
-/** What a cluster gets by being in a federation: the kinds of its API, an object for each cluster, and the cluster's own name. */
+/** What a cluster gets by joining a federation: the CRDs, a Cluster object for each member, and its own cluster id. */
 import { isApiError } from '#src/api/api-error.ts';
 import { importedName } from '#src/api/clusterset.ts';
 import { nothingOfSpec } from '#src/api/local-share.ts';
@@ -39,7 +39,7 @@ const isOurs = ({ metadata }: KubeObject): boolean =>
     ({ subresource = '', manager = '' }) => subresource !== '' || MANAGERS.has(manager),
   );
 
-/** What the cluster has from elsewhere stays as it is. What it has from an earlier release is brought up to date. */
+/** CRDs installed by others stay unchanged. Those from an earlier release are updated. */
 export async function installKinds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
   for (const object of objects) {
     const resource = client.kinds().find((kind) => typeOf(kind) === typeOf(object));
@@ -88,7 +88,7 @@ export interface ClustersToShow {
   views: ClusterView[];
   taints: ReadonlyMap<string, ShownTaints>;
   labels: ReadonlyMap<string, ShownLabels>;
-  /** The objects as this cluster has them, by name: what people change meanwhile is not overwritten. */
+  /** The objects as this cluster has them, by name, so that concurrent changes by users are not overwritten. */
   objects: ReadonlyMap<string, KubeObject>;
   nowMs: number;
 }
@@ -105,7 +105,7 @@ export async function showClusters(
   for (const view of views.filter(({ isWitness }) => !isWitness)) {
     const before = shown.get(view.name);
     const object = clusterObject(view, { before, taints: taints.get(view.name), labels: labels.get(view.name), nowMs });
-    // One that people have deleted comes back.
+    // One that a user deleted is recreated.
     if (deepEqual(object, before) && objects.has(view.name)) continue;
     try {
       await showCluster(writer, object, objects.get(view.name)?.metadata?.resourceVersion);
@@ -115,10 +115,10 @@ export async function showClusters(
       isWhole = false;
     }
   }
-  // A member that has just begun does not know all clusters yet.
+  // A member that has just started does not know all clusters yet.
   if (!views.some(({ isSelf }) => isSelf)) return isWhole;
   const isGone = (name: string): boolean => !views.some((view) => view.name === name);
-  // One that has left may have been shown by an earlier leader.
+  // An earlier leader may have created the object of a cluster that has left.
   const { items } = isFirst || [...shown.keys()].some(isGone) ? await client.list(CLUSTERS) : { items: [] };
   for (const { metadata = {} } of items) {
     const { name = '' } = metadata;
@@ -138,7 +138,7 @@ async function showCluster(
   const options = { term, fieldManager: MANAGER, force: true };
   const name = fields.metadata?.name ?? '';
   let stored = await client.patch<ClusterObject>(CLUSTERS, name, { type: 'apply', body }, options);
-  // An apply leaves labels that people have set here, also when they were taken away elsewhere.
+  // An apply keeps labels that users set here, even if they were removed elsewhere.
   const over = Object.keys(stored.metadata?.labels ?? {}).filter((key) => fields.metadata?.labels?.[key] === undefined);
   if (over.length > 0) {
     const labels = Object.fromEntries(over.map((key) => [key, null]));
@@ -213,8 +213,8 @@ interface Binding extends KubeObject {
 }
 
 /**
- * What becomes of the marks of a federation when the cluster belongs to it no more. All that runs here stays, as ordinary objects: what was
- * written here runs as its spec says, and copies keep their share. What led to other clusters goes. It can be done again at any time.
+ * Removes the federation's labels and annotations after the cluster has left. Everything keeps running as ordinary objects:
+ * local objects as their spec says, and copies with their share. Imported Services are deleted. Idempotent.
  */
 export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
   await releaseCopies(writer);
@@ -279,7 +279,7 @@ async function removeImports(writer: LocalWriter): Promise<void> {
   }
 }
 
-/** None of a kind that is not served. */
+/** Empty if the kind is not served. */
 async function allOf<T extends KubeObject>(
   { client }: LocalWriter,
   resource: ResourceRef,
@@ -297,7 +297,7 @@ async function remove({ client, term }: LocalWriter, resource: ResourceRef, { me
   await unlessRefused(() => client.delete(resource, name, { term, ...(namespace && { namespace }) }));
 }
 
-/** One object must not keep the marks of the others. */
+/** One failing object must not stop the cleanup of the others. */
 async function unlessRefused(work: () => Promise<unknown>): Promise<void> {
   try {
     await work();

@@ -1,6 +1,6 @@
 /**
- * Taints that people set on a Cluster object, in any cluster of the federation. They keep new objects away, or move what runs. Each Cluster
- * object notes the taints that the federation has, so that a change by people can be distinguished from a change of another cluster.
+ * Taints that users set on a Cluster object, in any cluster of the federation. They keep new objects away, or move what runs. Each Cluster
+ * object records the taints that the federation has, so that a user's change can be distinguished from one from another cluster.
  *
  *   taints/CLUSTER   the taints of a cluster
  */
@@ -44,9 +44,7 @@ export function sharedTaints(view: StoreView): Map<ClusterName, Taint[]> {
   return new Map(all.flatMap(([cluster, record]) => (isTaints(record) ? [[cluster, record.taints]] : [])));
 }
 
-/**
- * What a Cluster object is to show. `wanted`: people have changed it, and the federation must have this first.
- */
+/** The taints that a Cluster object should show. `wanted` is a user's change, which must be written to the shared state first. */
 export function taintsOf(
   object: KubeObject | undefined,
   shared: Taint[],
@@ -71,7 +69,7 @@ function taintsNotedIn(object: KubeObject | undefined): Taint[] {
 
 const nameOf = ({ key, effect }: Taint): string => `${key}:${effect}`;
 
-/** The taints of the federation with what people have added, changed and taken away here. */
+/** The federation's taints, with those that users added, changed or removed here. */
 function merged({ known, now, shared }: Record<'known' | 'now' | 'shared', Taint[]>, nowMs: number): Taint[] {
   const here = new Map(now.map((taint) => [nameOf(taint), taint]));
   const before = new Map(known.map((taint) => [nameOf(taint), taint]));

@@ -13,13 +13,13 @@ import { asSent } from './sent-form.ts';
 /** On a copy: it stays when the object itself is deleted. */
 export const KEEP_ANNOTATION = 'kontiki/keep';
 
-/** As it should be in this cluster, without marks. Faults: FEDERATION_OVERRIDE. */
+/** The desired object in this cluster, without the federation's labels and annotations. Faults: FEDERATION_OVERRIDE. */
 function formFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
   const share = placement.shares[member.name] ?? placement.lost?.[member.name] ?? keptIn(placement, member.name);
   const { object, overrides } = record;
   if (share === undefined) return withSpec(object, nothingOfSpec(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
-  // The cluster that leads writes the placement, and cannot make more of an object than its home asks for.
+  // The leading cluster writes the placement, and must not assign more replicas than the home asks for.
   const replicas = Math.min(share.replicas, replicasOf(object) ?? Infinity);
   const changes = shareOfSpec(object, { replicas }, total, placement.ordinals?.[member.name]);
   return overridden(withSpec(object, changes), overrides, member);
@@ -33,7 +33,8 @@ function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObj
 /** The copy in a cluster that is not the object's home. */
 export function copyFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
   const form = withoutEnd(formFor(record, placement, member));
-  // The sender may be of another release, or lie: marks and owners are the business of this cluster.
+  // The sender may run another release or be compromised, so this cluster sets the federation's metadata and the owners
+  // itself.
   const { metadata = {} } = asSent(form);
   const { labels, annotations, ...place } = metadata;
   const isKept = record.policy?.spec.preserveResourcesOnDeletion === true;
@@ -67,8 +68,8 @@ export function hereFor(
 }
 
 /**
- * A Job is removed by itself some time after it has finished everywhere, and then at home, with all copies. A copy that went earlier would
- * come back and run again.
+ * Drops the TTL. A Job is deleted at home, with all copies, some time after it has finished everywhere. A copy that was
+ * deleted earlier would be recreated and run again.
  */
 function withoutEnd(form: KubeObject): KubeObject {
   const { kind, spec = {} } = form as KubeObject & { spec?: { ttlSecondsAfterFinished?: number } };

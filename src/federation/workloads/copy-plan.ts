@@ -1,4 +1,4 @@
-/** What a cluster does for the placements that concern it: copies to write and to delete, and what it reports about them. Pure. */
+/** A cluster's plan for the placements that include it: the copies to write and delete, and what to report about them. Pure. */
 import { isSuspendedIn } from '#src/api/claims.ts';
 import { changesOf } from '#src/api/copy-changes.ts';
 import { asHere, nothingOfSpec } from '#src/api/local-share.ts';
@@ -33,7 +33,7 @@ export interface CopyPlanInput {
   members: ReadonlySet<ClusterName>;
   objects: Map<ObjectKey, KubeObject>;
   records: Map<ObjectKey, ObjectRecord>;
-  /** Records whose author is not proven. What is here of them stays as it is. */
+  /** Records whose author is not verified. Their existing copies stay unchanged. */
   unproven?: { has(key: ObjectKey): boolean };
   placements: Map<ObjectKey, PlacementRecord>;
   nowMs: number;
@@ -45,10 +45,10 @@ export interface CopyPlanInput {
   own?: ReadonlyMap<ObjectKey, ObjectRecord>;
   /** What this cluster does not accept, with the reason. */
   unaccepted?: ReadonlyMap<ObjectKey, Refusal>;
-  /** The change that people have made to a copy which has this form; undefined: none. */
+  /** The change that users made to a copy with this form, if any. */
   edited: (key: ObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
   remembered: Remembered<Result>;
-  /** A short text for a form; another form has another one. */
+  /** A short hash of a form. */
   digest: (form: string) => string;
 }
 
@@ -88,7 +88,7 @@ export interface Result {
   share?: ShareRecord;
 }
 
-/** Without anything to do it follows from the same inputs again. */
+/** If there is nothing to do, the same inputs give the same plan. */
 function cachedCopyPlan(
   key: ObjectKey,
   record: ObjectRecord,
@@ -115,7 +115,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
   const isHome = record.home === self.name;
   const why = input.unaccepted?.get(key);
   if (!isHome && !isHere(placement, self.name)) {
-    // It is reported for as long as it is so: then others have the replicas.
+    // Reported for as long as it lasts, so that other clusters run the replicas.
     const isCopy = object?.metadata?.labels?.[HOME_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
       return { share: { ...refusedShare(record, why.message), isRefused: true } };
@@ -128,7 +128,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
       const policy = input.own?.get(key)?.policy ?? record.policy;
       if (policy !== undefined && isSuspendedIn(policy.spec, self.name))
         return runsNothing(object) ? {} : shareOf(object, record, placement, input);
-      // No other cluster says how an object is changed at home.
+      // No other cluster decides how an object is changed at home.
       const own = { ...record, overrides: input.own?.get(key)?.overrides ?? record.overrides };
       return { step: marking(key, object, own, placement, self), ...shareOf(object, record, placement, input) };
     }
@@ -148,7 +148,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
     const last = object === undefined || takesOver ? undefined : changesOf(object).at(-1);
     if (object !== undefined && !takesOver) {
       const edit = reportOf(record, { key, copy, object }, input);
-      // A difference without a note is what a leader left when it died in the middle of a write. Nobody has asked for it.
+      // A difference without a recorded change was left by a leader that died during a write. No user asked for it.
       const isInForm = (): boolean =>
         last === undefined &&
         object.metadata?.annotations?.[FORM_ANNOTATION] === form &&
@@ -171,7 +171,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
 const withheld = (home: ClusterName, self: ClusterName): string =>
   `cluster ${home} does not give this Secret to cluster ${self}; if the policy names ${self}, and ${self} has joined again, 'kontiki federation accept --from ${self}' in ${home} allows it`;
 
-/** They hold no data, and what they give ends with them. */
+/** Kinds that hold no data; deleting them revokes what they grant. */
 const GIVES_RIGHTS = new Set([
   'RoleBinding',
   'ClusterRoleBinding',
@@ -182,7 +182,7 @@ const GIVES_RIGHTS = new Set([
   'APIService',
 ]);
 
-/** Other copies that are there already, from an earlier release or from before the cluster has changed its mind, stay as they are. */
+/** Other existing copies stay unchanged, whether from an earlier release or from before the grant was revoked. */
 function unaccepted(
   key: ObjectKey,
   { message, isWaiting }: Refusal,
@@ -225,7 +225,7 @@ interface Form {
 
 const forms = new WeakMap<ObjectRecord, Form>();
 
-/** The copy and its digest. They are made once for a record, and not in each round. */
+/** The copy and its digest, computed once per record instead of in each round. */
 function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CopyPlanInput): Form {
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
@@ -254,7 +254,7 @@ function mayTakeOver({ object, policy }: ObjectRecord): boolean {
   return own === undefined ? policy?.spec.conflictResolution === 'Overwrite' : own === 'overwrite';
 }
 
-/** It has not begun at home. */
+/** It has not started at home. */
 const runsNothing = (object: KubeObject): boolean =>
   object.metadata?.annotations?.[HERE_ANNOTATION] === JSON.stringify({ spec: nothingOfSpec(object) });
 
@@ -267,12 +267,12 @@ function marking(
 ): Step | undefined {
   const isFinished = isFinishedJob(object);
   const patch = hereFor(record, placement, self, { isFinished });
-  // Where the status is not summed up, an object that is the same here needs no mark.
+  // If the status is not aggregated, an object that is unchanged here needs no annotation.
   const here = hasSummedStatus(object) || Object.keys(patch).length > 0 ? JSON.stringify(patch) : undefined;
   return object.metadata?.annotations?.[HERE_ANNOTATION] === here ? undefined : { type: 'mark', key, object, here };
 }
 
-/** Everywhere: at home the status is that of all clusters. */
+/** Finished in all clusters: the status at home is the aggregate. */
 const isFinishedJob = ({ kind, status }: WithStatus): boolean =>
   kind === 'Job' &&
   ((status?.['conditions'] ?? []) as { type: string; status: string }[]).some(
@@ -314,8 +314,8 @@ function shareOf(
 }
 
 /**
- * Copies that are to run here no more, and objects at home that are no longer propagated. When the home of a copy has left the federation, the
- * copy stays as an ordinary object.
+ * Copies that should no longer run here, and objects at home that are no longer propagated. If a copy's home has left the
+ * federation, the copy stays as an ordinary object.
  */
 function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Step | undefined {
   const { self, members, records, placements } = input;
@@ -345,8 +345,8 @@ interface Noted {
 }
 
 /**
- * What a copy has to report about the changes that were noted on it, also when it is about to go.
- * What the other clusters do not know yet of the changes that are noted on a copy.
+ * The changes recorded on a copy that the other clusters do not know yet. They are reported even if the copy is about to be
+ * deleted.
  */
 function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): Edit | undefined {
   const changes = unreported(object, record, input.author);
@@ -360,7 +360,7 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Cop
 const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
   record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
 
-/** What a copy that is to go still has to report. It stays until the others know. */
+/** What a copy still has to report before it is deleted. It stays until the others know. */
 function lastEdit(
   key: ObjectKey,
   record: ObjectRecord,

@@ -1,6 +1,6 @@
 /**
- * What a cluster lets the others do before its administrator has said anything: to run ordinary workloads in namespaces that are new here. A
- * namespace that was here before takes part when he agrees. All of it is roles and bindings, which he can change.
+ * What a cluster allows the others by default: to run ordinary workloads in namespaces that are new here. An existing
+ * namespace is shared only if the administrator accepts it. All of this is roles and bindings, which can be changed.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
@@ -44,11 +44,11 @@ const rule = (group: string, resources: string[], verbs = [...READ, ...WRITE]): 
   ...{ apiGroups: [group], resources, verbs },
 });
 
-/** By it earlier releases let all clusters see everything here but Secrets. */
+/** The binding by which earlier releases let all clusters read everything here except Secrets. */
 const FORMER_BINDING = 'kontiki:federation';
 export const WORKLOADS = 'kontiki:federation:workloads';
 export const VISITORS = 'kontiki:federation:visitors';
-/** Kinds that run something and give nobody rights. `edit` has more: by tokens it gives what ServiceAccounts may do. */
+/** Kinds that run something and grant no permissions. `edit` has more: through tokens it grants those of ServiceAccounts. */
 const CONTAINED = {
   '': [
     'configmaps',
@@ -69,7 +69,7 @@ const CONTAINED = {
 };
 
 const CLUSTER_NAMES = 'kontiki:federation:clusters';
-/** For namespaces that have found Services of others since an earlier release. */
+/** For namespaces that have imported Services since an earlier release. */
 const IMPORTS = 'kontiki:federation:imports';
 
 const roleOf = (name: string, rules: PolicyRule[], labels?: Record<string, string>): KubeObject =>
@@ -135,8 +135,8 @@ const group = (name: string): Subject => ({ apiGroup: RBAC, kind: 'Group', name 
 export type FederationIdentity = Pick<Federation, 'name' | 'certificateOf'>;
 
 /**
- * The namespace takes part in the federation from now on. `homes`: for these clusters only, since the others may have another one of this name.
- * What was said about it before stays then.
+ * Shares the namespace with the federation. With `homes`, only with those clusters, since the others may have an unrelated
+ * namespace of this name; earlier grants then stay.
  */
 export async function openNamespace(
   { client, term }: LocalWriter,
@@ -160,7 +160,7 @@ export async function openNamespace(
   }
 }
 
-/** It takes part no more. What is there stays as it is. */
+/** Stops sharing the namespace. Existing objects stay. */
 export async function closeNamespace(
   { client, term }: LocalWriter,
   namespace: string,
@@ -187,8 +187,8 @@ async function unlessThere(created: Promise<unknown>): Promise<void> {
 }
 
 /**
- * Once for each federation. Namespaces in which others run something since an earlier release take part, and so does `default` if this
- * cluster has nothing in it. Returns the namespaces that it has opened.
+ * Runs once per federation. Shares the namespaces in which other clusters have run workloads since an earlier release, and
+ * `default` if this cluster has nothing in it. Returns these namespaces.
  */
 export async function openAtFirst(
   writer: LocalWriter,
@@ -223,19 +223,19 @@ export async function openAtFirst(
     const binding = bindingOf('RoleBinding', `${marker}:imports`, IMPORTS, [group(marker)]);
     if (!used.has(namespace)) await unlessThere(client.create(ROLE_BINDINGS, binding, { namespace, term }));
   }
-  // People of other clusters are not among those whom this one calls authenticated.
+  // Users of other clusters are not in this cluster's authenticated group.
   const discovery = bindingOf('ClusterRoleBinding', visitorsGroupOf(name), 'system:discovery', [
     group(anyVisitorOf(name)),
   ]);
   await unlessThere(client.create(CLUSTER_ROLE_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }));
   const everybody = bindingOf('ClusterRoleBinding', CLUSTER_NAMES, CLUSTER_NAMES, [group('system:authenticated')]);
   await unlessThere(client.create(CLUSTER_ROLE_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }));
-  // The last one says that all was done.
+  // The last write marks the setup as complete.
   await beginNamespaces(writer, name, true);
   return opened;
 }
 
-/** Whether others begin namespaces here. */
+/** Whether other clusters may create namespaces here. */
 export async function beginNamespaces(
   { client, term }: LocalWriter,
   federation: string,
@@ -249,7 +249,7 @@ export async function beginNamespaces(
   await client.patch(CLUSTER_ROLE_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
 }
 
-/** What every namespace has, or every cluster in this one. */
+/** Objects that every namespace has, or that every cluster has in this one. */
 const GIVEN = new Set(['kube-root-ca.crt', 'kubernetes']);
 
 const HOLDING = [SERVICES, SECRETS, CONFIG_MAPS, VOLUME_CLAIMS];
@@ -262,7 +262,7 @@ async function isUnused({ client }: LocalWriter, namespace: string): Promise<boo
   return true;
 }
 
-/** Whether people of this cluster have something in a namespace that another one has begun. */
+/** Whether this cluster's users have objects in a namespace that another cluster created. */
 export async function hasOwnObjects({ client }: LocalWriter, namespace: string): Promise<boolean> {
   for (const resource of [...HOLDING, DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS, CRON_JOBS]) {
     const selector = `!${HOME_LABEL},!${SERVICE_LABEL}`;
@@ -276,6 +276,6 @@ export interface LocalWriter {
   client: Client;
   /** The term in which this node leads the cluster. */
   term: number;
-  /** Namespaces that begin with what another cluster sends take part in it. */
+  /** Namespaces that are created for another cluster's objects are shared with this federation. */
   federation?: FederationIdentity;
 }

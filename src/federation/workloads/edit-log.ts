@@ -1,5 +1,5 @@
 /**
- * The way of a change from a copy to the object at home. Each step can be repeated after a crash and takes effect once. Pure.
+ * The path of a change from a copy to the object at home. Each step can be repeated after a crash and takes effect once. Pure.
  *
  *   1. note     The write to the copy notes the change on it, with an id that grows (`src/api/claims.ts`).
  *   2. report   The copy's cluster appends an edit to the shared record and sets `heard` to that id, in one conditional write.
@@ -69,12 +69,12 @@ export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: ob
 }
 
 /**
- * The home may have taken an edit that a later one replaces, and needs both to merge their lists. So the first edits all stay, and only
- * a home that has been away for longer finds replaced ones missing.
+ * The home may have applied an edit that a later one replaces, and needs both to merge their lists. So the first edits are
+ * all kept; replaced ones are dropped only if the home is away for longer.
  */
 const EDITS_KEPT = 16;
 
-/** The edits with one more. An autoscaler changes one number again and again, which stays one edit. */
+/** Appends an edit. An autoscaler changes one number repeatedly, which stays one edit. */
 export function withEdit(edits: readonly object[] = [], edit: object): object[] {
   const later = patchOf(edit);
   const isDropped = (one: object, at: number): boolean => {
@@ -84,7 +84,7 @@ export function withEdit(edits: readonly object[] = [], edit: object): object[] 
   return [...edits.filter((one, at) => !isDropped(one, at)), edit];
 }
 
-/** Whether a merge patch leaves nothing of an earlier one. */
+/** Whether a merge patch completely overwrites an earlier one. */
 function isReplaced(earlier: unknown, later: unknown): boolean {
   if (later === undefined) return false;
   if (!isFields(later)) return true;
@@ -99,7 +99,7 @@ export function inForce(record: ObjectRecord): ObjectRecord {
 
 const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => typeNameOf(apiVersion, kind) ?? '';
 
-/** The notes of a copy as one merge patch for the object as it is now in force; undefined: it has them. */
+/** The changes recorded on a copy, as one merge patch for the effective object; undefined if it already has them. */
 export function editOfChanges(object: KubeObject, changes: CopyChange[]): object | undefined {
   const type = typeNameFor(object);
   const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
@@ -110,11 +110,11 @@ export function editOfChanges(object: KubeObject, changes: CopyChange[]): object
 
 export interface Untaken {
   edit: object;
-  /** The object that was in force when the edit was made. */
+  /** The effective object when the edit was made. */
   before: KubeObject;
 }
 
-/** The edits of a record that the object at home has still to take, in their order. */
+/** The edits of a record that the home has not applied yet, in order. */
 export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject): Untaken[] {
   const taken = takenBy(atHome);
   const found: Untaken[] = [];
@@ -122,7 +122,7 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
   for (const edit of edits) {
     const stamp = stampOf(edit);
     if (stamp === undefined || Number(stamp.id) > Number(taken[stamp.author] ?? -1)) found.push({ edit, before });
-    // Edits are taken in order, so those before it were taken or refused.
+    // Edits are applied in order, so earlier ones were applied or refused.
     else found.length = 0;
     before = applyMergePatch(before, edit) as KubeObject;
   }
@@ -130,8 +130,9 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
 }
 
 /**
- * The merge patch that gives the object at home this edit; undefined: it has it. Items of lists are merged, so what was changed at home
- * meanwhile stays. Other fields are set even where `before` has the same value: the home may have taken an edit that this one replaced.
+ * The merge patch that applies this edit to the object at home; undefined if it is already applied. List items are merged, so
+ * concurrent changes at home stay. Other fields are set even if `before` has the same value: the home may have applied an
+ * edit that this one replaced.
  */
 export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): object | undefined {
   const type = typeNameFor(before);
@@ -152,7 +153,7 @@ function withoutLists(patch: unknown): unknown {
   return left.length === 0 ? undefined : Object.fromEntries(left);
 }
 
-/** The write that takes an edit: its change, and the receipt. Undefined: there is nothing to write. */
+/** The write that applies an edit: its change and the receipt. Undefined if there is nothing to write. */
 export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
   const change: KubeObject | undefined = changeAtHome(one, atHome);
   const stamp = stampOf(one.edit);
@@ -164,12 +165,12 @@ export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
   return { ...change, metadata: { ...change?.metadata, annotations } };
 }
 
-/** The id of the last edit of each author that the object has taken. */
+/** For each author, the id of the last edit that was applied to the object. */
 function takenBy({ metadata }: KubeObject): Record<Author, unknown> {
   try {
     const taken: unknown = JSON.parse(metadata?.annotations?.[TAKEN_ANNOTATION] ?? '{}');
     return isFields(taken) ? taken : {};
   } catch {
-    return {}; // Somebody has damaged it.
+    return {}; // The annotation is malformed.
   }
 }

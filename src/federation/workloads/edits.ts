@@ -8,7 +8,7 @@ import { HOME_LABEL } from '#src/api/well-known.ts';
 import type { ObjectKey } from './records.ts';
 import { asSent } from './sent-form.ts';
 
-/** What people have changed in a copy since it was given this form: a merge patch; undefined: nothing. */
+/** What users changed in a copy since it was given this form, as a merge patch; undefined if nothing. */
 export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
@@ -16,7 +16,7 @@ export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object
   return differenceOf(comparable(given), comparable(stored)) as object | undefined;
 }
 
-/** On a copy: what its cluster adds to it by itself, for example a webhook, as a merge patch. Nobody has asked for that elsewhere. */
+/** On a copy: what its cluster adds by itself, for example through a webhook, as a merge patch. It is not propagated. */
 export const ADDED_ANNOTATION = 'kontiki/added';
 
 /** The form with what this cluster adds to it. */
@@ -26,11 +26,11 @@ export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
   try {
     return applyMergePatch(form, JSON.parse(text)) as KubeObject;
   } catch {
-    return form; // Somebody has damaged it.
+    return form; // The annotation is malformed.
   }
 }
 
-/** The merge patch that leaves a copy with this form alone; undefined: it has nothing else. */
+/** The merge patch that reduces a copy to this form; undefined if it has nothing else. */
 export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE.has(kind.kind)) return undefined;
   const given = deepCopy(form);
@@ -38,7 +38,7 @@ export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): obje
   return differenceOf(comparable(stored), comparable(given)) as object | undefined;
 }
 
-/** Annotations are left out: programs note there what concerns one cluster. */
+/** Annotations are ignored: programs use them for things that concern one cluster. */
 function comparable(object: KubeObject): object {
   const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(object);
   const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
@@ -49,17 +49,17 @@ function comparable(object: KubeObject): object {
 export const FORM_ANNOTATION = 'kontiki/form';
 
 export type Step =
-  /** Make or change a copy. `takesOver`: an object of this cluster that was there before. `over`: the copy as the plan saw it. */
+  /** Create or update a copy. `takesOver`: it replaces an existing local object. `over`: the copy as the plan saw it. */
   | { type: 'apply'; key: ObjectKey; copy: KubeObject; takesOver: boolean; over?: KubeObject | undefined }
   | { type: 'delete'; key: ObjectKey; copy: KubeObject }
   /** The copy becomes an ordinary object of this cluster. */
   | { type: 'release'; key: ObjectKey; copy: KubeObject }
-  /** The object at home: how it differs there. Undefined: it is no longer propagated. */
+  /** The object at home: how it differs there. Undefined if it is no longer propagated. */
   | { type: 'mark'; key: ObjectKey; object: KubeObject; here: string | undefined };
 
 /** What a copy has to report. */
 export interface Edit {
-  /** A merge patch for the object as it is in force; undefined: that has the changes already. */
+  /** A merge patch for the effective object; undefined if that already has the changes. */
   change: object | undefined;
   /** Of the last change that is noted on the copy. */
   id: string;

@@ -1,7 +1,7 @@
 /**
  * The only path between the rounds and the records of objects. What goes out is signed, and encrypted if it is a Secret. What comes in
- * reaches the rounds only with its author proven, and only with the edits of clusters that may have a copy. The cluster that leads the
- * federation can write any record, so this is decided by each cluster for itself.
+ * reaches the rounds only with a verified author, and only with the edits of clusters that may have a copy. The cluster that leads the
+ * federation can write any record, so each cluster verifies this itself.
  * Read next: audience.ts (who may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do not sign yet).
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -31,7 +31,7 @@ import { Signatures, type Statement } from './signatures.ts';
 /** Records that are opened at the same time. Some of them wait for another cluster. */
 const LOT_RECORDS = 8;
 
-/** A record that counts as not there, except that nothing is removed because of it. */
+/** A record that is treated as absent, except that nothing is deleted because of it. */
 export interface Unproven {
   /** As it claims. */
   home: ClusterName;
@@ -51,7 +51,7 @@ export interface Stored {
 
 /** What is known of a record besides its content. */
 export interface Origin {
-  /** Undefined: an earlier release has written it. */
+  /** Undefined if an earlier release wrote it. */
   audience: Audience | undefined;
   /** Why edits were left out. */
   rejected: string[];
@@ -62,7 +62,7 @@ export interface Origin {
 interface Reading extends Origin {
   stored: StoredRecord;
   record: ObjectRecord;
-  /** With the edits that were left out: the home may know better. */
+  /** Including the rejected edits, which the home may still be able to verify. */
   whole: ObjectRecord;
   key?: SecretKey;
 }
@@ -75,9 +75,9 @@ export class Envelope {
   readonly #secrets: SealedSecrets;
   readonly #earlier = new EarlierKeys();
   readonly #exchange: KeyExchange;
-  /** Records with a proven author, still encrypted and with all edits. */
+  /** Records with a verified author, still encrypted and with all edits. */
   readonly #proven = new WeakMap<StoredRecord, ObjectRecord>();
-  /** Readings that nothing can change any more. */
+  /** Results that can no longer change. */
   readonly #final = new WeakMap<StoredRecord, Reading>();
   readonly #readings = new WeakMap<ObjectRecord, Reading>();
 
@@ -123,7 +123,7 @@ export class Envelope {
     return await this.#exchange.fetchEarlier(writer);
   }
 
-  /** Ends the upgrade of this cluster when these records, which must be current, have nothing unsigned of it. Returns true then. */
+  /** Completes this cluster's upgrade, and returns true, if none of its records is unsigned. The records must be current. */
   async finishUpgrade({ records }: Opened, writer: LocalWriter): Promise<boolean> {
     if (this.signs !== false) return false;
     const { self } = this.#federation;
@@ -164,7 +164,7 @@ export class Envelope {
     return this.#readings.get(record)!;
   }
 
-  /** A text says why it does not count. */
+  /** Returns a string with the reason if the record is rejected. */
   async #read(objectKey: ObjectKey, stored: StoredRecord, state: Stored): Promise<Reading | string> {
     const proven = this.#proven.get(stored) ?? (await this.#prove(objectKey, stored));
     if (typeof proven === 'string') return proven;
@@ -239,7 +239,7 @@ export class Envelope {
   ): Promise<Pick<Origin, 'rejected' | 'isUndecided'> & { edits: object[] }> {
     const { edits = [] } = record;
     const verdict = { edits: [] as object[], rejected: [] as string[], isUndecided: false };
-    // A home of an earlier release takes the edits of everybody.
+    // A home of an earlier release applies edits from any cluster.
     if (audience === undefined || edits.length === 0) return { ...verdict, edits };
     const editors = members
       .filter((one) => audience.sites.includes(one.name) || admits(record, one, this.known.isStranger(one.name)))
@@ -282,7 +282,10 @@ export class Envelope {
     return { ...stored, signature: await this.#signatures.sign(recordStatement(key, stored)) };
   }
 
-  /** The stored form of another cluster's record with a report of this one. `record` is one that `open` has returned, in clear. */
+  /**
+   * The stored form of another cluster's record with a report of this one. `record` is one that `open` has returned,
+   * unencrypted.
+   */
   async report(objectKey: ObjectKey, record: ObjectRecord, { change, id }: Edit): Promise<StoredRecord> {
     const { stored, whole, key } = this.#readings.get(record)!;
     const stamp = { author: this.author, id };

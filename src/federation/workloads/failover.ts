@@ -1,6 +1,6 @@
 /**
- * Failover of applications: an object that has been unhealthy in a cluster for too long moves to others, when its policy says so. Pure.
- * It stays away from that cluster until its template changes, since nothing else makes it likely that it works there.
+ * Application failover: an object that has been unhealthy in a cluster for too long moves to others, if its policy says so.
+ * It stays away from that cluster until its template changes, since nothing else suggests that it would work there. Pure.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
@@ -24,7 +24,7 @@ interface FailoverInput {
 
 const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
 
-/** Of all that decides whether it can run: the number of replicas does not. */
+/** A digest of everything that decides whether it can run, which excludes the number of replicas. */
 function formOf({ object }: ObjectRecord): string {
   const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
   return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
@@ -53,13 +53,13 @@ export function newFailures(input: FailoverInput, known: Failures): Failures {
   return Object.fromEntries(over.map(([name, { replicas }]) => [name, { ...failure, replicas, isKept: true }]));
 }
 
-/** Returns true if another cluster takes over: to leave a cluster for nothing helps nobody. */
+/** Whether another cluster takes over; otherwise leaving this one is pointless. */
 export const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefined): boolean =>
   [...wanted].some(
     ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
   );
 
-/** Decides about the old copies: each goes when its policy says so. */
+/** Decides when each old copy is deleted, according to its policy. */
 export function afterwards(failures: Failures, wanted: Shares, { record, reported, nowMs }: FailoverInput): Failures {
   const { purgeMode = 'Gracefully', gracePeriodSeconds = GRACE_PERIOD_SECONDS } = rulesOf(record) ?? {};
   const isReplaced = [...wanted.keys()].every((name) => {
@@ -76,7 +76,7 @@ export function afterwards(failures: Failures, wanted: Shares, { record, reporte
   );
 }
 
-/** With `Directly` nothing begins elsewhere before the old copy is gone. */
+/** With `Directly`, nothing starts elsewhere until the old copy is gone. */
 export function mustWait(failures: Failures, { record, reported }: FailoverInput): boolean {
   const mode = rulesOf(record)?.purgeMode;
   if (mode !== 'Directly' && mode !== 'Immediately') return false;
@@ -92,7 +92,7 @@ export function preservedLabels(failures: Failures, { record, reported }: Failov
   return Object.fromEntries(values.filter((entry): entry is [string, string] => entry[1] !== undefined));
 }
 
-/** A path such as `{.jobStatus.ids[0]}`. Undefined: there is no plain value. */
+/** A path such as `{.jobStatus.ids[0]}`. Undefined if there is no plain value. */
 function valueAt(status: unknown, path: string): string | undefined {
   const steps = path.match(/[^.[\]{}\s'"]+/gu) ?? [];
   let found = status;

@@ -1,4 +1,4 @@
-/** The part of a home cluster: it publishes its objects, and gives these the changes that were made to copies. */
+/** The home cluster's work: it publishes its objects, and applies the edits made to their copies. */
 import { isApiError } from '#src/api/api-error.ts';
 import { decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
 import { EDITABLE } from '#src/api/copy-changes.ts';
@@ -21,17 +21,17 @@ import { type RoundContext, type Shared, slicesOf } from './round.ts';
 import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
-/** A new object waits so long for its placement. After that it begins at home, if its policy lets it run there. */
+/** How long a new object waits for its placement. Then it starts at home, if its policy allows that. */
 export const PLACEMENT_WAIT_MS = 15_000;
 
-/** 400, 403 and 422: the same change is refused again. */
+/** 400, 403 and 422: a retry would be refused again. */
 const REFUSALS = new Set([400, 403, 422]);
 
 export class Publisher {
   readonly #context: RoundContext;
-  /** Objects that another cluster propagates already, so that this is said once. */
+  /** Objects that another cluster already propagates, so that each is reported once. */
   #taken: ReadonlyMap<ObjectKey, ClusterName> = new Map();
-  /** Since when objects wait for their placement, by their uid: monotonic ms; and whether it was said that this is too long. */
+  /** By uid: since when an object waits for its placement, in monotonic ms, and whether the delay was reported. */
   #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
   #selected: Publication['selected'] = new Map();
   /** Of the Secrets among them. */
@@ -50,7 +50,7 @@ export class Publisher {
     if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
     const key = object === undefined ? '' : keyOfObject(object);
-    // Others could try out passwords with the answer.
+    // Other clusters could use the response to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
     return { isMine: mayKnow && isConfirmed(this.#selected.get(key), asked), signs };
   }
@@ -125,7 +125,7 @@ export class Publisher {
       if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
       await errors.apart('record', key, async () => {
         const next = behind === undefined ? record : await this.#takeOver(writer, behind);
-        // Somebody has just changed the object. The next round sees it.
+        // The object has just changed. The next round sees it.
         if (next === undefined) return this.#context.again();
         writes.put(OBJECTS + key, await envelope.close(key, next, audience));
         for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
@@ -144,8 +144,8 @@ export class Publisher {
   }
 
   /**
-   * Gives the object the changes that were made to its copies, and returns its record; undefined: another write came first. What the object at
-   * home cannot be, its copies cannot be either.
+   * Applies the edits of its copies to the object, and returns its record; undefined after a write conflict. An edit that is
+   * invalid for the object at home is invalid for its copies too.
    */
   async #takeOver(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
     let { object } = one;
@@ -197,7 +197,7 @@ export class Publisher {
     }
   }
 
-  /** In one Event, after their home had the time to report about them. */
+  /** Reports them in one Event, after their home has had time to publish them. */
   #warnFormer(former: Publication['former']): void {
     const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');

@@ -1,4 +1,4 @@
-/** What people see at home of an object that runs in several clusters: its summed status, its ResourceBinding, and Events. */
+/** What users see at home of an object that runs in several clusters: its aggregated status, its ResourceBinding, and Events. */
 import { isSuspendedIn } from '#src/api/claims.ts';
 import { asHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -14,7 +14,7 @@ export class HomeStatus {
   readonly #context: RoundContext;
   /** What was last written to a binding, so that it is written only when it changes. */
   readonly #bindings = new Map<ObjectKey, string>();
-  /** From what all of it was written: nothing is compared again while that is the same. */
+  /** The inputs of the last write; nothing is compared again while they are unchanged. */
   readonly #done = new Map<ObjectKey, readonly unknown[]>();
 
   /** The warnings of other clusters that were reported. */
@@ -101,7 +101,7 @@ interface Finished extends KubeObject {
   status?: { conditions?: { type: string; status: string; lastTransitionTime?: string }[] };
 }
 
-/** A Job whose time is over in all clusters. Where a part of it runs at home, the controller there removes it. */
+/** Whether a Job's TTL has expired in all clusters. If part of it runs at home, the controller there deletes it. */
 function isOver({ kind, spec, status }: Finished, nowMs: number): boolean {
   const seconds = spec?.ttlSecondsAfterFinished;
   if (kind !== 'Job' || seconds === undefined) return false;
@@ -115,11 +115,11 @@ export interface PropagatedObject {
   reported: Map<ClusterName, ShareRecord>;
 }
 
-/** Kinds whose controllers leave the status of an object at home to the federation. The status of others speaks of the one cluster. */
+/** Kinds whose controllers leave the status at home to the federation. The status of other kinds describes one cluster. */
 const SUMMED = new Set(['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob']);
 export const hasSummedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
 
-/** The status of the object itself; undefined when that is not the business of the federation. */
+/** The status of the object itself; undefined if the federation does not write it. */
 export function statusAtHome({ record, reported, placement }: PropagatedObject): Record<string, unknown> | undefined {
   if (!hasSummedStatus(record.object)) return undefined;
   const copies = Object.keys(placement.shares).map((cluster) => {

@@ -1,4 +1,4 @@
-/** How a cluster gets the key of a Secret that the record does not give it at once, and to whom it gives what it has. */
+/** How a cluster obtains a Secret's key that the record does not give it directly, and to whom it releases its own keys. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -13,9 +13,9 @@ import type { Signatures } from './signatures.ts';
 
 const PATH = 'workloads.secret-key';
 const ASK_TIMEOUT_MS = 3_000;
-/** A key that nobody has given is asked for again after this time. */
+/** The retry interval for a key that no cluster has released. */
 const ASK_AGAIN_MS = 1_000;
-/** A cluster that did not answer is left out for this time. */
+/** A cluster that did not answer is skipped for this long. */
 const SILENT_MS = 5_000;
 
 /** `key`: the whole key, in base64. `help`: a helper's pad (sealed-secrets.ts). */
@@ -86,7 +86,7 @@ export class KeyExchange {
     return access !== undefined && [access.readers, access.standby].every((of) => !Object.hasOwn(of, this.#self()));
   }
 
-  /** The key of an encrypted record whose origin is proven. `fits`: whether a key that another cluster gives opens it. */
+  /** The key of an encrypted record with a verified origin. `fits` checks whether a key from another cluster decrypts it. */
   async keyFor(
     objectKey: ObjectKey,
     stored: StoredRecord,
@@ -97,7 +97,7 @@ export class KeyExchange {
     const id = stored.sealed!.key;
     if (access === undefined) {
       const key = earlier.find(id);
-      // The key of a single Secret must never get among those that every member is given.
+      // The key of a single Secret must never be mixed with those that every member gets.
       if (key === undefined && objectOfKeyId(id) === undefined) this.#missing.set(id, home);
       return key;
     }
@@ -115,7 +115,7 @@ export class KeyExchange {
     return undefined;
   }
 
-  /** Asks for the keys of earlier releases that were missing: first their homes. Returns true when it has got one. */
+  /** Requests the missing keys of earlier releases, from their homes first. Returns true if it got one. */
   async fetchEarlier(writer: LocalWriter): Promise<boolean> {
     const { federation, earlier } = this.#parts;
     const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));
@@ -134,7 +134,7 @@ export class KeyExchange {
     return found.length > 0;
   }
 
-  /** Forgets what concerns other objects than these. */
+  /** Forgets everything about other objects. */
   keep(keys: { has(key: ObjectKey): boolean }): void {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const key of this.#released.keys()) if (!keys.has(key)) this.#released.delete(key);

@@ -1,7 +1,7 @@
 /**
- * What this cluster remembers of the others in its own store, where the cluster that leads cannot take it back: the certificate that each
- * name had first, and which clusters sign what they write. Once a cluster is known to sign, nothing unsigned counts in its name, unless it
- * says itself, over its link, that a node of an earlier release leads it.
+ * What this cluster remembers about the others in its own store, where the federation's leader cannot change it: the first
+ * certificate of each name, and which clusters sign their writes. Once a cluster is known to sign, unsigned records in its
+ * name are rejected, unless it says over its own link that a node of an earlier release leads it.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -23,7 +23,7 @@ const OPENERS = 'openers/';
 const ASK_TIMEOUT_MS = 3_000;
 /** A cluster that did not answer is not asked again for this time. */
 const SILENT_MS = 10_000;
-/** Entries of the ConfigMap, two for each name. A name that finds no room counts as one with a new certificate. */
+/** The limit of entries in the ConfigMap, two for each name. A name that does not fit is treated as having a new certificate. */
 const ENTRIES_MAX = 4_000;
 
 interface Opener {
@@ -98,7 +98,10 @@ export class KnownClusters {
     writes.put(OPENERS + self, { version: 2, author, signature } satisfies Opener);
   }
 
-  /** It has the name of a cluster that had another certificate, and the administrator has not said that it is the same one. */
+  /**
+   * It has the name of a cluster that had another certificate, and the administrator has not confirmed that it is the same
+   * one.
+   */
   isStranger(cluster: ClusterName): boolean {
     const author = this.#signatures.authorOf(cluster);
     return cluster !== this.#federation.self && author !== undefined && this.#entries[`first.${cluster}`] !== author;
@@ -114,7 +117,7 @@ export class KnownClusters {
     return this.#earlier.has(cluster);
   }
 
-  /** Whether something without a signature may be of this other cluster. */
+  /** Whether an unsigned record may be from this other cluster. */
   mayBeUnsigned(cluster: ClusterName): Promise<boolean> {
     let answer = this.#answers.get(cluster);
     if (answer === undefined) this.#answers.set(cluster, (answer = this.#ask(cluster)));
@@ -129,7 +132,7 @@ export class KnownClusters {
       if ((answer as { signs?: unknown }).signs !== true) return true;
       this.#noteSigner(cluster);
     } catch {
-      // The workloads of a lost cluster must move, also when it runs an earlier release.
+      // The workloads of a lost cluster must move, even if it runs an earlier release.
       this.#silentMs.set(cluster, this.#clock.monotonicMs());
     }
     return !this.signs(cluster);
@@ -141,7 +144,7 @@ export class KnownClusters {
   }
 }
 
-/** The administrator says that this author is the cluster that had its name before. */
+/** Records the administrator's confirmation that this author is the cluster that had its name before. */
 export async function trustAgain({ client, term }: LocalWriter, cluster: ClusterName, author: Author): Promise<void> {
   const { name, namespace } = KNOWN_CLUSTERS;
   const body = { data: { [`first.${cluster}`]: author } };

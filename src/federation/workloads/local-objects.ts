@@ -1,4 +1,4 @@
-/** The objects of this cluster that policies and placements concern: a copy of each kind that is in use, and of no other. */
+/** Caches of the local objects that policies and placements refer to, for the kinds in use only. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { type Cache, type CacheSetup, createCache } from '#src/client/cache.ts';
@@ -12,10 +12,10 @@ const POLICIES = ['PropagationPolicy', 'ClusterPropagationPolicy'];
 const OVERRIDES = ['OverridePolicy', 'ClusterOverridePolicy'];
 export const CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
 export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${POLICY_GROUP}/${kind}`);
-/** A federation propagates at most so many kinds; each costs a copy in memory. */
+/** The limit of kinds that a federation propagates; each needs a cache in memory. */
 const KINDS_MAX = 100;
 
-/** A watch that has not delivered all changes after this time has trouble. */
+/** The timeout for a watch to catch up. */
 const CATCH_UP_MS = 5_000;
 
 const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `${POLICY_GROUP}/${kind}`);

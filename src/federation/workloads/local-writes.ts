@@ -50,10 +50,10 @@ export async function performStep(
       );
     }
     if (step.type === 'delete') {
-      // With a Namespace goes all that is in it, also what this cluster has there by itself.
+      // Deleting a Namespace would delete everything in it, including this cluster's own objects.
       if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
         return await performStep(writer, resource, { ...step, type: 'release' });
-      // People may have just changed it, and the others have to hear of that first.
+      // A user may have just changed it, and that edit must be reported first.
       const preconditions = { ...(uid && { uid }), ...(resourceVersion && { resourceVersion }) };
       await client.delete(resource, name, { ...place, preconditions, term, propagationPolicy: 'Background' });
     } else if (step.type === 'release') {
@@ -85,7 +85,7 @@ export async function performStep(
 
 /**
  * Writes a copy unless a user has changed it since it was `seen`: the write would take that change back until the next round, and start a
- * rollout of the old version. Undefined: it was changed or deleted, which wakes the next round.
+ * rollout of the old version. Undefined if it was changed or deleted, which wakes the next round.
  */
 async function unlessEdited(
   client: Client,
@@ -127,7 +127,7 @@ async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeO
     return await apply();
   } catch (error) {
     if (namespace === undefined || !isApiError(error, 'NotFound')) throw error;
-    // A namespace comes with the first object that needs it.
+    // A namespace is created with the first object that needs it.
     await client.create(NAMESPACES, { metadata: { name: namespace } }, { term });
     await open(namespace);
     return await apply();
@@ -149,8 +149,9 @@ async function found(
 }
 
 /**
- * An apply leaves what others have written: an older object of this name, or people whose change was taken back since. That goes. What the
- * cluster then adds again is noted, so that the next leader does not take it for a change that is meant for all clusters.
+ * Removes fields that an apply leaves because others own them: those of an older object of this name, or a user's change that
+ * was reverted since. What the cluster then adds again is recorded, so that the next leader does not mistake it for an edit
+ * to propagate.
  */
 export async function makeExact(
   { client, term }: LocalWriter,
@@ -168,7 +169,7 @@ export async function makeExact(
     if (excess !== undefined && exact === undefined) return written;
     stored = exact ?? written;
   } catch (error) {
-    // Some fields never change.
+    // Some fields are immutable.
     if (!isApiError(error, 'Invalid')) throw error;
   }
   const added = editOf(kind, form, stored);
@@ -177,7 +178,7 @@ export async function makeExact(
   return await change({ metadata: { annotations: { [ADDED_ANNOTATION]: note ?? null } } } as unknown as KubeObject);
 }
 
-/** Writes the status of an object at home, which is that of all clusters. */
+/** Writes the aggregated status of an object at home. */
 export async function writeStatus(
   writer: LocalWriter,
   resource: ResourceRef,
@@ -206,7 +207,8 @@ export async function writeBinding({ client, term }: LocalWriter, binding: KubeO
 }
 
 /**
- * Gives an object at home the changes that were made to its copies, and returns it. The change was worked out for this version of the object.
+ * Applies the edits of its copies to an object at home, and returns it. The patch was computed for this version of the
+ * object.
  */
 export async function writeEdit(
   { client, term }: LocalWriter,

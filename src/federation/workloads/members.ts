@@ -5,21 +5,21 @@ import type { Capacity, ClusterName } from '#src/federation/shared-records.ts';
 import type { Amounts, Member, Taint } from '../placement/member.ts';
 import { NOT_READY, UNREACHABLE } from '../placement/taints.ts';
 
-/** A cluster that is silent for so long gets nothing new. */
+/** A cluster that is silent for this long gets no new placements. */
 export const SILENT_MS = 15_000;
 
-/** The label that says who runs its machines: `spec.provider` of the Cluster. */
+/** The label that names its infrastructure provider: `spec.provider` of the Cluster. */
 export const PROVIDER_LABEL = 'provider';
 
 export interface Hearing {
   nowMs: number;
-  /** This cluster has led the federation since then. Nobody counts as silent for longer. */
+  /** Since when this cluster leads the federation. No cluster counts as silent for longer. */
   leadingSinceMs: number;
-  /** A cluster that is silent for so long loses what it has. */
+  /** A cluster that is silent for this long loses its replicas. */
   graceMs: number;
 }
 
-/** `given`: the taints that people have set. */
+/** `given`: the taints that users have set. */
 export function plannedMembers(
   views: ClusterView[],
   hearing: Hearing,

@@ -1,4 +1,4 @@
-/** Errors of single objects in a leader's rounds: an error does not hold up other objects, is retried, and is logged once. */
+/** Per-object errors in a leader's rounds: an error does not block other objects, is retried, and is logged once. */
 import { isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -12,7 +12,6 @@ const OBJECT_WAITS: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** Errors of single objects in a leader's rounds: an error does not hold up other objects, is retried, and is logged once. */
 export class ObjectErrors {
   readonly #log: Log;
   readonly #isLeading: () => boolean;
@@ -35,7 +34,7 @@ export class ObjectErrors {
     this.#isOver = true;
   }
 
-  /** Does the work for one object. Throws what concerns all of them. */
+  /** Does the work for one object. Rethrows only errors that affect all objects. */
   async apart(what: string, key: string, work: () => unknown): Promise<void> {
     try {
       await this.attempt(work);

@@ -1,12 +1,12 @@
-/** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
+/** Schedules reconciliation rounds: soon after a change, never two at once, and periodically without changes. */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 
-/** Changes are looked for this often, and collected meanwhile. */
+/** The interval at which changes are checked for; they are batched meanwhile. */
 const ROUND_MS = 250;
-/** Without a change, time alone may ask for something. */
+/** The interval of rounds without changes, since timeouts can require action. */
 const IDLE_ROUND_MS = 5_000;
 /** A round that has failed is repeated after this time, also without a change. */
 const RETRY_ROUND_MS = 1_000;
@@ -17,11 +17,10 @@ export interface PaceOptions {
   /** A number that changes with the shared state. */
   revision: () => number;
   round: () => Promise<void>;
-  /** What waits when a round fails, for the log. */
+  /** What is delayed while rounds fail, for the log. */
   what: string;
 }
 
-/** Rounds of work that follow changes: soon after one, never two at the same time, and now and then without any. */
 export class Pace {
   readonly #options: PaceOptions;
   readonly #loop: Loop;

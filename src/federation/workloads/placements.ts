@@ -1,4 +1,4 @@
-/** Where objects run: what their policies ask for, and how to get there without a moment of too few replicas. */
+/** Where objects run: what their policies ask for, and how to get there without ever having too few replicas. */
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
 import type { Shares } from '../placement/division.ts';
@@ -27,7 +27,7 @@ import { isDivided, keptReplicas, replicasOf, requestOf } from './replicas.ts';
 import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
-/** The part of the cluster that leads the federation: it decides where objects run, fenced by its term. */
+/** Runs on the cluster that leads the federation, and decides where objects run, fenced by its term. */
 export class Planner {
   readonly #context: RoundContext;
   readonly #planned = new Remembered<PlacementRecord | undefined>();
@@ -41,7 +41,7 @@ export class Planner {
     const fence = { type: 'entryTerm', term } as const;
     const slices = slicesOf(this.#context);
     const names = new Set(members.map(({ name }) => name));
-    // What others need goes where these have just been placed.
+    // Dependencies follow the objects that have just been placed.
     const ordered = [...records].toSorted(([, a], [, b]) => (a.neededBy?.length ?? 0) - (b.neededBy?.length ?? 0));
     const now = new Map(placements);
     for (const [key, record] of ordered) {
@@ -76,7 +76,7 @@ export class Planner {
       const needed = new Set(users.flatMap((placement) => Object.keys(placement?.shares ?? {})));
       return planPlacement({ record, members, previous, needed, reported, nowMs });
     });
-    // Time alone moves what must leave a cluster.
+    // Placements that must leave a cluster move after a timeout, without any other change.
     const isPending =
       members.some(({ taints }) => taints.some(({ effect }) => effect === 'NoExecute')) ||
       (record.policy?.spec.failover?.application !== undefined &&
@@ -86,7 +86,7 @@ export class Planner {
   }
 }
 
-/** StatefulSets have ordinals of their own in each cluster: this many apart. */
+/** The distance between a StatefulSet's ordinal ranges in different clusters. */
 const ORDINALS_EACH = 1000;
 
 export interface PlanInput {
@@ -126,7 +126,7 @@ export function planPlacement(input: PlanInput): PlacementRecord | undefined {
   return previous !== undefined && deepEqual(next, previous) ? undefined : { ...next, plannedAt: formatTime(nowMs) };
 }
 
-/** Clusters that do not accept it. What is not divided is missing there alone, and nobody can make up for it. */
+/** Clusters that do not accept it. An undivided object is simply missing there; no other cluster can make up for it. */
 const refusing = ({ record, reported }: PlanInput): ClusterName[] =>
   [...reported]
     .flatMap(([name, { uid, isRefused }]) =>
@@ -155,7 +155,7 @@ function withoutFailed(input: PlanInput, lost: ReadonlySet<ClusterName>): Moved 
   const away = Object.keys(known);
   if (away.length === 0) return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   const placed = placedBy(input, new Set([...lost, ...away]));
-  // No other cluster can have it any more: then one where it did not work is better than none.
+  // If no other cluster can run it, one where it failed is better than none.
   if (placed.reason !== 'Success') return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   return begun({ placed, failed: known, preserved: kept }, input);
 }
@@ -170,7 +170,7 @@ function begun({ placed, failed, preserved }: Moved, input: PlanInput): Moved {
   return { ...next, placed: { ...placed, shares: new Map(before) } };
 }
 
-/** Whether the policy of an object lets it run in this cluster while nobody can say where it is to run. */
+/** Whether an object's policy lets it run in this cluster while no placement can be decided. */
 export function mayRunAlone(record: ObjectRecord, self: Member): boolean {
   const input = { record, members: [self], previous: undefined, reported: new Map(), nowMs: 0 };
   return placedBy(input, new Set()).reason !== 'NoClusterFit';
@@ -180,7 +180,7 @@ interface Wanted extends Pick<PlacementRecord, 'reason' | 'message' | 'affinityN
   shares: Shares;
 }
 
-/** What the policy asks for. Where the clusters are too full, all stays as it is. */
+/** The placement that the policy asks for. If the clusters lack capacity, the current one stays. */
 function placedBy({ record, members, previous }: PlanInput, lost: ReadonlySet<ClusterName>): Wanted {
   if (record.policy === undefined) return { reason: 'Success', shares: new Map() };
   const before = standing(previous, lost);
@@ -202,7 +202,7 @@ function placedBy({ record, members, previous }: PlanInput, lost: ReadonlySet<Cl
 }
 
 interface Left {
-  /** Silent clusters, which have lost what they had. */
+  /** Unreachable clusters, which have lost their replicas. */
   lost: Set<ClusterName>;
   /** Those that answer, and that the object must leave because of a taint. */
   emptied: Set<ClusterName>;
@@ -221,8 +221,8 @@ function leftClusters(members: Member[], spec: PropagationSpec | undefined, nowM
 }
 
 /**
- * Where it stands, as the planner should see it. A cluster that was lost and is heard again has still what it had, so that its replicas
- * return to it and their replacements go.
+ * The current placement as the planner should see it. A lost cluster that is reachable again still has its replicas, so they
+ * return to it and their replacements are removed.
  */
 function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): Shares {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
@@ -235,9 +235,7 @@ const sharesOf = (shares: Shares): Record<ClusterName, Share> =>
     [...shares].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([name, replicas]) => [name, { replicas }]),
   );
 
-/**
- * Replicas that move stay where they are until as many answer in the other clusters. Those that do not answer are not worth waiting for.
- */
+/** Replicas that move stay in place until as many are available in the other clusters. Unavailable ones are not waited for. */
 function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName>): Shares {
   const { record } = input;
   const { reported } = input;

@@ -40,8 +40,8 @@ export interface Publication {
   /** Everything that is propagated from here, or is to be. */
   selected: Map<ObjectKey, ObjectRecord>;
   /**
-   * Objects that policies select, and that were copies before this cluster was restored or has left for a while, with their home. That has
-   * them no more, so they were deleted, and must not come back everywhere.
+   * Selected objects that were copies before this cluster was restored or rejoined, with their home. The home no longer has
+   * them, so they were deleted and must not be propagated again.
    */
   former: Map<ObjectKey, ClusterName>;
   /** Objects whose policy waits for an override that is not there yet. */
@@ -107,7 +107,7 @@ const isFormerCopy = (object: KubeObject, { self, members }: Published): boolean
 
 const compared = new WeakMap<ObjectRecord, ObjectRecord>();
 
-/** A record is compared once with the one that is there. */
+/** A record is compared with the stored one only once. */
 function isSame(record: ObjectRecord, known: ObjectRecord | undefined): boolean {
   if (known === undefined) return false;
   if (compared.get(record) === known) return true;
@@ -120,7 +120,7 @@ type Publishable = ObjectRecord | 'held' | undefined;
 
 const made = new WeakMap<KubeObject, { from: unknown[]; record: Publishable }>();
 
-/** It is worked out once for each version of the object, of the policies and overrides, and of what the others know. */
+/** Computed once for each version of the object, the policies, the overrides and the shared record. */
 function recordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   const from = [input.self, input.policies, input.overrides, known];
   const before = made.get(object);
@@ -130,7 +130,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
   return record;
 }
 
-/** Undefined: no policy has ever selected it. When its policy goes, the object stays where it is. */
+/** Undefined if no policy has ever selected it. When its policy is deleted, the object stays where it is. */
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   // The record of an earlier object of this name does not propagate a new one.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
@@ -143,7 +143,7 @@ function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord 
   return policy && { ...recordOf(object, input, own), policy, ...(refused && { refused }) };
 }
 
-/** A policy may name overrides without which nothing is to run anywhere. */
+/** A policy can name overrides that must exist before anything runs. */
 const hasOverrides = ({ metadata, spec }: PropagationPolicy, overrides: OverridePolicy[]): boolean =>
   (spec.dependentOverrides ?? []).every((name) =>
     overrides.some((one) => one.metadata?.name === name && one.metadata.namespace === metadata?.namespace),
@@ -179,7 +179,7 @@ function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
   return { metadata: { name, ...(namespace === undefined ? {} : { namespace }) }, spec };
 }
 
-/** What an object needs goes where it goes. What a policy selects by itself keeps its own policy, and goes there, too. */
+/** An object's dependencies follow it. A dependency that a policy selects itself keeps that policy, and follows too. */
 function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted: Map<ObjectKey, ObjectRecord>): void {
   const { namespace = '' } = record.object.metadata ?? {};
   for (const { kind, name } of dependenciesOf(record.object)) {

@@ -31,19 +31,19 @@ export interface ObjectRecord {
   policy?: { uid: string; name: string; namespace?: string; spec: PropagationSpec };
   /** Changes that were made to copies in other clusters, as merge patches, until the object at home has them (edit-log.ts). */
   edits?: object[];
-  /** For each cluster the id of the last change of its copy that is part of this record (`src/api/claims.ts`). */
+  /** For each cluster, the id of its copy's last change that this record contains (`src/api/claims.ts`). */
   heard?: Record<ClusterName, string>;
-  /** Changes that the object at home did not take, until that changes. Clusters of earlier releases read it. */
+  /** Edits that the object at home refused, kept until it changes. Clusters of earlier releases read this. */
   refused?: object[];
   /** The overrides of the home cluster that name it. */
   overrides: OverridePolicy[];
-  /** Replicas that answered at home when a policy first selected it: they stay until others answer. */
+  /** Replicas that were available at home when a policy first selected it; they stay until others are available. */
   began?: number;
-  /** What is confidential of a Secret, encrypted (sealed-secrets.ts). `object` has only its name then. */
+  /** The confidential part of a Secret, encrypted (sealed-secrets.ts). `object` then has only its name. */
   sealed?: { key: string; text: string };
   /** Never stored: the home gives this cluster no key for `sealed`. */
   isWithheld?: true;
-  /** Others need it to run: it goes where they go, too. */
+  /** The objects that depend on it, and whose placements it follows. */
   neededBy?: ObjectKey[];
 }
 
@@ -76,8 +76,8 @@ export interface PlacementRecord {
   generation: number;
   shares: Record<ClusterName, Share>;
   /**
-   * Clusters that were silent for too long, with what they had. Nobody removes their copies meanwhile: it is decided when they are
-   * heard again.
+   * Clusters that were silent for too long, with the replicas they had. Their copies are not deleted; that is decided when
+   * they are reachable again.
    */
   lost?: Record<ClusterName, Share>;
   /** Clusters that it has left because it did not work there. */
@@ -103,7 +103,7 @@ export interface Failure {
   form: string;
   /** The old copy still runs. */
   isKept: boolean;
-  /** The old copy becomes an ordinary object of its cluster, for people to look at and to delete. */
+  /** The old copy becomes an ordinary object of its cluster, for users to inspect and delete. */
   isReleased?: true;
 }
 
@@ -120,7 +120,7 @@ export interface ShareRecord {
   health: Health;
   /** RFC 3339; while it is `Unhealthy`. */
   unhealthySince?: string;
-  /** Replicas that answer now. */
+  /** Replicas that are available now. */
   available: number;
   /** What goes wrong with its Pods, from the Events of that cluster. */
   warnings?: ShareWarning[];
@@ -158,13 +158,13 @@ export function records<T extends object>(view: StoreView, prefix: string): Map<
   return found;
 }
 
-/** Nothing in them is proven: that is the work of `Envelope.open`. */
+/** Nothing in them is verified; `Envelope.open` does that. */
 export const objectRecords = (view: StoreView): Map<ObjectKey, StoredRecord> => records(view, OBJECTS);
 export const placementRecords = (view: StoreView): Map<ObjectKey, PlacementRecord> => records(view, PLACEMENTS);
 export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectKey, ShareRecord> =>
   records(view, `${SHARES}${cluster}/`);
 
-/** Results that follow from their inputs alone, by the key of an object. A round works them out again only where an input has changed. */
+/** Memoizes results by object key. A round recomputes one only if an input has changed. */
 export class Remembered<T> {
   readonly #known = new Map<string, { inputs: readonly unknown[]; result: T }>();
 
@@ -188,7 +188,7 @@ export class Remembered<T> {
   }
 }
 
-/** The value before, as long as the new one says the same, so that it can be compared by identity. */
+/** Keeps the previous value while the new one is equal, so that it can be compared by identity. */
 export class Steady<T> {
   #value: T | undefined;
   readonly #isSame: (a: T, b: T) => boolean;

@@ -1,4 +1,4 @@
-/** How many replicas an object asks for, and how a copy says that it has another number of them. */
+/** How many replicas an object asks for, and how a copy's spec is changed to its share. */
 import type { KubeObject } from '#src/api/object.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -18,7 +18,7 @@ interface PodSpec {
   containers?: { resources?: { requests?: Record<string, string | number> } }[];
 }
 
-/** Undefined for kinds that have none: each cluster gets them whole. */
+/** Undefined for kinds without replicas: each cluster gets the whole object. */
 export function replicasOf(object: KubeObject): number | undefined {
   const { kind, spec = {} } = object as Workload;
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return spec.replicas ?? 1;
@@ -39,15 +39,15 @@ export function shareOfSpec(object: KubeObject, share: Share, total: number, ord
   return { parallelism: replicas, ...(completions === undefined ? {} : { completions }) };
 }
 
-/** The clusters share the replicas, instead of having all of them each. */
+/** Whether the replicas are divided among the clusters, instead of duplicated in each. */
 export function isDivided({ policy }: ObjectRecord): boolean {
   const scheduling = policy?.spec.placement?.replicaScheduling;
   return scheduling !== undefined && scheduling.replicaSchedulingType !== 'Duplicated';
 }
 
 /**
- * The replicas that a cluster keeps of those that it has. After people have scaled a workload up, its placement is behind for a while. What
- * runs already of the replicas that are not placed yet must not go meanwhile.
+ * How many of its replicas a cluster keeps. After a scale-up the placement lags for a while, and running replicas that are
+ * not placed yet must not be removed meanwhile.
  */
 export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
@@ -63,7 +63,7 @@ export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: C
 
 type Placed = Pick<PlacementRecord, 'generation' | 'shares' | 'reason'>;
 
-/** What one replica asks of a node: `cpu` in thousandths of a core. */
+/** The resource requests of one replica, with `cpu` in millicores. */
 export function requestOf(object: KubeObject): Amounts {
   const amounts: Amounts = {};
   for (const { resources } of (object as Workload).spec?.template?.spec?.containers ?? []) {

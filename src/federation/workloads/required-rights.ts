@@ -24,7 +24,7 @@ export interface Need {
   why?: string;
 }
 
-/** What an object meets in the cluster that gets it. */
+/** The context of an object in the receiving cluster. */
 export interface Surroundings {
   /** Whether roles here give something to a ServiceAccount that this cluster has not sent. */
   hasRights(account: { namespace: string; name: string }): boolean;
@@ -43,7 +43,7 @@ export function needsOf(object: KubeObject, { group, resource }: Placed, here: S
   return [write, ...beyond(object, namespace ?? '', here)];
 }
 
-/** Of what the object does, without the right to write it. */
+/** The permissions needed for what the object does, apart from writing it. */
 export function beyond(object: KubeObject, namespace: string, here: Surroundings): Need[] {
   const needs: Need[] = [];
   const add = (resource: string, subresource: string, why: string, name = object.metadata?.name ?? ''): void =>
@@ -73,7 +73,10 @@ function isPlain({ metadata = {} }: KubeObject, { stored, home }: Surroundings):
 const CONTROL_PLANE = /^node-role\.kubernetes\.io\/(control-plane|master)$/u;
 const CRITICAL = /^system-(cluster|node)-critical$/u;
 
-/** By which a Pod gets more of its machine than containers have: what Pod Security calls baseline, and the places of the control plane. */
+/**
+ * The features that give a Pod more access to its machine than containers have: what the baseline Pod Security Standard
+ * forbids, and placement on the control plane.
+ */
 function dangersOf(pod: Pod): string[] {
   const { nodeName, priorityClassName = '', tolerations = [] } = pod.spec ?? {};
   return [

@@ -27,7 +27,7 @@ import {
   Steady,
 } from './records.ts';
 
-/** Objects that are looked at in one turn of the event loop, at most. */
+/** The most objects that are processed in one turn of the event loop. */
 const TURN_OBJECTS_MAX = 500;
 
 export interface WorkloadsOptions extends CacheSetup {
@@ -37,7 +37,7 @@ export interface WorkloadsOptions extends CacheSetup {
   crypto: Crypto;
   /** The kinds that a cluster gets with the federation. */
   definitions: () => Promise<KubeObject[]>;
-  /** A cluster that is silent for so long loses its replicas to the others. */
+  /** A cluster that is silent for this long loses its replicas to the others. */
   graceMs: () => number;
 }
 
@@ -48,7 +48,7 @@ export interface RoundContext {
   errors: ObjectErrors;
   envelope: Envelope;
   acceptance: Acceptance;
-  /** An Event of the object. */
+  /** Records an Event on the object. */
   note(object: KubeObject | undefined, type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** There is more to do: the next round comes soon. */
   again: () => void;
@@ -58,7 +58,7 @@ export const slicesOf = ({ options }: RoundContext): Slices => new Slices(option
 
 export interface Shared extends Opened {
   view: StoreView;
-  /** The records with the changes that their homes have not taken over yet. */
+  /** The records with the edits that their homes have not applied yet. */
   current: Map<ObjectKey, ObjectRecord>;
   placements: Map<ObjectKey, PlacementRecord>;
   members: Member[];
@@ -92,7 +92,7 @@ export class SharedReader {
     return { view, records, unproven, current, placements, members, reported };
   }
 
-  /** With the labels that people have given them. */
+  /** With the labels that users have given them. */
   #clusters(view: StoreView): ClusterView[] {
     const changes = labelChanges(view);
     return this.#context.federation

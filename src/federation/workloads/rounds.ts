@@ -1,4 +1,4 @@
-/** The rounds in which the leader of a cluster works for the objects that run in several clusters. Each begins from what is stored. */
+/** The reconciliation rounds of a cluster's leader for propagated objects. Each starts from the stored state. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { asHere } from '#src/api/local-share.ts';
@@ -38,9 +38,9 @@ import { type RoundContext, type Shared, SharedReader, slicesOf, type WorkloadsO
 import { SharedWrites } from './shared-writes.ts';
 import { Warnings } from './warnings.ts';
 
-/** Kinds that travel along with a workload. */
+/** Kinds that are propagated with a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
-/** A round waits so long for a majority before it does what needs none. */
+/** How long a round waits for a quorum before it does the work that needs none. */
 const FIRST_READ_MS = 2_000;
 const UNREADABLE: ExpiringProblemKind = {
   part: 'federation',
@@ -63,7 +63,7 @@ export class Rounds {
   readonly #written = new Map<ObjectKey, string>();
   readonly #copyPlans = new Remembered<Result>();
   readonly #copies = new Remembered<KubeObject | undefined>();
-  /** Shares that say what the others know already, with that record. */
+  /** Shares that match their published record, with that record. */
   readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
   readonly #warnings: Warnings;
   /** The objects of the clusters, as they were last written. */
@@ -76,7 +76,7 @@ export class Rounds {
   #leading: { term: number; sinceMs: number } | undefined;
   readonly #pace: Pace;
   readonly #acceptance: Acceptance;
-  /** What was not accepted, so that this is said once. */
+  /** What was not accepted, so that each is reported once. */
   #unaccepted: ReadonlyMap<ObjectKey, Refusal> = new Map();
   readonly #context: RoundContext;
   readonly #reader: SharedReader;
@@ -132,14 +132,14 @@ export class Rounds {
     const writes = new SharedWrites(this.#federation, view);
     if (await this.#context.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
-    // The records rest on what this cluster had stored when they were written. Older objects would undo that.
+    // The records are based on what this cluster had stored when they were written. Older cached objects would undo that.
     if (!this.#local.use(this.#types(shared)) || !(await this.#local.catchUp())) {
       this.#pace.changed();
       return;
     }
     await this.#showClusters(view, writer, writes);
     const awaiting = await this.#publisher.publish(shared, writer, writes);
-    // The cluster that begins a federation introduces itself a moment later.
+    // The founding cluster writes its own record a moment later.
     const isKnown = shared.members.some(({ name }) => name === this.#federation.self);
     if (this.#leading !== undefined && isKnown) await this.#planner.place(shared, this.#leading.term, writes);
     if (isCurrent) {
@@ -170,7 +170,7 @@ export class Rounds {
       }
       this.#hasKinds = true;
     }
-    // An administrator who removed it wants no new namespaces. The next leader must not take that for the first time.
+    // An administrator who removed it wants no new namespaces. The next leader must not mistake that for the first setup.
     if (this.#local.has(JUDGED_BY[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
   }
 
@@ -184,7 +184,7 @@ export class Rounds {
     }
   }
 
-  /** People change the taints and labels of clusters in these objects. */
+  /** Users change the taints and labels of clusters in these objects. */
   async #showClusters(view: StoreView, writer: LocalWriter, writes: SharedWrites): Promise<void> {
     const nowMs = this.#options.clock.wallMs();
     const views = this.#federation.members();
@@ -202,7 +202,7 @@ export class Rounds {
       if (wanted?.length === 0) writes.remove(TAINTS + name);
       else if (wanted !== undefined) writes.put(TAINTS + name, { taints: wanted });
     }
-    // Those of a cluster that was removed would meet the next one of its name.
+    // A removed cluster's entries would apply to the next cluster of its name.
     if (this.#leading !== undefined && views.some(({ isSelf }) => isSelf))
       for (const [prefix, names] of [[TAINTS, shared] as const, [LABELS, changes] as const])
         for (const name of names.keys()) if (!taints.has(name)) writes.remove(prefix + name);
@@ -253,7 +253,7 @@ export class Rounds {
     const applied = planned.steps.filter(isApply).toSorted((a, b) => Number(isNeeded(b)) - Number(isNeeded(a)));
     for (const step of applied) if (!waiting.has(step.key)) await this.#perform(writer, step, refused);
     if (!planned.steps.every(isApply)) {
-      // What is taken away must be gone for a majority of the clusters, and not only in an old copy of their state.
+      // Deletions must be confirmed by a majority of the clusters, not just by a stale copy of the shared state.
       const view = await this.#federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
       const { steps } = await this.#planCopies(await this.#read(view), awaiting);
       for (const step of steps.filter((one) => !isApply(one))) {
@@ -325,7 +325,7 @@ export class Rounds {
     return { message: `it is placed in cluster ${self.name}, where its policy does not let it run`, isWaiting: true };
   }
 
-  /** What other clusters want to have here is looked at before anything of it is done, also what is here already. */
+  /** Authorizes everything that other clusters want here before applying any of it, including existing copies. */
   async #judge({ records: bases, current: records, placements, members }: Shared): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
@@ -439,6 +439,6 @@ function runsNothing(object: KubeObject | undefined, record: ObjectRecord | unde
   return object.metadata?.labels?.[HOME_LABEL] === undefined && record !== undefined && replicas + active === 0;
 }
 
-/** Kinds without a generation change only by what people write. */
+/** Kinds without a generation change only through users' writes. */
 const versionOf = ({ metadata = {} }: KubeObject): string =>
   `${metadata.uid} ${metadata.generation ?? metadata.resourceVersion}`;

@@ -26,7 +26,7 @@ export interface SecretKey {
   bytes: Uint8Array;
 }
 
-/** The object whose key has this id; undefined: it is the key of a whole cluster, from an earlier release. */
+/** The object whose key has this id; undefined if it is the key of a whole cluster, from an earlier release. */
 export const objectOfKeyId = (id: string): ObjectKey | undefined => ID.exec(id)?.groups?.['key'];
 
 export const holdersIn = ({ readers, standby, hidesOverrides }: Access): KeyHolders => ({
@@ -48,7 +48,7 @@ export class SealedSecrets {
     this.#signatures = signatures;
   }
 
-  /** At home: the record encrypted by a new key. */
+  /** At home: encrypts the record with a new key. */
   sealAnew(objectKey: ObjectKey, record: ObjectRecord, holders: KeyHolders): ObjectRecord & { access: Access } {
     const id = `object:${this.#random.bytes(ID_BYTES).toHex()}:${objectKey}`;
     const key = { id, bytes: this.#random.bytes(KEY_BYTES) };
@@ -87,13 +87,13 @@ export class SealedSecrets {
     return { ...open, object, ...(edits && { edits }), ...(refused && { refused }), ...(overrides && { overrides }) };
   }
 
-  /** What the home signs in the place of the content. The key is part of it, so that nobody can try out passwords. */
+  /** What the home signs instead of the content. It includes the key, so that nobody can guess passwords from it. */
   digestOf({ object, overrides }: ObjectRecord, key: SecretKey): string {
     const text = JSON.stringify([key.bytes.toBase64(), object, overrides]);
     return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
   }
 
-  /** Undefined: this cluster is no reader. */
+  /** Undefined if this cluster is no reader. */
   keyOfReader(home: ClusterName, id: string, entry: unknown): SecretKey | undefined {
     const bytes = xor(bytesOf(entry), this.#signatures.padWith(home, ['reader', id]));
     return bytes && { id, bytes };
@@ -114,7 +114,7 @@ export class SealedSecrets {
   }
 }
 
-/** Undefined: it is not 32 bytes in base64. */
+/** Undefined if it is not 32 bytes in base64. */
 export const bytesOf = (text: unknown): Uint8Array | undefined =>
   typeof text === 'string' && /^[A-Za-z\d+/]{43}=$/u.test(text) ? Uint8Array.fromBase64(text) : undefined;
 
@@ -125,7 +125,7 @@ function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
 
 const contextOf = (key: ObjectKey): string => `federation/${key}`;
 
-/** What everybody needs to place it. */
+/** The unencrypted part, which every cluster needs to place it. */
 export const shellOf = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
   const { name, namespace } = metadata;
   return { apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } } as KubeObject;

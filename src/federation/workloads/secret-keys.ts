@@ -11,7 +11,7 @@ import type { LocalWriter } from './default-access.ts';
 import { bytesOf, objectOfKeyId, type SecretKey } from './sealed-secrets.ts';
 
 export const KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };
-/** The oldest go first, and are asked for again when they are needed. */
+/** The oldest are dropped first, and requested again when needed. */
 const KEYS_MAX = 500;
 
 interface Stored {
@@ -26,7 +26,7 @@ interface Stored {
 export class EarlierKeys {
   #stored: Stored | undefined;
 
-  /** Reads what the leaders before have kept. */
+  /** Loads the keys that earlier leaders stored. */
   async load({ client }: LocalWriter): Promise<void> {
     if (this.#stored !== undefined) return;
     let text: string | undefined;
@@ -87,6 +87,6 @@ function parsed(base64: string): Stored {
     const stored = JSON.parse(new TextDecoder().decode(Uint8Array.fromBase64(base64))) as Stored;
     return { ...stored, keys: { ...stored.keys } };
   } catch {
-    return { givenTo: [], keys: {} }; // Somebody has damaged it: the other clusters still have the keys.
+    return { givenTo: [], keys: {} }; // The stored value is malformed; the other clusters still have the keys.
   }
 }

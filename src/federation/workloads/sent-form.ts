@@ -9,7 +9,7 @@ import {
   TAKEN_ANNOTATION,
 } from '#src/api/well-known.ts';
 
-/** On what was a copy until its home or this cluster left the federation: when they meet again, it is one again. */
+/** On a former copy whose home or cluster left the federation. If they share a federation again, it becomes a copy again. */
 export const FORMER_HOME_ANNOTATION = 'kontiki/former-home';
 
 const OWN_ANNOTATIONS = new Set([
@@ -39,7 +39,7 @@ const without =
 
 const JOB_LABELS = /(^|\/)(controller-uid|job-name)$/u;
 
-/** A Job's selector and labels name its uid, which is another one for each copy. */
+/** A Job's selector and labels contain its uid, which differs for each copy. */
 function withoutUid(object: Fields): Fields {
   const { selector, template, ...spec } = object.spec as {
     selector?: unknown;
@@ -73,7 +73,6 @@ const CLEAN: Record<string, Clean> = {
   ServiceAccount: ({ secrets: _own, ...object }) => object,
 };
 
-/** An object as its home cluster sends it to others: without what a cluster adds by itself. */
 export function asSent(object: KubeObject): KubeObject {
   const { status: _own, ...fields } = object as Fields;
   const { name, namespace, labels, annotations } = object.metadata ?? {};

@@ -1,24 +1,23 @@
-/** Changes of the shared state that a round wants, written in a few batches. A record that somebody else has changed is left to the next round. */
+/** A round's writes to the shared state, sent in a few batches. A record with a conflict is left to the next round. */
 import { isFault } from '#src/base/fault.ts';
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { DEADLINE_MS, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 
-/** Of one proposal. A record that is larger has one of its own. */
+/** The limit of one proposal. A larger record gets its own. */
 const WRITES_MAX = 500;
 const BYTES_MAX = 512 * 1024;
 
-/** Changes of the shared state that a round wants, written in a few batches. A record that somebody else has changed is left to the next round. */
 export class SharedWrites {
   readonly #federation: Federation;
   readonly #view: StoreView;
   readonly #revision: number;
   readonly #transactions: Transaction[] = [];
-  /** Somebody has written a record while the change of it was worked out. */
+  /** A record was written while the change to it was being computed. */
   #isOutrun = false;
 
-  /** Is made before the records are read from which the changes are worked out. The view continues with the state. */
+  /** Create it before reading the records from which the changes are computed. The view follows the state. */
   constructor(federation: Federation, view: StoreView) {
     this.#federation = federation;
     this.#view = view;
@@ -55,7 +54,7 @@ export class SharedWrites {
     }
   }
 
-  /** Returns true when all was written. Faults: those of the proposer; one record that is too large does not keep back the others. */
+  /** Returns true if everything was written. Faults: those of the proposer; one oversized record does not block the others. */
   async send(): Promise<boolean> {
     let isWhole = !this.#isOutrun;
     let tooLarge: unknown;

@@ -1,6 +1,6 @@
 /**
- * What a cluster proves with the key by which it joined: that it wrote something, and a secret that it shares with one other cluster.
- * The other side is the certificate that this cluster has pinned, so neither depends on the cluster that leads.
+ * What a cluster does with the key it joined with: sign statements, and derive a shared secret with one other cluster. Both
+ * use the certificates that this cluster has pinned, so neither depends on the federation's leader.
  */
 import { assert, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -8,7 +8,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { authorOf, type Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 
-/** Values of JSON. The first says what kind of statement it is, so that none can pass for another. */
+/** JSON values. The first names the kind of statement, so that none can be mistaken for another. */
 export type Statement = readonly [kind: string, ...content: unknown[]];
 
 type Signer = Pick<Federation, 'id' | 'members' | 'certificateOf' | 'privateKeyPem'>;
@@ -45,12 +45,12 @@ export class Signatures {
     this.#pinned = new Map(this.#federation.members().map(({ name }) => [name, pinned(name)]));
   }
 
-  /** Undefined: it is no member, or has just joined. */
+  /** Undefined if it is no member, or has just joined. */
   authorOf(cluster: ClusterName): Author | undefined {
     return this.#pinned.get(cluster)?.author;
   }
 
-  /** A member whose certificate is not pinned yet: nothing can be said of its signatures. */
+  /** A member whose certificate is not pinned yet, so its signatures cannot be verified. */
   isArriving(cluster: ClusterName): boolean {
     return this.#pinned.has(cluster) && this.#pinned.get(cluster) === undefined;
   }
@@ -66,7 +66,7 @@ export class Signatures {
     return await this.#crypto.verifySignature(pinned.certificatePem, this.#bytesOf(statement), bytes);
   }
 
-  /** 32 bytes for this statement that only this cluster and the other one can compute. Undefined: it has no usable certificate. */
+  /** 32 bytes for this statement that only this cluster and the other one can compute. Undefined if it has no usable certificate. */
   padWith(cluster: ClusterName, statement: Statement): Uint8Array | undefined {
     const pinned = this.#pinned.get(cluster);
     if (pinned === undefined) return undefined;

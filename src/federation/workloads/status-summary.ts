@@ -1,6 +1,5 @@
-/** The status of an object of the federation: that of its copies, summed up as the kind asks for. */
+/** Aggregates the statuses of an object's copies, by the rules of its kind. */
 
-/** The status of an object of the federation: that of its copies, summed up as the kind asks for. */
 type Status = Record<string, unknown>;
 
 /** `status` of the copy in a cluster, with the generation of that copy. */

@@ -1,4 +1,4 @@
-/** What goes wrong with the copies in this cluster, for their home: the warnings about a copy that does not work, and about its Pods. */
+/** Collects the warning Events of unhealthy copies and their Pods in this cluster, for their home. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
@@ -8,9 +8,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ObjectKey, ShareWarning } from './records.ts';
 
-/** How often the Events of a copy are looked through while it does not work. */
+/** How often the Events of an unhealthy copy are read. */
 const LOOK_MS = 10_000;
-/** Copies that are looked at in one round; the others wait for the next one. */
+/** The most copies that are checked in one round; the others wait for the next. */
 const LOOKS_MAX = 10;
 /** The newest ones of a copy. */
 const WARNINGS_MAX = 3;
@@ -22,7 +22,6 @@ interface Look {
 
 type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
 
-/** What goes wrong with the copies in this cluster, for their home: the warnings about a copy that does not work, and about its Pods. */
 export class Warnings {
   readonly #client: Client;
   readonly #clock: Clock;
@@ -33,7 +32,7 @@ export class Warnings {
     this.#clock = clock;
   }
 
-  /** `copies`: those that do not work now. Returns the warnings of each that has any. */
+  /** `copies` are those that are unhealthy now. Returns the warnings of each that has any. */
   async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
     const nowMs = this.#clock.monotonicMs();
     for (const key of this.#looks.keys()) if (!copies.has(key)) this.#looks.delete(key);
