@@ -1,5 +1,5 @@
 /**
- * How people name a replicated volume: by its claim, or by its id. Several volumes can name one claim: those that restores have saved, and
+ * How users name a replicated volume: by its claim, or by its id. Several volumes can name one claim: those that restores have saved, and
  * one that was retained while its claim was created again. Pure.
  */
 import { Fault } from '#src/base/fault.ts';
@@ -10,7 +10,7 @@ interface Named {
   claim?: string | undefined;
 }
 
-/** Faults: VOLUME_UNKNOWN, also if the name is that of several volumes. */
+/** Faults: VOLUME_UNKNOWN, also if the name is ambiguous. */
 export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T {
   const found = all.filter(({ id, claim }) => id === name || claim === name);
   if (found.length === 1) return found[0]!;
@@ -21,6 +21,6 @@ export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T
   throw new Fault('VOLUME_UNKNOWN', message, 'never');
 }
 
-/** A name that `volumeNamed` takes for this volume alone. */
+/** A name that `volumeNamed` resolves to this volume only. */
 export const uniqueName = ({ id, claim }: Named, all: readonly Named[]): string =>
   claim === undefined || all.some((other) => other.claim === claim && other.id !== id) ? id : claim;

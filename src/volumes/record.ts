@@ -1,6 +1,6 @@
-/** What the cluster has decided about a replicated volume: who may write, and which copies have everything. Imports nothing. */
+/** The cluster's record of a replicated volume: which node may write, and which copies are in sync. Imports nothing. */
 
-/** In the replicated store under /kontiki/volumes/ID. Each change has the revision that it was decided on as its condition. */
+/** Stored under /kontiki/volumes/ID. Each change is conditional on the revision that it was based on. */
 export interface VolumeRecord {
   /** pvc-UID, also the CSI volume id. */
   id: string;
@@ -10,23 +10,26 @@ export interface VolumeRecord {
   wanted: number;
   /** +1 with each new writer, also on the same node. */
   generation: number;
-  /** The node that may write; absent: nobody. */
+  /** The node that may write, if any. */
   writer?: string;
-  /** The writer is at work for the cluster, as for a snapshot of a volume that no Pod uses. A Pod's node may take its place at any time. */
+  /** The writer works for the cluster, for example to snapshot an unused volume. A Pod's node may replace it at any time. */
   isLent?: boolean;
   copies: VolumeCopy[];
-  /** Pods of several nodes use it at once, by the files of the node that writes (src/volumes/shared/shares.ts). */
+  /** Pods on several nodes use it at once, through the writer's file system (src/volumes/shared/shares.ts). */
   shared?: boolean;
-  /** A Pod may have written to it: copies without data are then a loss, not a new volume. Absent for a new volume, and never taken back. */
+  /**
+   * A Pod may have written to it, so copies without data mean data loss, not a new volume. Absent for a new volume, and never
+   * cleared.
+   */
   formatted?: boolean;
-  /** It has still to be filled from there, and no Pod gets it before. Without a volume: somebody has the content at hand. */
+  /** The source from which it must still be filled before any Pod gets it. Without a volume, a caller supplies the content. */
   source?: { volume?: string; snapshot?: string };
   snapshots: VolumeSnapshot[];
-  /** No claim has it any more. It goes with its last snapshot. */
+  /** Its claim is gone. It is removed with its last snapshot. */
   isDeleted?: boolean;
   /** The cluster in which the record was last compared with the copies. Absent in records of earlier releases. */
   cluster?: string;
-  /** Absent: the volume has never gone on from an older state. */
+  /** Absent if the volume has never continued from an older state. */
   lineage?: Lineage;
   /** Copies that were set aside, and that their nodes are to delete. */
   discarded?: { node: string; name: string }[];
@@ -52,7 +55,7 @@ export interface VolumeSnapshot {
   at: string;
   /** Size of the volume then. */
   bytes: number;
-  /** Nodes whose copies have it; absent while it is made, empty when it is lost. Other copies fetch it from them. */
+  /** The nodes whose copies have it; absent while it is being taken, empty if it is lost. Other copies fetch it from them. */
   nodes?: string[];
   /** All writes with an older mark are in it. */
   mark?: number;
@@ -60,11 +63,11 @@ export interface VolumeSnapshot {
 
 export interface VolumeCopy {
   node: string;
-  /** A whole copy has every acknowledged write. While there is a writer, it alone changes this. */
+  /** `whole` means in sync: the copy has every acknowledged write. While there is a writer, only the writer changes this. */
   state: 'whole' | 'behind';
   /** The mark from which a copy that is behind may differ; absent for a new copy. */
   since?: number;
-  /** Its node has found the files of this whole copy gone, and it cannot be called behind yet. */
+  /** Its node found the files of this in-sync copy missing, and it cannot be marked as behind yet. */
   isEmpty?: boolean;
   /** The name of the set-aside copy that its node is to put in its place. */
   from?: string;
@@ -96,7 +99,7 @@ export interface VolumeView extends Pick<VolumeRecord, 'id' | 'bytes' | 'wanted'
   isUnmounted?: boolean;
   copies: CopyView[];
   setAside?: SetAsideView[];
-  /** Nodes with a copy that may be newer than the record, and is not compared or set aside yet. */
+  /** Nodes with a copy that may be newer than the record, and has not been compared or set aside yet. */
   undecided?: string[];
   /** Snapshots that no copy has any more. */
   lostSnapshots?: string[];
@@ -108,17 +111,17 @@ export interface CopyView {
   node: string;
   state: 'whole' | 'behind';
   isThere: boolean;
-  /** What a copy that is behind still has to get, as far as the writer says so. */
+  /** What a copy that is behind still lacks, as reported by the writer. */
   missingMiB?: number;
   /** Its files are gone. */
   isEmpty?: boolean;
-  /** The record calls it whole, and its node has not confirmed that. */
+  /** The record calls it in sync, but its node has not confirmed that. */
   isUnconfirmed?: boolean;
   /** Why its node cannot open it. */
   trouble?: string;
   /** Snapshots that no other copy on a node that answers has. */
   lastSnapshots?: string[];
-  /** The number of snapshots that it has still to fetch, and what has come so far. */
+  /** The number of snapshots that it still has to fetch, and the progress so far. */
   missingSnapshots?: number;
   receivedMiB?: number;
 }

@@ -1,6 +1,6 @@
 /**
- * Which volumes an agent may open on this node: those that it writes or has a copy of, and those that are attached to it. The
- * records here answer the first two; for the rest the cluster is asked, and the agent's messages wait meanwhile.
+ * Authorizes agents to open volumes on this node: those that an agent writes or has a copy of, and those attached to it. The
+ * local records answer the first two; for the last the cluster is asked, and the agent's messages are queued meanwhile.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -8,12 +8,15 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
-/** A permission is asked for again after this time. Until the cluster says no, it holds: Pods keep running without a leader. */
+/** A permission is rechecked after this time. It holds until the cluster denies it, so Pods keep running without a leader. */
 const FRESH_MS = 30_000;
 const RETRY_MS = 1000;
-/** Without an answer of the cluster the messages are refused after this time. Their senders ask again. */
+/** Queued messages are refused if the cluster has not answered after this time. Their senders retry. */
 const DECIDE_MS = 60_000;
-/** For each agent: volumes that it waits for, and messages for each. A sender says hello and then waits, so honest ones have few. */
+/**
+ * Per agent: the limit of pending volumes, and of queued messages for each. A sender says hello and then waits, so an honest
+ * one has few.
+ */
 const VOLUMES_MAX = 256;
 const MESSAGES_MAX = 16;
 
@@ -65,7 +68,7 @@ export class AgentAccess {
     }
   }
 
-  /** A link of this agent is closed. What waits stays, since it may have come on a newer link. */
+  /** Called when a link of this agent closes. Queued messages stay, since they may have come on a newer link. */
   left(node: string): void {
     this.#agents.get(node)?.allowed.clear();
   }

@@ -1,6 +1,7 @@
 /**
- * Work with the content of whole volumes: a snapshot is made by the process that writes the volume, read from any copy that has it, and filled into
- * a new volume, which the process writes for that time. Questions come from the node, and from the processes of other nodes.
+ * Operations on the entire content of a volume. A snapshot is taken by the process that writes the volume, read from any copy
+ * that has it, and restored into a new volume, which this process writes meanwhile. Requests come from the node, and from the
+ * processes of other nodes.
  */
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { ask, type Answerer } from '#src/drivers/volume-content-stream.ts';
@@ -13,22 +14,22 @@ import type { ServedVolume } from './served-volume.ts';
 
 /** Asked with one of them. The result of `make` is a VolumeSnapshot. */
 export interface ContentQuestion {
-  /** Answered with the record, as soon as this process and its node know each other. */
+  /** Returns the record, once this process and its node are connected. */
   look?: { volume: string };
   make?: { volume: string; name: string };
   /** `since`: only what differs from this older snapshot. */
   read?: { volume: string; name: string; since?: string };
-  /** What is given becomes the content of a new volume. */
+  /** The given data becomes the content of a new volume. */
   fill?: { volume: string };
-  /** The same with the content that the record names. */
+  /** Fills a new volume from the source that its record names. */
   copy?: { volume: string };
-  /** Another process asks: it is answered from here. */
+  /** Set if another process forwarded the request, which is then answered locally. */
   isPassedOn?: boolean;
-  /** The volume that is to be filled with what is made or read. */
+  /** The volume that will be filled from this snapshot. */
   into?: string;
 }
 
-/** Writes under way while a volume is filled. */
+/** The most writes in flight while a volume is filled. */
 const WRITES_MAX = 8;
 const FLUSH_BYTES = 32 * REGION_BYTES;
 const PAGE_BYTES = 4096;
@@ -67,7 +68,7 @@ async function* passOn(
   return yield* ask(await process.dial(node), { ...asked, isPassedOn: true });
 }
 
-/** Makes a snapshot, or finds the one of this name. */
+/** Takes a snapshot, or returns the existing one of this name. */
 export async function snapshot(
   process: VolumesProcess,
   { volume, name, into }: { volume: string; name: string; into?: string },
@@ -99,7 +100,7 @@ const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshot | und
 async function makeHere(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshot> {
   const { id } = served;
   const others = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter((one) => one.id !== name);
-  // Copies drop what no record names, so its name is there first.
+  // Copies delete snapshots that no record names, so the name is recorded first.
   const record = await process.change(id, (now) => {
     if (findIn(now, name) !== undefined) return undefined;
     if (now.snapshots.length >= SNAPSHOTS_MAX)
@@ -112,12 +113,12 @@ async function makeHere(process: VolumesProcess, served: ServedVolume, name: str
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });
   const known = findIn(record, name);
-  // To take it again would give the name to other content.
+  // Taking it again would reuse the name for different content.
   if (known?.nodes?.length === 0) throw lostSnapshot(id, name);
   if (known?.nodes !== undefined) return known;
   try {
     await process.syncFiles(id);
-    // Little is left to be flushed while writes wait for the snapshot.
+    // Flushes first, so that little is left to flush while writes wait for the snapshot.
     await served.flush();
     const at = new Date().toISOString();
     const about: SnapshotAbout = { name, revision: record.revision ?? 0 };
@@ -156,7 +157,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
       }
       return {};
     } catch (error) {
-      // What has come already cannot be taken back.
+      // Pieces that were already delivered cannot be retracted.
       if (hasBegun) throw error;
       failures.push(`${node}: ${messageOf(error)}`);
     }
@@ -165,13 +166,13 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
   throw new Fault('VOLUME_CUT', `the snapshot ${name} of ${volume} cannot be read: ${why}`, 'later');
 }
 
-/** The record says that the volume is not filled yet, until it is. So an attempt that ends in the middle is made again. */
+/** The record marks the volume as unfilled until the end, so an interrupted attempt is repeated. */
 async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<Piece>): Promise<object> {
   if ((await process.newest(volume)).source === undefined)
     throw new Fault('VOLUME_FILLED', `the volume ${volume} is in use already: only a new one is filled`, 'never');
   let [bytes, flushed] = [0, 0];
   await process.lend(volume, async (served) => {
-    // An attempt before this one may have left something where this content has nothing.
+    // An earlier attempt may have left data where this content has none.
     if (served.generation > 1) await clear(served, (await process.record(volume)).bytes);
     const writing = new Set<Promise<void>>();
     let failure: unknown;
@@ -195,7 +196,7 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     if (failure !== undefined) throw failure;
     await served.flush();
   });
-  // With content, copies without files are a loss from here on.
+  // From now on the volume has content, so a copy without files means data loss.
   await process.change(volume, ({ source: _filled, ...record }) => ({
     ...record,
     ...(bytes > 0 && { formatted: true }),
@@ -232,7 +233,7 @@ export async function copy(process: VolumesProcess, volume: string): Promise<obj
   return {};
 }
 
-/** Copies drop what the record names no more. */
+/** Copies delete the snapshots that the record no longer names. */
 export async function drop(process: VolumesProcess, volume: string, name: string): Promise<void> {
   await process
     .change(volume, (now) => findIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) })

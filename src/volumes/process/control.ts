@@ -1,7 +1,7 @@
 /**
- * The node's side of the process: a Unix socket with one JSON object a line, both ways. The process outlives its node, so the node connects;
- * the newest connection counts. A node first says `hello`, and then `records`: all volumes that concern it, from a state that a quorum has
- * confirmed, since copies of volumes that are missing there are deleted.
+ * The control socket to the node: a Unix socket with one JSON object per line in both directions. The process outlives its
+ * node, so the node connects, and the newest connection wins. A node first sends `hello`, then `records`: all volumes that
+ * concern it. They must come from a linearizable read, since copies of volumes that are missing there are deleted.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { chmod, rm } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
 import type { Certificates } from './links.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
-/** The time that the node has for an answer. */
+/** The timeout for the node's response. */
 const ANSWER_MS = 30_000;
 
 /** From the node. */
@@ -23,18 +23,21 @@ export interface FromNode {
   cluster?: string;
   /** `HOST:PORT` of the processes of other nodes. */
   peers?: Record<string, string>;
-  /** Another program takes over all volumes, without a gap: its path and its first arguments, as in `[execPath, main]`. A node asks for it after an upgrade. */
+  /**
+   * Hands all volumes to another program without interruption, after an upgrade: its path and first arguments, as in
+   * `[execPath, main]`.
+   */
   succeed?: { program: string[] };
   /** The cluster has no volumes any more. */
   end?: true;
-  /** The node asks whether this process still works. Answered with its problems. */
+  /** The node's liveness check. The response lists this process's problems. */
   ping?: true;
   answer?: number;
   value?: unknown;
   error?: string;
 }
 
-/** Each is answered with the record as it is then, except `remove`. A change whose revision is not the newest is refused. */
+/** Each returns the current record, except `remove`. A change based on a stale revision is refused. */
 export type Question =
   | { change: { id: string; revision: number; to: VolumeRecord } }
   | {
@@ -135,7 +138,7 @@ export class Control {
     });
   }
 
-  /** Questions are answered only on the connection that they were asked on. */
+  /** Requests are answered only on the connection that they were sent on. */
   #giveUp(): void {
     for (const { reject } of this.#waiting.values())
       reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));

@@ -1,9 +1,9 @@
 /**
- * The files of one copy of a volume, in a folder of their own: `data`, which is as long as the volume and takes room only where something
- * was written, and `marks`: what replication/copy.ts keeps beside it.
+ * The files of one copy of a volume, in their own folder: `data`, a sparse file of the volume's size, and `marks`, the
+ * metadata of replication/copy.ts.
  *
- * `marks` begins with two places for the head, written in turns, so that a power cut leaves one of them whole. The mark of each region
- * follows as a float of 64 bits, little endian.
+ * `marks` starts with two slots for the header, written alternately, so that a power cut leaves one intact. The mark of each
+ * region follows as a little-endian 64-bit float.
  */
 import {
   close,
@@ -28,17 +28,23 @@ import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replicatio
 
 const [openFile, closeFile] = [promisify(open), promisify(close)];
 
-/** What a new region is filled with: later syncs then wait for no change of the host's file system. */
+/** A new region is preallocated with zeros, so that later syncs need not wait for the host file system's metadata. */
 const ZEROS = Buffer.alloc(REGION_BYTES);
-/** Up to this size a call to the kernel's cache is shorter than the way to another thread and back. All that the kernel reads at once is. */
+/**
+ * Up to this size, a synchronous call to the page cache is faster than a round trip to another thread. This covers the
+ * largest read that the kernel sends.
+ */
 const [SHORT_READ_BYTES, SHORT_WRITE_BYTES] = [256 * 1024, 64 * 1024];
 /**
- * Two calls in a row that took longer had to wait for the disk. The next ones then do that in other threads. A single one may have waited for a
- * core, and other threads would wait for more of them.
+ * Two consecutive calls slower than this waited for the disk, so the next ones run in other threads. A single slow call may
+ * only have waited for a core, and threads would make that worse.
  */
 const SLOW_MS = 1;
 const SLOW_CALLS = 32;
-/** The same for syncs of so few bytes: a disk that is fast has done one before another thread would have begun. The shortest of the last ones counts. */
+/**
+ * The same for syncs of at most this many bytes: a fast disk finishes one before another thread would start. The fastest
+ * recent sync decides.
+ */
 const SHORT_SYNC_MS = 0.5;
 const SHORT_SYNC_BYTES = 256 * 1024;
 const SYNCS = 8;
@@ -48,11 +54,11 @@ const PLACE_HEAD = 16;
 const MARKS_AT = 2 * PLACE_BYTES;
 const MARK_BYTES = 8;
 
-/** Memory of reads that were answered. With new memory for each read, V8 collects garbage all the time. */
+/** Buffers of finished reads, for reuse. A new buffer for each read keeps V8's garbage collector busy. */
 const spare: ArrayBufferLike[] = [];
 const SPARE_BYTES_MAX = REGION_BYTES;
 let spareBytes = 0;
-/** What may be spare: other answers are pieces of what came over a link. */
+/** The buffers that may be reused; other responses are slices of data from a link. */
 const ofReads = new WeakSet<ArrayBufferLike>();
 
 function memoryFor(length: number): Buffer {
@@ -67,7 +73,7 @@ function memoryFor(length: number): Buffer {
   return made;
 }
 
-/** Nobody has this answer to a read any more. */
+/** Returns the buffer of a finished read to the pool. */
 export function reuse({ buffer }: Uint8Array): void {
   if (!ofReads.has(buffer)) return;
   spare.push(buffer);
@@ -86,11 +92,11 @@ export class CopyFiles<Head extends object = object> {
   readonly #data: number;
   readonly #marks: number;
   #sequence: number;
-  /** The data once more: what is written there is on the disk when the call returns. */
+  /** A second descriptor for the data, whose writes are durable when the call returns. */
   readonly #durable: number;
-  /** Regions that are filled with zeros, with the writes that wait for it. */
+  /** Regions that are being zero-filled, with the writes that wait for them. */
   readonly #preparing = new Map<number, (() => void)[]>();
-  /** Calls that are still to be made in other threads. */
+  /** How many more calls run in other threads. */
   #slow = 0;
   #wasSlow = false;
   /** How long the last syncs took, and the bytes that were written since. */
@@ -110,13 +116,13 @@ export class CopyFiles<Head extends object = object> {
     this.#sequence = stored?.sequence ?? 0;
   }
 
-  /** Makes the files if they are not there. Faults: VOLUME_DAMAGED. */
+  /** Creates the files if they are missing. Faults: VOLUME_DAMAGED. */
   static async open<Head extends object>(folder: string, bytes: number): Promise<CopyFiles<Head>> {
     await mkdir(folder, { recursive: true, mode: 0o700 });
     const [data, marks] = [join(folder, 'data'), join(folder, 'marks')];
     const content = await contentOf(folder);
     if (content === undefined) {
-      // `marks` comes last, and says that all is made.
+      // `marks` is created last, and shows that the copy is complete.
       await writeFile(data, '', { mode: 0o600 });
       await truncate(data, bytes);
       await writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / REGION_BYTES) * MARK_BYTES), {
@@ -124,7 +130,7 @@ export class CopyFiles<Head extends object = object> {
         flush: true,
       });
       await rename(`${marks}.new`, marks);
-      // After a power cut the names must be there, too, or the copy would be taken for a new one.
+      // The directory entries must survive a power cut too, or the copy would be mistaken for a new one.
       for (const path of [folder, dirname(folder), dirname(dirname(folder))]) {
         const directory = await openFolder(path);
         try {
@@ -143,7 +149,7 @@ export class CopyFiles<Head extends object = object> {
     return new CopyFiles(folder, files, stored);
   }
 
-  /** Undefined: there are no files, or new ones. Faults: VOLUME_DAMAGED. */
+  /** Undefined if there are no files, or new ones. Faults: VOLUME_DAMAGED. */
   static async headIn<Head extends object>(folder: string): Promise<Head | undefined> {
     const content = await contentOf(folder);
     return content && storedIn<Head>(content, folder)?.head;
@@ -153,7 +159,7 @@ export class CopyFiles<Head extends object = object> {
     const data = memoryFor(length);
     if (this.#isShort(length, SHORT_READ_BYTES)) {
       const count = this.#timed(() => readSync(this.#data, data, 0, length, at));
-      // What is missing is read again below, which also tells what is wrong.
+      // The missing part is read again below, which also reports the error.
       if (count === length) {
         finished({ data });
         return;
@@ -176,7 +182,7 @@ export class CopyFiles<Head extends object = object> {
       }
     }
     this.#unsyncedBytes += data.length;
-    // A copy that is filled needs no more room than the one that it comes from.
+    // A copy that is being filled must not take more space than its source.
     if (data.length === REGION_BYTES && ZEROS.equals(data) && punchHole(this.#data, at, data.length)) {
       finished({});
       return;
@@ -184,7 +190,7 @@ export class CopyFiles<Head extends object = object> {
     this.#writeShort(this.#data, data, at, finished);
   }
 
-  /** Frees the room of whole blocks. */
+  /** Frees the space of complete blocks. */
   zero(at: number, length: number, finished: Finished): void {
     if (punchHole(this.#data, at, length)) {
       finished({});
@@ -221,7 +227,7 @@ export class CopyFiles<Head extends object = object> {
     }
   }
 
-  /** Makes room for regions that have none, one after the other. Writes to them wait. */
+  /** Preallocates regions that have no space yet, one at a time. Writes to them wait. */
   prepare(regions: readonly number[]): void {
     const isIdle = this.#preparing.size === 0;
     for (const region of regions) if (!this.#preparing.has(region)) this.#preparing.set(region, []);
@@ -231,7 +237,7 @@ export class CopyFiles<Head extends object = object> {
   #prepareNext(): void {
     const [region] = this.#preparing.keys();
     if (region === undefined) return;
-    // Where that fails, the next write says why.
+    // If that fails, the next write reports the error.
     write(this.#durable, ZEROS, 0, REGION_BYTES, region * REGION_BYTES, () => {
       const waiting = this.#preparing.get(region)!;
       this.#preparing.delete(region);
@@ -240,7 +246,7 @@ export class CopyFiles<Head extends object = object> {
     });
   }
 
-  /** What was written before is on the disk when it has finished. */
+  /** Resolves when all earlier writes are durable. */
   sync(finished: Finished): void {
     const bytes = this.#unsyncedBytes;
     this.#unsyncedBytes = 0;
@@ -266,7 +272,7 @@ export class CopyFiles<Head extends object = object> {
     ended(null);
   }
 
-  /** On the disk when it has finished. */
+  /** Resolves when it is durable. */
   note(head: Head, marks: readonly (readonly [region: number, mark: number])[], finished: Finished): void {
     const sequence = ++this.#sequence;
     const text = Buffer.from(JSON.stringify(head));
@@ -293,7 +299,7 @@ export class CopyFiles<Head extends object = object> {
     if ((await stat(path)).size < bytes) await truncate(path, bytes);
   }
 
-  /** The size of the data, and the room that it takes. `isGone`: the open file was deleted, or another is in its place. */
+  /** The size of the data, and its disk usage. `isGone`: the open file was deleted or replaced. */
   async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
     const { size, blocks, dev, ino } = await promisify(fstat)(this.#data);
     const named = await stat(join(this.folder, 'data')).catch(() => undefined);
@@ -330,7 +336,7 @@ interface Stored<Head> {
   sequence: number;
 }
 
-/** Marks that lie side by side are one write. */
+/** Adjacent marks are combined into one write. */
 function runsOf(marks: readonly (readonly [region: number, mark: number])[]): [at: number, bytes: Buffer][] {
   const sorted = marks.toSorted(([a], [b]) => a - b);
   const runs: [number, Buffer][] = [];
@@ -347,13 +353,13 @@ function runsOf(marks: readonly (readonly [region: number, mark: number])[]): [a
 function writeAll(file: number, data: Uint8Array, at: number, finished: Finished): void {
   write(file, data, 0, data.length, at, (error, count) => {
     if (error !== null) finished({ error: errorOf(error) });
-    // The next attempt says why it was not all.
+    // The next attempt reports why the write was short.
     else if (count < data.length) writeAll(file, data.subarray(count), at + count, finished);
     else finished({});
   });
 }
 
-/** Of `marks`. Without their data they would vouch for zeros. */
+/** Reads `marks`. Without the data file, the marks would vouch for zeros. */
 async function contentOf(folder: string): Promise<Buffer | undefined> {
   if (!existsSync(join(folder, 'data'))) return undefined;
   return await readFile(join(folder, 'marks')).catch((error: NodeJS.ErrnoException) => {

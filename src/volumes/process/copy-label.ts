@@ -1,4 +1,4 @@
-/** The file `label` beside the data of a copy: whose bytes these are, and of which history (../records/lineage.ts). JSON. */
+/** The JSON file `label` beside a copy's data: which volume and which history the bytes belong to (../records/lineage.ts). */
 import { open, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Lineage, VolumeRecord } from '#src/volumes/record.ts';
@@ -29,7 +29,7 @@ export async function readLabel(folder: string): Promise<CopyLabel | undefined> 
   }
 }
 
-/** On the disk when it has finished. */
+/** Resolves when it is durable. */
 export async function writeLabel(folder: string, label: CopyLabel): Promise<void> {
   await writeFile(join(folder, 'label.new'), JSON.stringify(label), { mode: 0o600, flush: true });
   await rename(join(folder, 'label.new'), join(folder, 'label'));

@@ -1,4 +1,7 @@
-/** The CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x), and its registration as any driver has it. */
+/**
+ * The CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). It registers with the kubelet like
+ * any other driver.
+ */
 import { chmod, mkdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -16,13 +19,13 @@ import { copy, drop, lostSnapshot, snapshot } from './content.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const DRIVER = 'replicated.kontiki';
-/** The node on which a first copy is best: that of the Pod. Volumes can be used on all nodes. */
+/** Names the preferred node for the first copy, which is the Pod's. Volumes can be used on all nodes. */
 export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
 const VERSION = '1.0.0';
-/** Parameter of a class: copies of its volumes. */
+/** The StorageClass parameter for the number of copies. */
 const COPIES = 'copies';
 const [COPIES_USUAL, COPIES_MAX] = [2, 3];
-/** Room for a file system and its journal. */
+/** Enough for a file system and its journal. */
 const BYTES_MIN = 16 * REGION_BYTES;
 const BYTES_USUAL = 1024 * REGION_BYTES;
 const PUBLISH_READONLY = 'ro';
@@ -89,7 +92,7 @@ function typeOf(capability: Capability | null): string {
   return type;
 }
 
-/** Volumes that exist keep what their class once had: only new ones are refused. */
+/** Existing volumes keep the options that their class once had; only new ones are refused. */
 function checkOptions(capability: Capability): void {
   const unknown = capability.mount?.mountFlags.find((option) => !MOUNT_OPTIONS.includes(option));
   if (unknown !== undefined && isForMany(capability))
@@ -107,7 +110,7 @@ function copiesOf(parameters: Record<string, string>): number {
   return copies;
 }
 
-/** `least`: what the volume begins with. */
+/** `least` is the size of the volume's source. */
 function bytesOf(range: Request['capacityRange'], least = 0): number {
   if (range?.requiredBytes && range.requiredBytes < least)
     refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
@@ -119,7 +122,7 @@ function bytesOf(range: Request['capacityRange'], least = 0): number {
   return bytes;
 }
 
-/** No name of a volume has this sign. */
+/** A separator that no volume name contains. */
 const AT = '@';
 const snapshotId = (volume: string, { id }: VolumeSnapshot): string => volume + AT + id;
 
@@ -146,7 +149,7 @@ const found = async (volumes: VolumesProcess, id: string): Promise<VolumeRecord 
     throw error;
   });
 
-/** What a new volume begins with, and how large that was. */
+/** A new volume's source, and its size. */
 async function sourceOf(
   volumes: VolumesProcess,
   { volumeContentSource: source }: Request,
@@ -163,7 +166,7 @@ async function sourceOf(
     : { from: { volume, snapshot: name }, bytes: taken.bytes };
 }
 
-/** Volumes that are being filled by this process. A call that is repeated waits for the same work. */
+/** Volumes that this process is filling. A repeated call waits for the same work. */
 const filling = new Map<string, Promise<object>>();
 
 async function filled(volumes: VolumesProcess, id: string): Promise<void> {
@@ -207,9 +210,9 @@ const methods = (volumes: VolumesProcess): Record<string, Record<string, (reques
     async DeleteVolume({ volumeId }) {
       const record = await found(volumes, volumeId);
       if (record === undefined) return {};
-      // It was to be a clone, and nobody waits for that any more.
+      // It was meant to be a clone, which is no longer needed.
       if (record.source?.volume !== undefined) await drop(volumes, record.source.volume, cloneName(volumeId));
-      // Its snapshots stay as long as somebody wants them. Backups need theirs only for the next one.
+      // Users' snapshots stay until they are deleted. A backup's snapshot is needed only for the next backup.
       const kept = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter(({ id }) => !isForBackup(id));
       await volumes.change(volumeId, (now) => ({ ...now, isDeleted: true, snapshots: kept(now) }));
       return {};
@@ -223,7 +226,7 @@ const methods = (volumes: VolumesProcess): Record<string, Record<string, (reques
       await drop(volumes, ...partsOf(id));
       return {};
     },
-    /** One volume has them all, so a list of all volumes is not served. */
+    /** Snapshots are recorded per volume, so listing those of all volumes is not supported. */
     async ListSnapshots({ snapshotId: id, sourceVolumeId, startingToken, maxEntries }) {
       const [volume, name] = id === '' ? [sourceVolumeId, undefined] : partsOf(id);
       const record = volume === '' ? undefined : await found(volumes, volume);
@@ -285,7 +288,7 @@ const methods = (volumes: VolumesProcess): Record<string, Record<string, (reques
   },
 });
 
-/** `directory`: of the kubelet. Returns how to end it. */
+/** `directory` is the kubelet's. Returns a function that stops the server. */
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
   const endpoint = join(directory, 'plugins', DRIVER, 'csi.sock');
   const registration = join(directory, 'plugins_registry', `${DRIVER}-reg.sock`);
@@ -305,7 +308,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
       ]),
     );
   const end = await listen(endpoint, answers);
-  // The kubelet comes as soon as it sees this socket.
+  // The kubelet connects as soon as it sees this socket.
   const endRegistration = await listen(registration, {
     'pluginregistration.Registration': {
       GetInfo: async () => ({ type: 'CSIPlugin', name: DRIVER, endpoint, supportedVersions: [VERSION] }),

@@ -1,6 +1,6 @@
 /**
- * Mounts, loop devices and file systems of volumes, by the programs of the system. Each waits in a process of its own and for a bounded
- * time: this process must go on answering what they ask of the files that it serves.
+ * Manages the mounts, loop devices and file systems of volumes with the system's programs. Each runs as a child process with
+ * a timeout: this process must keep serving the FUSE requests that they cause.
  */
 import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -12,11 +12,11 @@ import { FILE_NAME } from './fuse.ts';
 
 /** Enough to make, check or grow a file system. */
 const COMMAND_MS = 60_000;
-/** To look through a large file system takes long, and a resize2fs that is killed half-way leaves a damaged one. */
+/** Scanning a large file system is slow, and killing resize2fs halfway leaves it damaged. */
 const FILE_SYSTEM_MS = 6 * 3_600_000;
 const [RELEASE_MS, RELEASE_POLL_MS] = [3000, 50];
 const OUTPUT_BYTES_MAX = 1024 * 1024;
-/** Where a kernel shows the connections of FUSE. */
+/** Where the kernel lists FUSE connections. */
 const CONNECTIONS = '/sys/fs/fuse/connections';
 
 export interface MountPoint {
@@ -38,7 +38,7 @@ export function mountPoints(): MountPoint[] {
     });
 }
 
-/** What is missing on this machine, for people; undefined: nothing. */
+/** A message that says what this machine lacks; undefined if nothing. */
 export function missingHere(): string | undefined {
   if (process.platform !== 'linux') return 'replicated volumes need Linux';
   if (process.getuid?.() !== 0) return 'replicated volumes need root';
@@ -47,7 +47,10 @@ export function missingHere(): string | undefined {
   return undefined;
 }
 
-/** Returns what the program wrote. Faults: VOLUME_COMMAND with what it said. `allowed`: exit codes that are no failure. */
+/**
+ * Returns the program's output. `allowed` lists exit codes that are not failures. Faults: VOLUME_COMMAND with its error
+ * output.
+ */
 export async function command(
   program: string,
   args: string[],
@@ -64,7 +67,7 @@ export async function command(
     let isOver = false;
     const fail = (said: string): void =>
       reject(new Fault('VOLUME_COMMAND', `${program} ${args.join(' ')} failed: ${said}`, 'later'));
-    // A program that waits in the kernel does not end when it is killed.
+    // A process in uninterruptible sleep does not exit when it is killed.
     const late = setTimeout(() => {
       isOver = true;
       fail(`it did not end within ${withinMs / 1000} s`);
@@ -78,7 +81,7 @@ export async function command(
   });
 }
 
-/** What a program says of its failure, without the usage text that may follow. Of a long text, its beginning and its end. */
+/** A program's error message, without any usage text. A long one is cut to its start and end. */
 function errorIn(said: string): string {
   const all = said
     .split('\n')
@@ -104,7 +107,7 @@ export async function mountFuse(descriptor: number, folder: string, ...more: str
 
 /** The device of the file that is served in this folder. */
 export async function attach(folder: string): Promise<string> {
-  // Direct: the file system on the device has a cache already.
+  // Direct I/O, since the file system on the device already has a cache.
   return (await command('losetup', ['--find', '--show', '--direct-io=on', join(folder, FILE_NAME)])).trim();
 }
 
@@ -137,7 +140,10 @@ const ext4Bytes = (first: Buffer): number =>
   (first.readUInt32LE(1024 + 4) + first.readUInt32LE(1024 + 0x150) * 2 ** 32) *
   2 ** (10 + first.readUInt32LE(1024 + 24));
 
-/** The file system grows to the device, where it could not do so while it was mounted. `first`: the first block of the device. */
+/**
+ * Grows the file system to the device's size, if that was not possible while it was mounted. `first` is the device's first
+ * block.
+ */
 export async function growUnmounted(device: string, type: string, first: Buffer, bytes: number): Promise<void> {
   // e2fsck would take the missing part for damage, and write that into the superblock.
   if (type === 'ext4' && first.readUInt16LE(1024 + 0x38) === EXT4_MAGIC && ext4Bytes(first) > bytes)
@@ -164,7 +170,7 @@ export async function mountDevice(device: string, type: string, path: string, fl
 
 /** Grows the device to the size of its file, and the file system on it. */
 export async function grow(folder: string, device: string, mounted?: { path: string; type: string }): Promise<void> {
-  // The loop device takes the size that the kernel has last heard.
+  // The loop device takes the file size that the kernel last cached.
   await stat(join(folder, FILE_NAME));
   await command('losetup', ['-c', device]);
   if (mounted?.type === 'ext4')
@@ -179,14 +185,14 @@ export async function grow(folder: string, device: string, mounted?: { path: str
   if (mounted?.type === 'xfs') await command('xfs_growfs', [mounted.path]);
 }
 
-/** Tells the device which blocks the file system does not use: copies then take no room for them. Small pieces are left. */
+/** Discards the blocks that the file system does not use, so that copies free their space. Small ranges are skipped. */
 export async function trim(path: string): Promise<void> {
   await command('fstrim', ['--minimum', '1M', path]);
 }
 
 /**
- * Takes back what `mountFuse` and `attach` did, when nobody uses the device any more. Containers that do not hear of unmounts still have the
- * file system, if they began while it was mounted. They lose it: nobody else could have the volume before they end.
+ * Undoes `mountFuse` and `attach` once the device is unused. Containers without mount propagation that started while it was
+ * mounted still have the file system. They lose it, or no other node could use the volume until they exit.
  */
 export async function detach(folder: string): Promise<void> {
   for (const { device } of devicesBelow(folder)) await command('losetup', ['-d', device]);
@@ -198,7 +204,10 @@ export async function detach(folder: string): Promise<void> {
 
 const isBusy = (error: unknown): boolean => messageOf(error).includes('busy');
 
-/** The kernel lets go of a device, and so of its file, some moments after its last user, and of what a killed program had open. */
+/**
+ * The kernel releases a device, and so its file, shortly after its last user; the same goes for what a killed process had
+ * open.
+ */
 export async function unmountUnused(path: string): Promise<void> {
   for (const untilMs = performance.now() + RELEASE_MS; ;)
     try {
@@ -214,12 +223,12 @@ export async function unmount(path: string, ...how: string[]): Promise<void> {
   if (mountPoints().some((point) => point.path === path)) await command('umount', [...how, path]);
 }
 
-/** Whoever waits for the server of this folder gets an error. */
+/** Fails all requests that wait for this folder's FUSE server. */
 async function abort({ device }: MountPoint): Promise<void> {
   if (!existsSync(CONNECTIONS)) return;
   if (readdirSync(CONNECTIONS).length === 0)
     await command('mount', ['-t', 'fusectl', 'fusectl', CONNECTIONS]).catch(() => undefined);
-  // It is gone when nobody holds the descriptor.
+  // The connection is gone once no process holds the descriptor.
   await writeFile(join(CONNECTIONS, device.split(':')[1]!, 'abort'), '1').catch(() => undefined);
 }
 

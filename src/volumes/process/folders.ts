@@ -3,7 +3,10 @@ import { open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isFault } from '#src/base/fault.ts';
 
-/** Undefined if the path does not exist. Any other error is thrown: callers delete or overwrite what they take for missing. */
+/**
+ * Undefined if the path does not exist. Any other error is thrown, since callers delete or overwrite what they consider
+ * missing.
+ */
 export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
@@ -14,7 +17,7 @@ export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined>
   }
 }
 
-/** Undefined if the files are damaged. An error that may pass is thrown. */
+/** Undefined if the files are damaged. A transient error is thrown. */
 export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
@@ -31,7 +34,10 @@ export async function syncFolder(path: string): Promise<void> {
   await folder.sync();
 }
 
-/** `proof`: the file that says that the folder is complete. It goes first, so an interrupted deletion leaves nothing that looks whole. */
+/**
+ * `proof` is the file that marks the folder as complete. It is deleted first, so an interrupted deletion leaves nothing that
+ * looks complete.
+ */
 export async function deleteFolder(folder: string, proof: string): Promise<void> {
   await unlessMissing(rm(join(folder, proof), { force: true }).then(() => syncFolder(folder)));
   await rm(folder, { recursive: true, force: true });

@@ -9,11 +9,11 @@ import { messageOf } from '#src/base/fault.ts';
 
 export const ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
 
-/** The most bytes of one request, and so the memory that each write under way may take. */
+/** The largest request, and so the memory that each write in flight may take. */
 const WRITE_BYTES_MAX = 256 * 1024;
 const PAGE_BYTES = 4096;
 const BUFFER_BYTES = WRITE_BYTES_MAX + PAGE_BYTES;
-/** Requests lie one after the other in blocks of this size. A block is used again when none of them is needed any more. */
+/** Requests are read consecutively into blocks of this size. A block is reused when none of its requests is needed any more. */
 const BLOCK_BYTES = 1024 * 1024;
 const SPARE_MAX = 1;
 /** Requests that the kernel sends without waiting for answers. */
@@ -53,17 +53,17 @@ const OP = {
 /** Modes of fallocate(2). */
 const [PUNCH_HOLE, ZERO_RANGE] = [2, 16];
 /**
- * ASYNC_READ, BIG_WRITES, ASYNC_DIO, PARALLEL_DIROPS, MAX_PAGES. With ASYNC_DIO the kernel asks for all parts of a large read at once, and
- * for what several programs read. PASSTHROUGH is no use: writes would go past the other copies, too, and nobody would check what is read.
- * Requests of 1 MiB are 10 % faster, and could take 64 MiB of memory.
+ * ASYNC_READ, BIG_WRITES, ASYNC_DIO, PARALLEL_DIROPS, MAX_PAGES. With ASYNC_DIO the kernel sends all parts of a large read,
+ * and the reads of several programs, concurrently. PASSTHROUGH is unusable: writes would bypass the other copies, and reads
+ * the checksums. Requests of 1 MiB are 10 % faster, but could take 64 MiB of memory.
  */
 const INIT_FLAGS = 1 | 32 | (1 << 15) | (1 << 18) | (1 << 22);
 
-/** Who answers. Each request is answered once, with `answer` or `fail`, in any order. */
+/** The request handler. Each request is answered once, with `answer` or `fail`, in any order. */
 export interface FileRequests {
   write(request: number, at: number, data: Uint8Array): void;
   read(request: number, at: number, length: number): void;
-  /** From now on these are zeros. */
+  /** These bytes read as zeros from now on. */
   discard(request: number, at: number, length: number): void;
   flush(request: number): void;
 }
@@ -79,12 +79,12 @@ interface Block {
 /** Of all volumes. */
 const spare: Block[] = [];
 
-/** The memory for requests. The data of a write stays where it was read until nobody needs it. */
+/** The buffers for requests. A write's data stays where it was read until it is freed. */
 export class RequestMemory {
   #block: Block | undefined;
   readonly #lent = new Map<number, Block>();
 
-  /** For the next request, which may be a large one. */
+  /** Space for the next request, which may be a large one. */
   place(): Buffer {
     let block = this.#block;
     if (block === undefined || block.at + BUFFER_BYTES > BLOCK_BYTES) {
@@ -94,10 +94,10 @@ export class RequestMemory {
     return block.buffer.subarray(block.at, block.at + BUFFER_BYTES);
   }
 
-  /** The last place has this write, and the next one begins behind it. */
+  /** Reserves the last buffer for this write; the next one starts after it. */
   lend(request: number, place: Buffer, length: number): void {
     const block = this.#block!;
-    // Writes before it may have been freed since the place was given, so `at` may be 0 again.
+    // Earlier writes may have been freed since the buffer was handed out, so `at` may be 0 again.
     block.at = place.byteOffset - block.buffer.byteOffset + Math.ceil(length / PLACE_BYTES) * PLACE_BYTES;
     block.writes += 1;
     this.#lent.set(request, block);
@@ -117,7 +117,7 @@ export class RequestMemory {
 type PipeHandle = { open(descriptor: number): number };
 type PipeClass = new (type: number) => PipeHandle;
 
-/** Node has no public way to wait for a descriptor that is neither file, socket nor terminal. Its handle of pipes can. */
+/** Node has no public way to poll a descriptor that is not a file, socket or terminal. Its internal pipe handle can. */
 export async function pipeClass(): Promise<PipeClass> {
   const server = createServer().listen(`\0kontiki-volumes-${process.pid}-${performance.now()}`);
   await once(server, 'listening');
@@ -133,7 +133,7 @@ export class FuseFile {
   readonly #descriptor: number;
   readonly #requests: FileRequests;
   readonly #memory = new RequestMemory();
-  /** Of answers, and the whole answer to a write. */
+  /** The header of responses, which is the entire response to a write. */
   readonly #head = Buffer.alloc(OUT_HEAD);
   readonly #written = Buffer.alloc(OUT_HEAD + 8);
   readonly #waiting = new Map<number, number>();
@@ -192,7 +192,7 @@ export class FuseFile {
     socket.resume();
   }
 
-  /** Takes no more requests; those that come wait in the kernel. */
+  /** Stops reading requests; new ones wait in the kernel. */
   pause(): void {
     this.#isPaused = true;
     this.#socket?.pause();
@@ -203,7 +203,7 @@ export class FuseFile {
     this.#socket?.resume();
   }
 
-  /** Whoever waits for this file gets an error at once, unless a successor holds the descriptor, too. */
+  /** Pending requests for this file fail at once, unless a successor also holds the descriptor. */
   close(): void {
     if (this.#socket === undefined && !this.#isEnded) closeSync(this.#descriptor);
     this.#isEnded = true;
@@ -245,7 +245,7 @@ export class FuseFile {
       if (data === undefined) writeSync(this.#descriptor, head);
       else writevSync(this.#descriptor, [head, data]);
     } catch (error) {
-      // ENOENT: whoever asked was interrupted. ENODEV, EPERM: it was unmounted.
+      // ENOENT: the caller was interrupted. ENODEV, EPERM: it was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
         process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
     }

@@ -1,14 +1,14 @@
 /**
- * Another program takes over the volumes, as in an upgrade, and nobody notices more than a short wait. The successor is a child of this
- * process, since descriptors can only be inherited. It loads its modules first. Then this process answers what it has read, lets go,
- * and ends; what comes meanwhile waits in the kernel.
+ * Hands the volumes to another program, as in an upgrade, with only a short pause. The successor is a child of this process,
+ * since descriptors can only be inherited. It loads its modules first. Then this process answers the requests it has read,
+ * releases the volumes and exits; new requests wait in the kernel meanwhile.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Fault } from '#src/base/fault.ts';
 import type { InheritedFiles } from '#src/volumes/shared/shares.ts';
 
-/** The time that a program has to start, and requests to be answered. */
+/** The timeout for the successor to start, and for pending requests to be answered. */
 const READY_MS = 30_000;
 /** The descriptors of a successor: standard input, output and error, the channel to its predecessor, then those of volumes. */
 const FIRST_DESCRIPTOR = 4;
@@ -18,13 +18,16 @@ export interface Inherited {
   id: string;
   /** Of its FUSE file. */
   descriptor: number;
-  /** The loop device on it; '': it has the files of a shared volume. */
+  /** Its loop device; '' for the files of a shared volume. */
   device: string;
   /** Of a shared volume. */
   files?: InheritedFiles;
 }
 
-/** `letGo` is called when the successor is ready. Resolves when this process can end. Faults: VOLUME_SUCCESSOR; nothing has changed then. */
+/**
+ * `letGo` is called when the successor is ready. Resolves when this process can exit. Faults: VOLUME_SUCCESSOR, with nothing
+ * changed.
+ */
 export async function handOver(
   program: readonly string[],
   directory: string,
@@ -58,10 +61,10 @@ export async function handOver(
   child.unref();
 }
 
-/** What a predecessor leaves to this process; undefined: there is none. */
+/** What a predecessor leaves to this process; undefined if there is none. */
 export async function inherit(): Promise<Inherited[] | undefined> {
   if (!process.connected) return undefined;
-  // It has changed its mind, and continues.
+  // The predecessor has cancelled the handover, and continues.
   const leave = (): never => process.exit(1);
   process.once('disconnect', leave);
   process.send?.('ready');

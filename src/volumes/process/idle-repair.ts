@@ -1,26 +1,26 @@
 /**
- * Volumes that no Pod uses, and that lack a copy. Only a writer makes copies whole, so a node with a whole one writes the volume for that long.
- * Whoever wants the volume meanwhile gets it.
+ * Repairs volumes that lack a copy while no Pod uses them. Only a writer can resync copies, so a node with an in-sync copy
+ * becomes the writer for that time. It yields to anyone who wants the volume meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ServedVolume } from './served-volume.ts';
 
-/** While a volume lacks a copy. Otherwise nothing is looked at. */
+/** The polling interval while a volume lacks a copy. Otherwise nothing is polled. */
 const LOOK_MS = 5000;
-/** The node of the first whole copy begins. The next ones do so many looks later, if nobody has. */
+/** The node with the first in-sync copy starts. Each next one starts this many polls later, if none has. */
 const LOOKS_EACH = 3;
-/** Between two attempts, where a copy did not become whole. */
+/** The polls between two attempts, if a copy did not get in sync. */
 const LOOKS_AFTER = 120;
 const POLL_MS = 250;
-/** An attempt ends when nothing has come to the copies for so long. */
+/** An attempt is abandoned if the copies make no progress for this long. */
 const STILL_MS = 30_000;
 
 export interface IdleRepairOptions {
   node: () => string;
   records: ReadonlyMap<string, VolumeRecord>;
-  /** Somebody waits until this is over. */
+  /** Another caller is waiting for the volume. */
   isWanted: (id: string) => boolean;
   lend: (id: string, work: (volume: ServedVolume) => Promise<void>) => Promise<void>;
   log: (message: string) => void;

@@ -8,7 +8,7 @@ import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messa
 
 const RETRY_MS = 500;
 const CONNECT_MS = 5000;
-/** A machine that is gone closes no connection. The writer notices it sooner: this frees the socket. */
+/** A dead machine does not close its connections. The writer notices sooner; this timeout only frees the socket. */
 const SILENT_MS = 30_000;
 
 export interface Certificates {
@@ -23,23 +23,23 @@ export interface LinkEvents {
   /** From a copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
-  /** Another process asks for work with the content of volumes (src/drivers/volume-content-stream.ts). `agent`: its node, if that is one. */
+  /** A content request from another process (src/drivers/volume-content-stream.ts). `agent` is its node, if that is an agent. */
   contentAsked(agent: string | undefined, socket: TLSSocket): void;
-  /** The link that was opened to this node. */
+  /** An incoming link has closed. */
   lost(node: string): void;
-  /** The link that this node has opened. */
+  /** An outgoing link has closed. */
   left(node: string): void;
-  /** About the files of a shared volume: for its home here, or from its home there. */
+  /** A message about a shared volume's files: for its home here, or from its home there. */
   asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void, isAgent: boolean): void;
   filesAnswered(node: string, volume: string, data: Buffer): void;
   log(message: string): void;
 }
 
-/** By this name in TLS a connection says that it is for one question about content, and for no messages. */
+/** The TLS protocol name of a connection that carries one content request instead of messages. */
 const PIECES = 'kontiki-pieces';
 /**
- * The form of the messages. A process with another form is not spoken to: its copies are behind until both have one program, and are then
- * made whole. Version 1, of the first release with replicated volumes, names no protocol.
+ * The version of the message format. A process with another version is ignored: its copies fall behind until both run the
+ * same release, and are then resynced. Version 1, from the first release with replicated volumes, names no protocol.
  */
 const MESSAGES = 'kontiki-volumes-2';
 
@@ -53,7 +53,10 @@ interface Outgoing {
 const AGENTS = 'kontiki:agents';
 const NODES: ReadonlySet<unknown> = new Set(['kontiki:nodes', AGENTS]);
 
-/** The name of the node with this certificate; undefined: it is no node's. A node that joined again is called NAME.2 there. */
+/**
+ * The name of the node with this certificate; undefined if it is not a node's. A node that rejoined is NAME.2 in its
+ * certificate.
+ */
 function nodeIn(subject: { O?: unknown; CN?: unknown } | undefined): string | undefined {
   return NODES.has(subject?.O) ? String(subject?.CN).split('.', 1)[0] : undefined;
 }
@@ -68,7 +71,7 @@ export class Links {
   #wanted: ReadonlySet<string> = new Set();
   #retry: NodeJS.Timeout | undefined;
   #isClosed = false;
-  /** Nodes whose messages have another form, as the log has told. */
+  /** Nodes with another message version, which has been logged. */
   readonly #others = new Set<string>();
 
   constructor(events: LinkEvents) {
@@ -112,14 +115,14 @@ export class Links {
     return this.#outgoing.get(node)?.isOpen === true;
   }
 
-  /** A message to a node without a link is lost, as `opened` tells later. */
+  /** A message to a node without a link is dropped; `opened` later signals the new link. */
   send(node: string, volume: string, message: ToCopy): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true)
       link.send(encodeToCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
 
-  /** A connection for one question. Faults: VOLUME_LINK. */
+  /** Opens a connection for one request. Faults: VOLUME_LINK. */
   async dial(node: string): Promise<TLSSocket> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
@@ -283,9 +286,10 @@ function wayTo(node: string, address: string, certificates: Certificates): Conne
 }
 
 /**
- * Messages that may wait go with the next one, or after this time: one packet, and one process that wakes up, for a write and its flush.
- * Disks and busy machines take some milliseconds for a flush. Nobody waits for this time: a flush, and the heartbeat for whoever has to follow
- * a write (../replication/operations.ts), go at once. Sockets that read into a buffer of their own (`onread`) are no faster.
+ * Deferrable messages are sent with the next one, or after this delay, so that a write and its flush need one packet and one
+ * wake-up. Disks and busy machines take some milliseconds for a flush. No caller waits for this delay: a flush, and the
+ * heartbeat for a request that must follow a write (../replication/operations.ts), are sent at once. Sockets that read into
+ * their own buffer (`onread`) are no faster.
  */
 const WAIT_MS = 5;
 const WAITING_BYTES_MAX = 64 * 1024;
@@ -349,7 +353,7 @@ const FROM_COPY: readonly Kind[] = [
   [FILES],
 ];
 const ERRORS: readonly DiskError[] = ['full', 'damaged', 'failed'];
-/** In the flags: data follows; the copy has lost writes; nobody waits for it. The lowest two bits are the error. */
+/** The flags: data follows; the copy has lost writes; the message is deferrable. The lowest two bits are the error. */
 const [HAS_DATA, IS_LOST, MAY_WAIT] = [4, 8, 16];
 
 interface AnyMessage {
@@ -399,7 +403,7 @@ function decode(kinds: readonly Kind[], frame: Buffer): { volume: string; messag
   names.forEach((name, index) => (message[name] = frame.readDoubleLE(numbersAt + index * 8)));
   const data = frame.subarray(dataAt);
   if (type === 'welcome') {
-    // The bytes may lie where no number can begin.
+    // The bytes may be unaligned.
     message.marks = new Float64Array(Uint8Array.from(data).buffer);
     message.lost = (flags & IS_LOST) !== 0;
   } else if ((flags & HAS_DATA) !== 0) message.data = data;
@@ -420,7 +424,7 @@ const decodeToCopy = (frame: Buffer): { volume: string; message: ToCopy } =>
 const decodeFromCopy = (frame: Buffer): { volume: string; message: FromCopy } =>
   decode(FROM_COPY, frame) as { volume: string; message: FromCopy };
 
-/** Snapshots a stream of bytes into frames, without their length. Faults: VOLUME_FRAME. */
+/** Splits a byte stream into frames, without their length prefix. Faults: VOLUME_FRAME. */
 function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {
   let chunks: Buffer[] = [];
   let have = 0;

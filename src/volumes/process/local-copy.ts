@@ -1,4 +1,4 @@
-/** A copy of a volume on this node: what replication/copy.ts decides is done with its files. */
+/** A copy of a volume on this node: performs on its files what replication/copy.ts decides. */
 import { readFileSync, close, open, readSync, writeSync } from 'node:fs';
 import { Copy, type CopyHead } from '#src/volumes/replication/copy.ts';
 import { type FromCopy, REGION_BYTES, type ToCopy } from '#src/volumes/replication/messages.ts';
@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 
-/** It changes when the machine starts: what was not synced may then be gone. */
+/** Changes when the machine boots, after which unsynced data may be gone. */
 const lifeOfMachine = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 
 type Answer = (message: FromCopy) => void;
 type Result = Parameters<Copy['finished']>[1];
 
-/** Regions that one step of a check looks at, until it has one to read. Of those with checksums it reads one in so many. */
+/** How many regions one scrub step examines until it finds one to read. Of those with checksums it reads only a fraction. */
 const LOOKS = 256;
 const CHECK_EVERY = 64;
 
@@ -22,7 +22,7 @@ export class LocalCopy {
   readonly files: CopyFiles<CopyHead>;
   readonly snapshots: SnapshotFiles;
   readonly #copy: Copy;
-  /** The newest way to each writer. */
+  /** The newest link to each writer. */
   readonly #ways = new Map<string, Answer>();
   readonly #sums: BlockSums;
   #nextCheck = 0;
@@ -74,7 +74,7 @@ export class LocalCopy {
     await this.files.grow(bytes);
   }
 
-  /** Ends when the disk has done what it was asked for. */
+  /** Resolves when all pending disk operations have finished. */
   async close(): Promise<void> {
     if (this.#working > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
     await this.snapshots.close();
@@ -82,7 +82,7 @@ export class LocalCopy {
     await this.#sums.close();
   }
 
-  /** What is damaged is an error, and never taken for data. */
+  /** Damaged data is an error, and is never returned. */
   #read({ at, length }: { at: number; length: number }, finished: (result: Result) => void): void {
     this.files.read(at, length, (result) => {
       const isRight = result.data === undefined || this.#sums.isRight(at, result.data, this.#copy.marks);
@@ -91,8 +91,8 @@ export class LocalCopy {
   }
 
   /**
-   * The next step of a slow check of all regions: reads one that has checksums, or gives them to one that has none. Returns true for the
-   * latter, since others may lack them, too.
+   * The next step of a slow scrub: verifies a region that has checksums, or computes them for one that has none. Returns true
+   * for the latter, since others may lack them too.
    */
   check(): boolean {
     const { marks } = this.#copy;
@@ -120,7 +120,7 @@ export class LocalCopy {
   }
 
   #pump(): void {
-    // Answers may bring the next message at once.
+    // A response may trigger the next message synchronously.
     if (this.#isPumping) return;
     this.#isPumping = true;
     for (;;) {
@@ -160,16 +160,17 @@ const OWN_SUM_AT = SUMS_AT + (REGION_BYTES / BLOCK_BYTES) * 4;
 const ENTRY_BYTES = OWN_SUM_AT + 4;
 
 /**
- * Checksums of the blocks of one copy, in the file `sums` beside its data. A region gets them when nobody writes to it any more, so writes
- * pay nothing: its mark says then which content they belong to, and every later write gives it another mark (replication/core.ts).
- * From then on each read is checked, and all regions are read again in turns. What is damaged comes from another copy.
+ * Checksums of one copy's blocks, in the file `sums` beside its data. A region gets them when writes to it have stopped, so
+ * writes cost nothing extra: its mark identifies the content they belong to, and any later write changes the mark
+ * (replication/core.ts). From then on each read is verified, and a scrub rereads all regions in turn. Damaged data is fetched
+ * from another copy.
  *
- * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and one of all that. Little endian.
+ * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and a CRC-32 of all that. Little endian.
  */
 export class BlockSums {
   readonly #file: number;
   readonly #entry = Buffer.alloc(ENTRY_BYTES);
-  /** Whose checksums `#entry` has. With those of 64 regions in memory, reads here and there are no faster. */
+  /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
   #known = -1;
 
   private constructor(file: number) {
@@ -179,7 +180,7 @@ export class BlockSums {
   static async open(folder: string): Promise<BlockSums> {
     return new BlockSums(
       await promisify(open)(join(folder, 'sums'), 'a+', 0o600).then(async (file) => {
-        // `a+` makes the file, but writes only to its end.
+        // `a+` creates the file, but can only append.
         await promisify(close)(file);
         return await promisify(open)(join(folder, 'sums'), 'r+');
       }),
@@ -190,7 +191,7 @@ export class BlockSums {
     await promisify(close)(this.#file);
   }
 
-  /** True if there are checksums of what the region has under this mark. */
+  /** Whether there are checksums for the region's content under this mark. */
   has(region: number, mark: number): boolean {
     const entry = this.#entry;
     if (mark === 0) return false;
@@ -204,7 +205,7 @@ export class BlockSums {
     return entry.readDoubleLE(0) === mark;
   }
 
-  /** False if a block is not what was written. `marks`: of all regions. */
+  /** False if a block differs from what was written. `marks` are those of all regions. */
   isRight(at: number, data: Uint8Array, marks: Float64Array): boolean {
     let region = -1;
     let hasSums = false;
@@ -225,7 +226,7 @@ export class BlockSums {
     return true;
   }
 
-  /** `data`: all of the region, which nobody has written to meanwhile. */
+  /** `data` is the entire region, which must not have been written meanwhile. */
   set(region: number, mark: number, data: Uint8Array): void {
     const entry = this.#entry.fill(0);
     this.#known = -1;

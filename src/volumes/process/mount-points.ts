@@ -16,7 +16,7 @@ const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
 
 export const isMounted = (path: string): boolean => mountPoints().some((point) => point.path === path);
 
-/** Shows a mounted file system, or the device itself as a file, at a second place. Faults: VOLUME_UNSTAGED. */
+/** Bind-mounts a file system, or the device itself as a file. Faults: VOLUME_UNSTAGED. */
 export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
   if (!how.isFile && !isMounted(source)) throw new Fault('VOLUME_UNSTAGED', `nothing is mounted at ${source}`, 'later');
   if (isMounted(path)) return;
@@ -32,8 +32,8 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
 }
 
 /**
- * Unmounts a volume that Pods still want, and blocks the path until `bind`. Whoever has the volume open keeps the old file system. Files
- * below the mount are treated as by `unbind`. Throws if the path is not blocked afterwards.
+ * Unmounts a volume that Pods still want, and blocks the path until `bind`. Processes that have the volume open keep the old
+ * file system. Files below the mount are treated as by `unbind`. Throws if the path is not blocked afterwards.
  */
 export async function seal(path: string, leftOver: string): Promise<string | undefined> {
   if (isMounted(path))
@@ -51,7 +51,7 @@ export async function seal(path: string, leftOver: string): Promise<string | und
 
 /**
  * Unmounts, and removes the file or folder below the mount. Files in that folder were meant for the volume, so they are moved into
- * `leftOver`. Returns where they are now; undefined: there were none.
+ * `leftOver`. Returns where they are now; undefined if there were none.
  */
 export async function unbind(path: string, leftOver: string): Promise<string | undefined> {
   await unmount(path);
@@ -87,7 +87,7 @@ async function moveInto(folder: string, path: string): Promise<string> {
 export async function takesWrites(path: string): Promise<boolean> {
   return await command('touch', ['--no-create', '--reference', path, path]).then(
     () => true,
-    // A file system that is only slow is not given up.
+    // A file system that is only slow does not count as failed.
     (error: Error) => !/Read-only file system|Input\/output error/.test(error.message),
   );
 }

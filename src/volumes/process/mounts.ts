@@ -1,6 +1,6 @@
 /**
- * Where volumes are mounted on this node, by the calls of CSI. Kept in a file, so that a process that was killed mounts them again at the
- * same places when it starts over.
+ * Where CSI calls have mounted volumes on this node. Stored in a file, so that after a crash the next process mounts them at
+ * the same paths.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { unlessMissing } from './folders.ts';

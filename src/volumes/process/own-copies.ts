@@ -1,6 +1,7 @@
 /**
- * The copies of volumes that lie on this node. Each is compared with its record when that changes and at regular times, and no writer reaches
- * it before. One with writes that the record does not know is set aside; one that the record names no more is removed.
+ * The copies of volumes on this node. Each is compared with its record periodically and when that changes, and before any
+ * writer reaches it. A copy with writes that the record does not know is set aside; one that the record no longer names is
+ * removed.
  * Read next: ../records/lineage.ts (the comparison), copy-label.ts, set-aside.ts, removed-copies.ts.
  */
 import { existsSync } from 'node:fs';
@@ -19,24 +20,24 @@ import { LocalCopy } from './local-copy.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
 
-/** A copy is removed when the node has not named its volume for so long. */
+/** A copy is removed when the node has not named its volume for this long. */
 const FORGOTTEN_MS = 60_000;
 /** How often all copies are compared with their records. */
 const COMPARE_MS = 10_000;
 const EARLY_MAX = 10_000;
-/** Each copy takes a step of its check so often: while regions lack checksums, and afterwards. It reads 1 MiB at most. */
+/** The intervals of a copy's scrub steps: while regions lack checksums, and afterwards. A step reads at most 1 MiB. */
 const [CHECK_SOON_MS, CHECK_MS] = [250, 5000];
 
 export interface OwnCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
-  /** Asks the cluster; the answer also comes by `learn`. Undefined: there is no such volume. */
+  /** Asks the cluster; the answer also comes by `learn`. Undefined if there is no such volume. */
   newest(id: string): Promise<VolumeRecord | undefined>;
   /** Undefined: the servers are of an earlier release. */
   cluster(): string | undefined;
-  /** False while nobody tells this process about the records. */
+  /** False while this process gets no records from its node. */
   isKnowing(): boolean;
   opened(id: string): void;
-  /** Something that `states` tells may have changed. */
+  /** The result of `states` may have changed. */
   changed(): void;
   log(message: string): void;
   problems: ProcessProblems;
@@ -61,11 +62,11 @@ export class OwnCopies {
   readonly #unnamed = new Map<string, CopyFacts>();
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
-  /** The files of one volume are opened, closed and moved by one work at a time. */
+  /** Serializes opening, closing and moving the files of each volume. */
   readonly #inTurn = createSequences();
-  /** What the writer of a volume said that is not known here yet. */
+  /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
-  /** Since when each copy is named by no record. */
+  /** Since when no record has named each copy. */
   readonly #unnamedMs = new Map<string, number>();
   #node = '';
   #isClosed = false;
@@ -111,7 +112,7 @@ export class OwnCopies {
     }
   }
 
-  /** Copies take their steps one after the other: at the same time, each would need memory of its own for what it reads. */
+  /** Copies are scrubbed one at a time, since concurrent reads would each need a buffer. */
   #check(roundMs: number): void {
     const ids = [...this.open.keys()];
     const pauseMs = roundMs / Math.max(1, ids.length);
@@ -162,7 +163,7 @@ export class OwnCopies {
     return cluster !== undefined && (record.cluster ?? label?.cluster ?? cluster) !== cluster;
   }
 
-  /** Brings the copy in line with the newest record. Never rejects. */
+  /** Reconciles the copy with the newest record. Never rejects. */
   async #settle(id: string): Promise<void> {
     await this.#inTurn(id, async () => {
       const record = this.#on.recordOf(id);
@@ -213,7 +214,7 @@ export class OwnCopies {
     this.#takeEarly(id);
   }
 
-  /** Opens the files, which are made if they are not there. */
+  /** Opens the files, creating them if they are missing. */
   async #hold(record: VolumeRecord): Promise<Held> {
     const { id, bytes, copies } = record;
     const hasOther = copies.some(({ node, state, isEmpty }) => node !== this.#node && state === 'whole' && !isEmpty);
@@ -317,7 +318,7 @@ export class OwnCopies {
     const record = this.#on.recordOf(id);
     const copy = this.open.get(id);
     const { generation } = message;
-    // A writer from before this epoch, which the copy may not have heard of yet.
+    // A writer from an earlier epoch, which the copy may not know to be over.
     if (record?.lineage !== undefined && generation <= record.lineage.generation) {
       answer({ type: 'refused', generation: record.generation });
       return;
@@ -330,7 +331,7 @@ export class OwnCopies {
     // The record is still on its way here. A writer says hello once for each link.
     else if (message.type === 'hello' && this.#early.size < EARLY_MAX) {
       this.#early.set(id, () => this.received(from, id, message, answer, false));
-      // If the node is away, it sends all records when it is back.
+      // If the node is down, it sends all records when it reconnects.
       if (mayAsk && record !== undefined && generation > record.generation) this.#on.newest(id).catch(() => undefined);
     }
   }

@@ -2,7 +2,7 @@
  * The process that serves the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
  * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written here), own-copies.ts (the
  * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), handover.ts (upgrades).
- * Imports: std, the protocol in ../replication, the schema of CSI. A program of its own: sockets, files and mounts are its work.
+ * Imports: std, the protocol in ../replication, the schema of CSI. It is a separate program, and may use sockets, files and mounts.
  *
  * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees),
  * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
@@ -43,17 +43,17 @@ export interface ProcessOptions {
   program: string;
   clock: Clock;
   log: (message: string) => void;
-  /** Called when the process knows its node, which registers it as a driver. Returns how to end it. */
+  /** Called once the process knows its node, which registers it as a driver. Returns a function that stops it. */
   serveCsi: () => Promise<() => Promise<void>>;
-  /** Answers questions about the content of volumes (content.ts). */
+  /** Answers requests about the content of volumes (content.ts). */
   answerFor: (agent: string | undefined) => Answerer;
-  /** Another program has all volumes now, or there are none. */
+  /** Called when a successor has all volumes, or there are none. */
   gone: () => void;
 }
 
 /**
- * For the end of this process: to write what Pods have left, and to wait for others that do the same. Both are below the time that
- * `kontiki down` waits.
+ * Shutdown timeouts: to write the Pods' remaining data, and to wait for other nodes that do the same. Both are below the time
+ * that `kontiki down` waits.
  */
 const STOP_MS = 4000;
 const GUESTS_MS = 2000;
@@ -71,15 +71,15 @@ export class VolumesProcess {
   readonly #records = new Map<string, VolumeRecord>();
   readonly #copies: OwnCopies;
   readonly #writers: Writers;
-  /** Calls for one volume come one after the other. */
+  /** Serializes the calls for each volume. */
   readonly #turns = new Map<string, Promise<unknown>>();
-  /** How many there are for each volume, with the one that is carried out. */
+  /** The number of calls for each volume, including the running one. */
   readonly #calls = new Map<string, number>();
   readonly #idleRepair: IdleRepair;
   readonly #snapshotRepair: SnapshotRepair;
   readonly #problems = new ProcessProblems();
   #isGivingWay = false;
-  /** Who waits for the next records. */
+  /** Callers that wait for the next records. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: Shares;
   #reporting: NodeJS.Timeout | undefined;
@@ -93,7 +93,7 @@ export class VolumesProcess {
   #csi: ReturnType<ProcessOptions['serveCsi']> | undefined;
   #inherited: readonly Inherited[] = [];
   readonly #answerFor: ProcessOptions['answerFor'];
-  /** For questions about the content of volumes. */
+  /** For requests about the content of volumes. */
   readonly #pieces = createServer((socket) => void answerPieces(socket, this.#answerFor(undefined)));
 
   constructor({ directory, program, clock, log, serveCsi, answerFor, gone }: ProcessOptions) {
@@ -158,7 +158,7 @@ export class VolumesProcess {
     this.#links = new Links({
       received: (from, id, message, answer, isAgent) => {
         const deliver = (): void => this.#copies.received(from, id, message, answer);
-        // A writer that was replaced learns it by this answer.
+        // This response tells a writer that it was replaced.
         const refuse = (): void => answer({ type: 'refused', generation: this.#records.get(id)?.generation ?? 0 });
         if (isAgent) agents.take(from, id, { deliver, refuse });
         else deliver();
@@ -197,7 +197,7 @@ export class VolumesProcess {
     });
   }
 
-  /** `inherited`: volumes that are mounted already, from the process before this one. They are not touched before they are served. */
+  /** `inherited` are volumes that the previous process left mounted. They are not accessed until they are served. */
   async start(inherited?: readonly Inherited[]): Promise<void> {
     const missing = device.missingHere();
     if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
@@ -221,16 +221,16 @@ export class VolumesProcess {
     this.#writers.start();
   }
 
-  /** Unmounts all and forgets nothing: the next process mounts them again. */
+  /** Unmounts everything but keeps the list of mounts, so that the next process mounts them again. */
   async stop(): Promise<void> {
     this.#snapshotRepair.stop();
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
     await within(ended, STOP_MS);
-    // What could not be written by now gets errors, so that nothing waits for ever for copies that are gone.
+    // Writes that are still pending fail now, so that nothing waits forever for copies that are gone.
     await device.cleanUp(join(this.#folder, 'files'));
     await within(ended, CLOSE_MS);
-    // All nodes may stop at once: others still write to the copies here what their Pods have left.
+    // All nodes may stop at once, and others may still be writing their Pods' last data to the copies here.
     for (const endMs = performance.now() + GUESTS_MS; this.#links.hasGuests && performance.now() < endMs;)
       await new Promise((resolve) => setTimeout(resolve, 20));
     this.#writers.stopTimers();
@@ -252,9 +252,9 @@ export class VolumesProcess {
     )?.();
   }
 
-  /** Gives all volumes to a new program. Resolves when it has them. */
+  /** Hands all volumes to a new program. Resolves when it has them. */
   async #succeed(program: readonly string[]): Promise<void> {
-    // What the process before this one has left is taken up first, and calls that have begun are finished.
+    // First finishes adopting the previous process's volumes, and all running calls.
     await this.#started.promise;
     this.#isGivingWay = true;
     await Promise.all(this.#turns.values());
@@ -298,7 +298,7 @@ export class VolumesProcess {
     return value;
   }
 
-  /** Servers of earlier releases do not know the question, and allow everything. */
+  /** Servers of earlier releases do not know this request, and allow everything. */
   async agentsMay(mayOpen: AgentRight): Promise<boolean> {
     return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
@@ -317,7 +317,7 @@ export class VolumesProcess {
     return record;
   }
 
-  /** Changes the record as it is now; repeated when another write came first. `to` returns undefined if nothing is to be done. */
+  /** Updates the current record, retrying on a conflict. `to` returns undefined if there is nothing to do. */
   async change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord> {
     for (let attempt = 1; ; attempt += 1) {
       const record = await this.record(id);
@@ -334,7 +334,7 @@ export class VolumesProcess {
 
   // ── the calls of CSI ────────────────────────────────────────────────────────────────────────
 
-  /** Mounts the file system of a volume; a new volume gets one. */
+  /** Mounts a volume's file system, formatting a new volume first. */
   async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
     if ((await this.record(wanted.id)).shared === true)
       await this.#inTurn(`${wanted.id}/files`, () => this.#shares.stage(wanted));
@@ -354,7 +354,7 @@ export class VolumesProcess {
     } else await this.#writers.unpublish(id, path);
   }
 
-  /** Also in the log of the node. */
+  /** Also logs to the node's log. */
   #warn(log: string): void {
     this.#log(log);
     this.#control.sendToNode({ log });
@@ -366,7 +366,7 @@ export class VolumesProcess {
     else await this.#writers.unstage(id, path);
   }
 
-  /** The node writes this volume no more. */
+  /** This node stops being the volume's writer. */
   async release(id: string, node: string): Promise<void> {
     const free = ({ writer, isLent: _isLent, ...others }: VolumeRecord): VolumeRecord | undefined =>
       writer === node ? others : undefined;
@@ -402,12 +402,12 @@ export class VolumesProcess {
     return await this.#links.dial(node);
   }
 
-  /** What the Pods of this node have written to the volume, and not synced, goes to the copies. */
+  /** Flushes the unsynced writes of this node's Pods to the copies. */
   async syncFiles(id: string): Promise<void> {
     await this.#writers.syncFiles(id);
   }
 
-  /** For work with a volume that is written here, or by nobody: then this process writes it meanwhile. */
+  /** Runs work on a volume that is written here or has no writer; in the latter case this process is the writer meanwhile. */
   async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
     return await this.#writers.lend(id, work);
   }
@@ -499,7 +499,7 @@ export class VolumesProcess {
     this.#learning = Promise.withResolvers();
   }
 
-  /** What status and metrics show, when it changes. */
+  /** Reports the state for status and metrics, when it changes. */
   #reportState(afterMs = STATE_MS): void {
     this.#reporting ??= setTimeout(() => {
       this.#reporting = undefined;
@@ -509,7 +509,7 @@ export class VolumesProcess {
           if (text === this.#reported || !this.#control.isConnected) return;
           this.#reported = text;
           this.#control.sendToNode({ state });
-          // A copy may be closed meanwhile; nobody who writes should lose this process for that.
+          // A copy may be closed meanwhile, which must not crash the process for the writers.
         },
         (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
       );

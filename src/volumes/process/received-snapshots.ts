@@ -1,6 +1,6 @@
 /**
- * Snapshots that were taken before this copy was whole, and that it has fetched from another node. They share nothing with the copy's own
- * data, whose regions have other marks than they had there (snapshot-files.ts keeps the snapshots that were taken here).
+ * Snapshots that were taken before this copy was in sync, and that it fetched from another node. They share nothing with the
+ * copy's own data, whose regions have different marks (snapshot-files.ts keeps the snapshots taken here).
  *
  *   snapshots/MARK/head     JSON, written last
  *   snapshots/MARK/REGION   1 MiB, sparse, then its CRC-32 (u32, little endian). No file: all zeros.
@@ -25,12 +25,12 @@ export interface SnapshotToReceive {
   name: string;
   mark: number;
   bytes: number;
-  /** Of a record that names it. An older record does not say that it was deleted. */
+  /** The revision of a record that names it. Its absence from an older record does not mean that it was deleted. */
   revision: number;
 }
 
 interface Head extends SnapshotToReceive {
-  /** Without what it shared with the snapshot before when it came. */
+  /** Excludes what it shared with the previous snapshot when it was received. */
   usedBytes: number;
 }
 
@@ -38,7 +38,7 @@ export class ReceivedSnapshots {
   readonly #folder: string;
   readonly #heads: Map<string, Head>;
   readonly #log: (message: string) => void;
-  /** Changes of the files, one after the other. */
+  /** Serializes changes to the files. */
   #changing: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
@@ -112,7 +112,7 @@ export class ReceivedSnapshots {
       for (const region of unchanged)
         await this.#change(() => link(join(this.#folderOf(base!), String(region)), join(folder, String(region))));
       await this.#change(async () => {
-        // A region that was deleted with it would have been taken for zeros.
+        // A region that was deleted with it would be mistaken for zeros.
         if (base !== undefined) this.#mustHave(base);
         const head: Head = { ...snapshot, usedBytes };
         await syncFolder(folder);
@@ -144,7 +144,7 @@ export class ReceivedSnapshots {
     }
   }
 
-  /** Deletes the snapshots that the record names no more. */
+  /** Deletes the snapshots that the record no longer names. */
   learn({ snapshots, revision = 0 }: VolumeRecord): void {
     for (const head of this.#heads.values()) {
       if (revision < head.revision || snapshots.some(({ id }) => id === head.name)) continue;
@@ -153,7 +153,7 @@ export class ReceivedSnapshots {
     }
   }
 
-  /** Ends a transfer that is under way. Afterwards the folder may be moved. */
+  /** Aborts a running transfer. Afterwards the folder may be moved. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#changing;
@@ -170,7 +170,7 @@ export class ReceivedSnapshots {
     return await done;
   }
 
-  /** What stays is deleted when the copy is opened again. */
+  /** Leftovers are deleted when the copy is next opened. */
   #delete(snapshot: SnapshotToReceive): void {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
@@ -194,7 +194,7 @@ export class ReceivedSnapshots {
   async #read(head: Head, region: number): Promise<Buffer> {
     const path = join(this.#folderOf(head), String(region));
     const file = await unlessMissing(readFile(path));
-    // Somebody may have deleted the whole folder.
+    // The entire folder may have been deleted.
     if (file === undefined && (await headIn(dirname(path))) === undefined) throw gone(head.name);
     this.#mustHave(head);
     if (file === undefined) return ZEROS;

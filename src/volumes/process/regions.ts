@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
-/** What is all zeros, or equal in both snapshots, is not sent: so a small change costs no whole region. */
+/** Blocks that are zero, or equal in both snapshots, are not sent, so a small change does not cost an entire region. */
 const BLOCK_BYTES = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
@@ -24,7 +24,7 @@ export async function writeParts(file: FileHandle, parts: Iterable<Piece>): Prom
       at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
 }
 
-/** The blocks that differ from those before, or from zeros, joined where they touch. */
+/** The blocks that differ from the previous ones, or from zeros; adjacent blocks are merged. */
 export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<Piece> {
   let from: number | undefined;
   for (let at = 0; at <= content.length; at += BLOCK_BYTES) {

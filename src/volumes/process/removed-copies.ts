@@ -1,4 +1,4 @@
-/** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is room. */
+/** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is space. */
 import { existsSync } from 'node:fs';
 import { mkdir, rename, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,9 +9,9 @@ import { CopyFiles } from './copy-files.ts';
 import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
-/** Below this part of the disk, the oldest ones go earlier. */
+/** If less than this fraction of the disk is free, the oldest ones are deleted earlier. */
 const FREE_LEAST = 0.1;
-/** In the folder of a copy that was recreated since: what was put aside is old. */
+/** A marker file in the folder of a recreated copy: the removed copy is outdated. */
 const OUTDATED = 'outdated';
 
 export class RemovedCopies {
@@ -27,7 +27,7 @@ export class RemovedCopies {
   /** The copy must be closed. */
   async add(id: string, nowMs: number): Promise<void> {
     const [from, to] = [join(this.#copies, id), join(this.#removed, id)];
-    // One that was never complete is of no use, and must not take the place of another.
+    // One that was never complete is useless, and must not replace another.
     if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(from))) {
       await deleteCopy(from);
       return;
@@ -38,12 +38,15 @@ export class RemovedCopies {
     await utimes(to, nowMs / 1000, nowMs / 1000);
   }
 
-  /** Before the copy of this node is opened: its files come back, unless newer ones are there or the volume has gone on without them. */
+  /**
+   * Called before this node's copy is opened: restores its removed files, unless there are newer ones or the volume has
+   * continued without them.
+   */
   async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
     const [from, to] = [join(this.#removed, id), join(this.#copies, id)];
     const head = await headOf(from);
     if (head === undefined || !(await isIncomplete(to))) return false;
-    // A new writer may have begun already. It counts on this copy while the record calls it whole.
+    // A new writer may have started already. It relies on this copy while the record calls it in sync.
     const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
     if (existsSync(join(from, OUTDATED))) return false;
     if (generation > head.generation && !isWhole) {
@@ -59,7 +62,7 @@ export class RemovedCopies {
     return true;
   }
 
-  /** The room that each takes on the disk, which new volumes may have. */
+  /** The disk space that each takes, which is available to new volumes. */
   async usedBytes(): Promise<[id: string, bytes: number][]> {
     const ids = await namesIn(this.#removed);
     return await Promise.all(
@@ -70,7 +73,7 @@ export class RemovedCopies {
     );
   }
 
-  /** Deletes what was put aside a day ago, and the oldest ones while the disk is nearly full. True if there was something. */
+  /** Deletes copies removed a day ago, and the oldest ones while the disk is nearly full. Returns true if there were any. */
   async clean(nowMs: number, freePart = (): Promise<number> => freePartOf(this.#removed)): Promise<boolean> {
     const ids = await namesIn(this.#removed);
     const aside = await Promise.all(
@@ -94,7 +97,7 @@ async function freePartOf(folder: string): Promise<number> {
 const headOf = async (folder: string): Promise<CopyHead | undefined> =>
   await unlessDamaged(CopyFiles.headIn<CopyHead>(folder));
 
-/** Nothing is there, or files that were never filled. Damaged ones may still have the data. */
+/** Whether the files are missing or were never filled. Damaged ones may still have the data. */
 const isIncomplete = async (folder: string): Promise<boolean> =>
   await CopyFiles.headIn<CopyHead>(folder).then(
     (head) => head === undefined || head.even === 0,

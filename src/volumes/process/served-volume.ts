@@ -18,13 +18,13 @@ export interface ServedOptions {
   /** Committed, with this node as its writer and a new generation. */
   record: VolumeRecord;
   send(to: string, message: ToCopy): void;
-  /** Asks for a change of the record; its outcome comes by `learn`. */
+  /** Requests a change of the record; the outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
   /** The writer has ended; all requests fail. */
   ended(reason: string): void;
 }
 
-/** Well below the time after which a kernel warns of tasks that hang. */
+/** Well below the kernel's hung-task timeout. */
 const LET_GO_MS = 20_000;
 
 export class ServedVolume {
@@ -61,7 +61,7 @@ export class ServedVolume {
         this.#writer.discard(request, at, length, now());
         this.#pump();
       },
-      // To begin it after a write already, where each one was flushed before, makes no difference.
+      // Starting it right after a write, when all earlier ones were flushed, made no difference.
       flush: (request) => {
         this.#writer.flush(request, now());
         this.#pump();
@@ -86,7 +86,7 @@ export class ServedVolume {
     return Object.fromEntries(Object.entries(this.#writer.missing).map(([node, regions]) => [node, regions ?? 0]));
   }
 
-  /** Another text when something may have changed that people are told of. */
+  /** A string that changes whenever the state reported to users may have changed. */
   get doing(): string {
     return `${this.state} ${this.#writer.asked} ${Object.values(this.#writer.missing).join()}`;
   }
@@ -117,7 +117,7 @@ export class ServedVolume {
     this.#pump();
   }
 
-  /** Answered as soon as the writer serves. Faults: an Error if it ends before. */
+  /** Answered once the writer is serving. Throws if it stops before that. */
   async read(at: number, length: number): Promise<Uint8Array> {
     return (await this.#ask((request) => this.#writer.read(request, at, length, performance.now()))).data!;
   }
@@ -145,13 +145,16 @@ export class ServedVolume {
     });
   }
 
-  /** The next writer has nothing to wait for. What is asked from now on fails. */
+  /** Closes cleanly, so that the next writer has nothing to wait for. Later requests fail. */
   closeWriter(): void {
     this.#writer.close(performance.now());
     this.#pump();
   }
 
-  /** Answers what it has read, and reads no more. Faults: VOLUME_BUSY when that takes too long; the volume continues then. */
+  /**
+   * Answers the requests it has read, and reads no more. Faults: VOLUME_BUSY if that takes too long; the volume then
+   * continues.
+   */
   async letGo(): Promise<void> {
     this.#isLettingGo = true;
     this.file.pause();
@@ -179,7 +182,7 @@ export class ServedVolume {
       const { messages, answers, freed, change } = this.#writer.take();
       if (messages.length + answers.length + freed.length === 0 && change === undefined) break;
       for (const answer of answers) this.#answer(answer);
-      // The disk of this node may hold up this process for a moment. Meanwhile the kernel and the other nodes have their work.
+      // The local disk may block this process briefly, so the kernel and the other nodes get their work first.
       const { node } = this.#options;
       for (const { to, message } of messages) if (to !== node) this.#options.send(to, message);
       for (const { to, message } of messages) if (to === node) this.#options.send(to, message);

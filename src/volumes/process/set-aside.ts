@@ -9,7 +9,7 @@ import type { SetAside } from '#src/volumes/records/messages.ts';
 import { factsIn, readLabel } from './copy-label.ts';
 import { deleteCopy, namesIn, syncFolder, unlessDamaged } from './folders.ts';
 
-/** Between the time and the cluster in a name. */
+/** The separator between the time and the cluster in a name. */
 const BY = '_';
 
 export class SetAsideCopies {
@@ -46,7 +46,7 @@ export class SetAsideCopies {
     await rmdir(join(this.#folder, id)).catch(() => undefined); // It has others.
   }
 
-  /** The volume was deleted. A cluster that has not set the copy aside may just not know the volume. */
+  /** The volume was deleted. Only the cluster that set a copy aside may discard it; another may simply not know the volume. */
   async discardAll(id: string, cluster: string): Promise<void> {
     for (const name of await namesIn(join(this.#folder, id))) {
       if (!name.endsWith(BY + cluster)) continue;
@@ -77,7 +77,7 @@ async function describe(folder: string, name: string): Promise<SetAside> {
   return { name, writtenAt: (data?.mtime ?? new Date(0)).toISOString(), usedBytes: (data?.blocks ?? 0) * 512, facts };
 }
 
-/** After a power cut the copy must not be back in its old place, beside a record that has gone on. */
+/** After a power cut the copy must not reappear in its old place, since the record has moved on. */
 async function move(from: string, to: string): Promise<void> {
   await mkdir(dirname(to), { recursive: true, mode: 0o700 });
   await rename(from, to);

@@ -1,8 +1,10 @@
 /**
- * The snapshots of one copy, beside its files: `cuts/MARK/` has `head`, which is JSON in the first 4096 bytes and then the marks, and `data`, where
- * regions that were overwritten since lie at their places. What is not there is still in the copy itself (../replication/snapshot-chain.ts).
+ * The snapshots of one copy, beside its files. `cuts/MARK/` has `head`, with JSON in the first 4096 bytes and then the marks,
+ * and `data`, with the regions overwritten since, at their offsets. All other regions are still in the copy itself
+ * (../replication/snapshot-chain.ts).
  *
- * A snapshot never stops a write: when the old content cannot be kept, since the disk is full, the snapshots that need it are given up on this node.
+ * A snapshot never blocks a write: if the old content cannot be saved because the disk is full, this node drops the snapshots
+ * that need it.
  */
 import { mkdir, open, readFile, rename, rm, stat, writeFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,7 +26,10 @@ const KEPT_AT_ONCE = 4;
 /** What a copy is told of a new snapshot. */
 export interface SnapshotAbout {
   name: string;
-  /** Of the record that names the snapshot for the first time. An older one does not say that it is gone. */
+  /**
+   * The revision of the first record that names the snapshot. Its absence from an older one does not mean that it was
+   * deleted.
+   */
   revision: number;
 }
 
@@ -38,20 +43,23 @@ type Marks = readonly (readonly [region: number, mark: number])[];
 interface SnapshotFilesOptions {
   /** Of the copy, in the same folder. */
   files: CopyFiles;
-  /** False if a block is not what was written: what is damaged is not kept as if it were right. `marks`: of all regions. */
+  /**
+   * False if a block differs from what was written, so that damaged data is not saved as valid. `marks` are those of all
+   * regions.
+   */
   isRight: (at: number, data: Uint8Array, marks: Float64Array) => boolean;
   log: (message: string) => void;
 }
 
 export class SnapshotFiles {
-  /** Those that were taken before this copy was whole. Reads and deletions here cover them, too. */
+  /** Those taken before this copy was in sync. Reads and deletions here cover them too. */
   readonly received: ReceivedSnapshots;
   readonly #folder: string;
   readonly #files: CopyFiles;
   readonly #isRight: SnapshotFilesOptions['isRight'];
   readonly #chain: SnapshotChain<StoredSnapshot>;
   readonly #log: (message: string) => void;
-  /** Snapshots are removed one after the other. */
+  /** Snapshots are removed one at a time. */
   #removing: Promise<void> = Promise.resolve();
 
   private constructor(
@@ -72,10 +80,11 @@ export class SnapshotFiles {
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
     for (const name of await namesIn(folder)) {
-      // A snapshot has only what was overwritten since. Beside new files of the copy it would give their content for its own.
+      // A snapshot holds only what was overwritten since. Next to new files of the copy, it would return their content as its
+      // own.
       const snapshot = files.stored === undefined ? undefined : await openSnapshot(join(folder, name));
       if (snapshot !== undefined) stored.push(snapshot);
-      // It was being made, or removed.
+      // Its creation or removal was interrupted.
       else await deleteFolder(join(folder, name), 'head');
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
@@ -88,7 +97,10 @@ export class SnapshotFiles {
 
   // ── writes ──────────────────────────────────────────────────────────────────────────────────
 
-  /** Before marks are noted: makes a new snapshot, and keeps the old content of regions that are about to change. `then` gets data if the snapshot is made. */
+  /**
+   * Called before marks are written: takes a new snapshot, and saves the old content of regions that are about to change.
+   * `then` gets data if the snapshot was taken.
+   */
   before(note: { marks: Marks; snapshot?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
     if (note.snapshot === undefined && this.#chain.toKeep(note.marks).length === 0) {
       then();
@@ -211,7 +223,7 @@ export class SnapshotFiles {
     }
   }
 
-  /** The room that each snapshot takes here. */
+  /** The space that each snapshot takes here. */
   async usedBytes(): Promise<Record<string, number>> {
     const used = this.received.usedBytes;
     for (const { name, folder, isDropped } of this.#chain.all)
@@ -221,7 +233,7 @@ export class SnapshotFiles {
 
   // ── removal ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Drops the snapshots that the record names no more. */
+  /** Drops the snapshots that the record no longer names. */
   learn(record: VolumeRecord): void {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
@@ -289,7 +301,7 @@ async function openSnapshot(folder: string): Promise<StoredSnapshot | undefined>
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };
 }
 
-/** A full disk has room for it, too. */
+/** Works on a full disk too. */
 async function markDropped({ folder }: StoredSnapshot): Promise<void> {
   await rename(join(folder, 'head'), join(folder, 'dropped'));
   await syncFolder(folder);

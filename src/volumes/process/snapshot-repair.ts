@@ -9,12 +9,12 @@ import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { SnapshotFiles } from './snapshot-files.ts';
 
-/** After a change of a record, and after a failure. */
+/** The delays after a change of a record, and after a failure. */
 const [SOON_MS, RETRY_MS] = [500, 10_000];
 
 export interface SnapshotRepairOptions {
   records: ReadonlyMap<string, VolumeRecord>;
-  /** Of the copy on this node; undefined: it has none that is open. */
+  /** Of the copy on this node; undefined if it has none that is open. */
   snapshotsOf: (id: string) => SnapshotFiles | undefined;
   read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<Piece>;
   problems: ProcessProblems;
@@ -23,7 +23,7 @@ export interface SnapshotRepairOptions {
 
 export class SnapshotRepair {
   readonly #options: SnapshotRepairOptions;
-  /** MiB that have come since this process began, by volume, while it lacks a snapshot. */
+  /** By volume, while it lacks a snapshot: the MiB received since this process started. */
   readonly receivedMiB = new Map<string, number>();
   #timer: NodeJS.Timeout | undefined;
   /** One snapshot at a time. */
@@ -58,7 +58,7 @@ export class SnapshotRepair {
     else if (state !== 'working') this.wake();
   }
 
-  /** The oldest first: of the next one only the differences are sent. One that fails does not hold up the others. */
+  /** Oldest first, so that only the differences of the next one are sent. A failure does not block the others. */
   async #repair(volume: string): Promise<void> {
     const { records, snapshotsOf, read, changed } = this.#options;
     const [record, here] = [records.get(volume), snapshotsOf(volume)];

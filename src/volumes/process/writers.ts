@@ -1,5 +1,6 @@
 /**
- * The volumes that this node writes: it becomes their writer, makes a block device of each, mounts it, and gives it up when it fails.
+ * The volumes that this node writes: it becomes their writer, exposes each as a block device, mounts it, and unmounts it if
+ * it fails.
  * Read next: served-volume.ts (one of them), device.ts, mount-points.ts.
  */
 import { closeSync } from 'node:fs';
@@ -21,17 +22,17 @@ import { TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { Shares } from '#src/volumes/shared/shares.ts';
 import type { Inherited } from './handover.ts';
 
-/** How many generations one call tries, until the copies know none that is newer. The kubelet calls again. */
+/** How many generations one call tries, until the copies know no newer one. The kubelet retries the call. */
 const GENERATIONS_MAX = 50;
-/** How often the room of deleted files is given back. */
+/** How often the space of deleted files is trimmed. */
 const TRIM_MS = 60 * 60 * 1000;
-/** How often file systems that have had errors are tried. */
+/** How often file systems that have had errors are probed. */
 const PROBE_MS = 3000;
-/** A writer that is closed waits for its copies; they notice by themselves that it is gone. */
+/** The timeout for a closing writer to reach its copies; otherwise they notice by themselves that it is gone. */
 export const CLOSE_MS = 5000;
-/** A file system begins within it. */
+/** A file system's superblock lies within these first bytes. */
 const FIRST_BYTES = 4096;
-/** In place of the type of a file system: only this process reads and writes the volume. */
+/** A placeholder for the file system type: only this process reads and writes the volume. */
 const LENT = 'lent';
 
 interface Served {
@@ -50,7 +51,7 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
   );
 };
 
-/** The kubelet waits 120 s for a call; it should hear the reason. */
+/** The kubelet waits 120 s for a call, and should get the reason before that. */
 export const SERVE_MS = 90_000;
 /** The rest of the volume process. */
 export interface WritersHost {
@@ -63,14 +64,14 @@ export interface WritersHost {
   ask(question: Question): Promise<VolumeRecord | undefined>;
   change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord>;
   release(id: string, node: string): Promise<void>;
-  /** Calls for one volume come one after the other. */
+  /** Serializes the calls for each volume. */
   inTurn<T>(id: string, work: () => Promise<T>): Promise<T>;
   wantLinks(): void;
   /** The state of a volume has changed; `busy`: by its writes. */
   changed(): void;
   busy(): void;
   log(message: string): void;
-  /** Also in the log of the node. */
+  /** Also logs to the node's log. */
   warn(message: string): void;
 }
 
@@ -145,7 +146,10 @@ export class Writers {
     this.#reportLeftOver(id, kept);
   }
 
-  /** A path that cannot be blocked is a problem of the node. The volume is withdrawn all the same, unless it is still mounted there. */
+  /**
+   * A path that cannot be blocked is reported as a node problem. The volume is withdrawn anyway, unless it is still mounted
+   * there.
+   */
   async seal(id: string, path: string): Promise<void> {
     try {
       this.#reportLeftOver(id, await seal(path, join(this.#folder, 'left-over', id)));
@@ -177,7 +181,7 @@ export class Writers {
   }
 
   async #trim(): Promise<void> {
-    // What a snapshot has would only move to it.
+    // Trimming would only move the data into a snapshot.
     const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
     for (const { id, path, type } of this.mounts.all)
       if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
@@ -188,7 +192,7 @@ export class Writers {
     this.#probing = setTimeout(() => void this.#probe().finally(() => this.#probeLater()), PROBE_MS).unref();
   }
 
-  /** Gives up file systems that refuse writes since their disks have failed or were full. */
+  /** Unmounts file systems that refuse writes because their disks failed or were full. */
   async #probe(): Promise<void> {
     for (const { id, path, type, flags } of this.mounts.all) {
       const served = this.served.get(id);
@@ -213,14 +217,14 @@ export class Writers {
       .catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
   }
 
-  /** What the Pods of this node have written to the volume, and not synced, goes to the copies. */
+  /** Flushes the unsynced writes of this node's Pods to the copies. */
   async syncFiles(id: string): Promise<void> {
     const [staged, served] = [this.mounts.of(id), this.served.get(id)];
     if (staged === undefined || served?.device === undefined) return;
     await device.command('sync', staged.type === '' ? [served.device] : ['-f', staged.path]);
   }
 
-  /** For work with a volume that is written here, or by nobody: then this process writes it meanwhile. */
+  /** Runs work on a volume that is written here or has no writer; in the latter case this process is the writer meanwhile. */
   async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
     return await this.#host.inTurn(id, async () => {
       const known = this.served.get(id);
@@ -242,7 +246,7 @@ export class Writers {
     return join(this.#folder, 'files', id);
   }
 
-  /** `isUsed`: a Pod has had the volume, whatever an older record says. */
+  /** `isUsed`: a Pod has used the volume, whatever an older record says. */
   async #serve(wanted: Omit<StagedVolume, 'published'>, isUsed: boolean, attempt = 1): Promise<void> {
     const { id, path, type, flags } = wanted;
     const record = await this.#claim(id, isUsed, type === LENT);
@@ -270,7 +274,7 @@ export class Writers {
         if (isBlank || (record.formatted !== true && isHalfFormatted(first, type))) await device.format(loop, type);
         else await device.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
-      // From here on new, empty copies are a loss.
+      // From now on a new, empty copy means data loss.
       await this.#host.change(id, (now) => (now.formatted === true ? undefined : { ...now, formatted: true }));
       if (type !== '') await device.mountDevice(loop, type, path, flags);
       served.device = loop;
@@ -280,7 +284,7 @@ export class Writers {
       await this.#withdraw(id, true);
       const now = this.#host.records.get(id);
       const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
-      // Nobody has replaced it: the record of a restored cluster is older than the copies.
+      // No other writer replaced it: the record of a restored cluster is older than the copies.
       if (state !== 'replaced' || !isOurs || attempt === GENERATIONS_MAX)
         throw state === 'empty' ? emptyFault(record) : error;
       await this.#serve(wanted, isUsed, attempt + 1);
@@ -349,12 +353,12 @@ export class Writers {
     return volume;
   }
 
-  /** Ends to write a volume here. `isForced`: also if somebody still uses it, who then gets errors. */
+  /** Stops writing a volume here. With `isForced`, even if it is still in use; its users then get errors. */
   async #withdraw(id: string, isForced: boolean): Promise<void> {
     const served = this.served.get(id);
     const staged = this.mounts.of(id);
     const folder = this.fileFolder(id);
-    // Nobody can flush to a writer that has ended.
+    // A writer that has stopped cannot flush.
     const isDead = served === undefined || served.volume.hasEnded;
     if (isDead) served?.volume.file.close();
     // An unmount writes nothing while others still have the file system (device.ts).
@@ -383,7 +387,7 @@ export class Writers {
     this.#host.problems.ended('mountPoints', target);
   }
 
-  /** What was asked meanwhile waits in the kernel. */
+  /** Requests made meanwhile wait in the kernel. */
   async goOn(inherited: readonly Inherited[]): Promise<void> {
     await Promise.all(
       inherited
@@ -397,16 +401,16 @@ export class Writers {
             })
             .catch((error: unknown) => {
               this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
-              // Whoever waits for it gets errors. It is mounted again below.
+              // Pending requests fail. It is mounted again below.
               closeSync(descriptor);
             }),
         ),
     );
   }
 
-  /** A process before this one was killed: its volumes are mounted again. The kubelet restarts their containers. */
+  /** Remounts the volumes of a previous process that was killed. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
-    // The homes of shared volumes begin again when somebody asks for their files.
+    // The homes of shared volumes restart on the next request for their files.
     for (const { id } of this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path)))
       await this.#host
         .inTurn(id, async () => {
@@ -423,7 +427,7 @@ export class Writers {
         .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${messageOf(error)}`));
   }
 
-  /** Writes what the Pods have left, and unmounts all. */
+  /** Flushes the Pods' remaining data, and unmounts everything. */
   async endAll(): Promise<void> {
     const end = async (id: string): Promise<void> => {
       await this.syncFiles(id).catch((error: unknown) => this.#host.log(`${id} was not synced: ${messageOf(error)}`));

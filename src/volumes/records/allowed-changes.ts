@@ -4,7 +4,7 @@ import type { VolumeRecord, VolumeCopy } from '#src/volumes/record.ts';
 const isCount = (value: unknown, least: number): value is number =>
   Number.isSafeInteger(value) && Number(value) >= least;
 
-/** Why a process may not change the record so; undefined: it may. The cluster alone gives and takes copies. */
+/** Why a process may not make this change; undefined if it may. Only the cluster adds and removes copies. */
 export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | undefined {
   if (to.id !== before.id || to.wanted !== before.wanted || to.shared !== before.shared)
     return 'the id of a volume, its number of copies and who may use it stay';
@@ -15,7 +15,7 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
   if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
     return `the generation does not follow ${before.generation}`;
   const isNewWriter = to.writer !== undefined && to.writer !== before.writer;
-  // The files of a shared volume continue elsewhere: the copies then refuse the writer of before.
+  // A shared volume's home moves, and the copies then refuse the previous writer.
   const isHeld = before.writer !== undefined && before.isLent !== true && before.shared !== true;
   if (isNewWriter && isHeld) return `${before.writer} writes it`;
   if (isNewWriter && to.generation === before.generation) return 'a new writer needs a new generation';
@@ -34,8 +34,8 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
 }
 
 /**
- * Why an agent may not change the record so; undefined: it may. It writes the volumes that are attached to its node. What the cluster does
- * with volumes is done by servers, as long as one of them can (`isNeeded`: none can).
+ * Why an agent may not make this change; undefined if it may. It writes the volumes attached to its node. The cluster's own
+ * work on volumes is left to servers, unless none can do it (`isNeeded`).
  */
 export function refusalOfAgent(
   node: string,

@@ -1,7 +1,7 @@
 /**
- * A server corrects the records of volumes by what the nodes find on their disks: at regular times, and before a volume of a restored cluster
- * gets a writer. It also carries out an administrator's choice between two histories.
- * Read next: lineage.ts (the rules), reports.ts (what the nodes have said).
+ * A server corrects the volume records from what the nodes find on their disks: periodically, and before a volume of a
+ * restored cluster gets a writer. It also carries out an administrator's choice between two histories.
+ * Read next: lineage.ts (the rules), reports.ts (the nodes' reports).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -20,15 +20,15 @@ import type { VolumeRecords } from './records.ts';
 import { REPLACE_MS } from './placement.ts';
 import { factsOf, lateNodes, setAsideOf, type Rooms } from './reports.ts';
 
-/** In place of the cluster, in a record that the copies have shown to be old. */
+/** Replaces the cluster id in a record that the copies have shown to be outdated. */
 const OUTDATED = 'outdated';
 
 export interface Audit {
-  /** Corrects all records. Of the leader. Returns what the nodes have reported. */
+  /** Corrects all records; runs on the leader. Returns the nodes' reports. */
   audit(awayMs: (node: string) => number): Promise<Rooms>;
-  /** A process wants this record. Faults: VOLUME_UNCOMPARED while it would write from a record that is older than the copies. */
+  /** Called when a process wants this record. Faults: VOLUME_UNCOMPARED while the record is older than the copies. */
   beforeWriter: (id: string, to: VolumeRecord) => Promise<void>;
-  /** The volume continues from, or gives up, the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  /** Uses or discards the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
   choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
 }
 
@@ -115,7 +115,7 @@ const noneOn = (node: string, all: readonly { node: string }[]): string =>
 const isOfEarlierRelease = (node: string, rooms: Rooms): boolean =>
   rooms.has(node) && rooms.get(node)!.reportsCopies !== true;
 
-/** The next state of a record by the nodes' reports; undefined: they do not tell enough yet. Pure. */
+/** The record corrected by the nodes' reports; undefined if these are not sufficient yet. Pure. */
 export function corrected(
   record: VolumeRecord,
   rooms: Rooms,
@@ -128,7 +128,7 @@ export function corrected(
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
   if (isOfEarlierCluster(record, cluster) && !isMixed)
     return isLate ? undefined : reconciled(record, facts, cluster, safe);
-  // First all writers end, so that the copies stand still.
+  // All writers are stopped first, so that the copies no longer change.
   if (!isMixed && isOutdated(record, facts, cluster)) return { ...record, cluster: OUTDATED };
   if (record.cluster === undefined && isLate) return undefined;
   const { discarded = [], ...rest } = audited(record, facts, safe);

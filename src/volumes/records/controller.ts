@@ -1,4 +1,4 @@
-/** A server's side of replicated volumes: answers the nodes' questions, and chooses which of them get copies. */
+/** A server's side of replicated volumes: answers the nodes' requests, and places copies. */
 import { askEach } from '#src/base/ask-each.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -18,19 +18,22 @@ export const ROOM_MS = 2000;
 const GIBIBYTE = 1024 ** 3;
 
 export interface VolumesController extends Omit<Audit, 'beforeWriter'> {
-  /** `node`: that asks. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE, VOLUME_ROOM, VOLUME_RIGHTS for an agent. */
+  /**
+   * `node` is the caller. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE, VOLUME_ROOM, VOLUME_RIGHTS
+   * for an agent.
+   */
   answer(node: string, question: Question): Promise<unknown>;
-  /** Gives volumes new copies in place of those on nodes that are away for long. Of the leader. */
+  /** Replaces copies on nodes that have been away for long. Runs on the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
-  /** What an administrator wants. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
+  /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
-  /** What the process of each node says; those that do not answer are missing. `nodes`: only these are asked. */
+  /** Each node's report; nodes that do not answer are missing. With `nodes`, only these are asked. */
   rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
 }
 
 export function createVolumesController(options: {
   records: VolumeRecords;
-  /** The id of this cluster, which is another one after a recovery or restore. */
+  /** This cluster's id, which changes with a recovery or restore. */
   cluster?: string;
   /** By the names of nodes. */
   peers: Pick<Peers, 'request'>;
@@ -65,7 +68,8 @@ export function createVolumesController(options: {
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
     const found = await rooms();
-    // It was made before, after the state from which the cluster was restored. Without a cluster its record is compared with the copies.
+    // It was created after the state from which the cluster was restored. A record without a cluster id is compared with the
+    // copies.
     const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
     const all = placesOf(found);
     const chosen = choosePlaces(all, { bytes, count: copies, first: node });
@@ -104,7 +108,7 @@ export function createVolumesController(options: {
     return holds(records.local()) || holds(await records.confirmed());
   }
 
-  /** A machine that was broken into must not get at the volumes of others. */
+  /** A compromised machine must not reach the volumes of others. */
   async function refuseAgent(node: string, question: Question): Promise<void> {
     const state = await records.confirmed();
     const isNeeded = areAgentsNeeded(state);
@@ -124,7 +128,7 @@ export function createVolumesController(options: {
     if (why !== undefined) refuse(why);
   }
 
-  /** A node wants to take the place of the home of a shared volume, which it cannot reach. Others may reach it. */
+  /** A node wants to replace a shared volume's home, which it cannot reach. Other nodes may still reach it. */
   async function checkHome({ id, to }: Extract<Question, { change: object }>['change']): Promise<void> {
     const before = records.localRecord(id);
     const home = before?.writer;

@@ -1,9 +1,11 @@
 /**
- * Compares the record of a volume with what its copies hold. After `kontiki recover` or a restored snapshot the record can be older than
- * the bytes, and the volume can continue from a copy that lacks writes of another. Each such start begins an *epoch*, and a lineage says how
- * much of the earlier epochs it contains. So a copy can tell whether overwriting it would lose anything. Pure.
+ * Compares the record of a volume with what its copies hold. After `kontiki recover` or a restored snapshot the record can be
+ * older than the bytes, and the volume can continue from a copy that lacks writes that another has. Each such start begins an
+ * *epoch*, and a lineage says how much of the earlier epochs it contains. So a copy can tell whether overwriting it would
+ * lose anything. Pure.
  *
- * Amounts of history are `even` marks (../replication/core.ts): a copy that has a flushed write which another lacks has the higher one.
+ * Amounts of history are `even` marks (../replication/core.ts): a copy that has a flushed write which another lacks has the
+ * higher one.
  */
 import { isForBackup, type Lineage, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
 import { firstMark } from '#src/volumes/replication/messages.ts';
@@ -12,10 +14,10 @@ import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards
 export const COPIES_MAX = 3;
 /** Older epochs are forgotten. A copy from one of them is set aside. */
 const EPOCHS_MAX = 32;
-/** Of a volume that has never gone on from an older state. */
+/** The lineage of a volume that has never continued from an older state. */
 const FIRST: Lineage = { epoch: '', generation: 0, earlier: [] };
 
-/** What the files of a copy say. */
+/** The state stored in a copy's files. */
 export interface CopyFacts {
   bytes: number;
   /** The newest writer that it has accepted. */
@@ -39,7 +41,7 @@ export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undef
 
 const epochsOf = ({ epoch, earlier }: Lineage): Lineage['earlier'] => [...earlier, { epoch, even: Infinity }];
 
-/** The epochs of which the copy has writes; the last one as far as it has them. */
+/** The epochs whose writes the copy has; for the last one, up to which mark. */
 function historyOf({ lineage = FIRST, even }: CopyFacts): Lineage['earlier'] {
   const epochs = epochsOf(lineage);
   const last = epochs.findIndex((one) => even <= one.even);
@@ -56,11 +58,12 @@ export function isKnown(facts: CopyFacts, record: VolumeRecord, node: string, sa
   const epochs = epochsOf(lineage);
   const { epoch } = facts.lineage ?? FIRST;
   const last = historyOf(facts).at(-1)!;
-  // Only a comparison or a writer of this epoch has called it whole. Earlier releases write copies without noting the epoch.
+  // Only a comparison or a writer of this epoch can have called it in sync. Earlier releases write copies without recording
+  // the epoch.
   if (record.copies.some((copy) => copy.node === node && copy.state === 'whole'))
     return facts.cluster === undefined || epochs.some((one) => one.epoch === last.epoch);
   const isContained = epochs.some((one) => one.epoch === last.epoch && last.even <= one.even);
-  // Marks of a generation that is still to come would be taken for writes of that one.
+  // Marks of a future generation would be mistaken for that generation's writes.
   const newest = epoch === lineage.epoch ? record.generation : lineage.generation;
   return safe.isKnown(isContained && facts.generation <= newest);
 }
@@ -76,8 +79,9 @@ export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string):
 }
 
 /**
- * The record of an earlier cluster, corrected by the copies: the volume continues from the newest one, with the largest size. Copies that do not
- * answer are behind, and judge themselves when they are back. Undefined: no copy that answers has what the record knows was written.
+ * The record of an earlier cluster, corrected by the copies: the volume continues from the newest one, with the largest size.
+ * Copies that do not answer are marked as behind, and check themselves when they return. Undefined if no answering copy has
+ * what the record knows was written.
  */
 export function reconciled(
   record: VolumeRecord,
@@ -88,7 +92,7 @@ export function reconciled(
   const { epoch } = record.lineage ?? FIRST;
   // A volume that is still to be filled is cleared first, whatever its copies have by now.
   const written = record.source === undefined ? [...facts].filter(([, { even }]) => even > 0) : [];
-  // Copies of a history that was given up before this record come last.
+  // Copies from a history that was abandoned before this record come last.
   const isInLine = ([node, copy]: [string, CopyFacts]): number =>
     Number(epochsOf(copy.lineage ?? FIRST).some((one) => one.epoch === epoch) || isKnown(copy, record, node));
   const [newest] = written.toSorted((a, b) => isInLine(b) - isInLine(a) || b[1].even - a[1].even);
@@ -125,7 +129,7 @@ export function withSetAside(record: VolumeRecord, node: string, aside: CopyFact
   };
 }
 
-/** The generation rises, so that a writer from before ends. */
+/** Increments the generation, which fences earlier writers. */
 function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRecord {
   const { cluster = '', revision = 0, generation } = record;
   const earlier = basis === undefined ? [] : historyOf(basis).slice(-EPOCHS_MAX);
@@ -136,7 +140,7 @@ function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRe
   };
 }
 
-/** These are whole. The record's other copies stay, as behind, while the volume wants so many. */
+/** These are in sync. The record's other copies stay, as behind, up to the desired number. */
 function copiesWith(record: VolumeRecord, whole: readonly string[], sinceOf: (node: string) => number): VolumeCopy[] {
   const others = record.copies.filter(({ node }) => !whole.includes(node));
   return [
@@ -156,8 +160,8 @@ export function recordOfFound(id: string, facts: Facts): VolumeRecord {
 }
 
 /**
- * The record with what the nodes have found on their disks: a copy that is empty or old is not whole, and a snapshot is where its files are.
- * `facts` were all found under this revision of the record.
+ * The record corrected by what the nodes found on their disks: an empty or outdated copy is not in sync, and a snapshot is
+ * listed where its files are. All `facts` were collected under this revision of the record.
  */
 export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = SAFEGUARDS): VolumeRecord {
   const whole = record.copies.filter(({ state }) => state === 'whole');
@@ -165,7 +169,7 @@ export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = S
   const newest = Math.max(0, ...whole.map((copy) => evenOf(copy) ?? 0));
   const isEmpty = (copy: VolumeCopy): boolean =>
     safe.isFoundEmpty(evenOf(copy) === 0 && record.formatted === true && copy.from === undefined);
-  // While there is a writer, it alone takes copies out. The last whole ones stay: their files may be put back.
+  // While there is a writer, only it marks copies as behind. The last in-sync ones stay, since their files may be put back.
   const mayDemote = record.writer === undefined && whole.some((copy) => !isEmpty(copy));
   const copies = record.copies.map((copy): VolumeCopy => {
     const even = evenOf(copy);

@@ -3,12 +3,12 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyFacts } from './lineage.ts';
 
 export const ASK_METHOD = 'volumes.ask';
-/** What a server asks each node with a process. */
+/** The method that a server calls on each node with a volume process. */
 export const ROOM_METHOD = 'volumes.room';
 
 export type Question =
   | { change: { id: string; revision: number; to: VolumeRecord } }
-  /** Answered with the volume that is there, if it has this id. `node`: the best place for the first copy. */
+  /** Returns the existing volume if there is one with this id. `node` is the preferred place for the first copy. */
   | {
       create: {
         id: string;
@@ -21,7 +21,7 @@ export type Question =
     }
   | { remove: string }
   | { record: string }
-  /** All that concerns the node that asks. */
+  /** Everything that concerns the calling node. */
   | { look: true }
   | { place: VolumePlace }
   /** Answered with `{ isAllowed }`. */
@@ -38,13 +38,13 @@ export interface News {
   cluster?: string | undefined;
 }
 
-/** What the process says of a volume. */
+/** The process's report about one volume. */
 export interface CopyState {
   /** Bytes that the copy on this node takes on its disk. */
   used?: number;
   /** Bytes that each snapshot takes beside it. */
   cuts?: Record<string, number>;
-  /** What has come of the snapshots that it lacks. */
+  /** The progress of fetching the snapshots that it lacks. */
   receivedMiB?: number;
   /** What the files of that copy say. */
   copy?: CopyFacts;
@@ -67,7 +67,7 @@ export interface SetAside {
   /** ISO 8601: its last write. */
   writtenAt: string;
   usedBytes: number;
-  /** Undefined: it is damaged. */
+  /** Undefined if it is damaged. */
   facts: CopyFacts | undefined;
 }
 
@@ -78,7 +78,7 @@ export interface Room {
   states: Record<string, CopyState>;
 }
 
-/** The mark of a cluster whose last volume is gone, while nodes still have processes. */
+/** The value of `mark` when the cluster's last volume is gone, but nodes still run processes. */
 export const UNUSED = 'unused';
 
 /** The cluster, as a node asks it. */
@@ -88,7 +88,7 @@ export interface VolumesCluster {
   ask(question: Question): Promise<unknown>;
 }
 
-/** The process of a node, or why it has none. Neither: it ended when the cluster had no volumes any more. */
+/** A node's process, or why it has none. If neither is set, it exited when the cluster's last volume was gone. */
 export interface VolumePlace {
   /** HOST:PORT at which the processes of other nodes find it. */
   address?: string;

@@ -3,20 +3,20 @@ import { Fault } from '#src/base/fault.ts';
 import { isForBackup, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
 import { COPIES_MAX } from './lineage.ts';
 
-/** A copy whose node is away for so long is recreated on another one. */
+/** A copy whose node is away for this long is recreated on another one. */
 export const REPLACE_MS = 600_000;
 
 /** A node whose process can host copies. */
 export interface Place {
   node: string;
-  /** Of its disk, without what its other copies may still take. */
+  /** The free space of its disk, minus what its other copies may still grow to. */
   freeBytes: number;
   zone?: string | undefined;
 }
 
 /**
  * The best places for further copies: first the node of the Pod, then one in each zone, then the emptiest disks. Fewer than `count` where
- * others have no room.
+ * others have no space.
  */
 export function choosePlaces(
   places: readonly Place[],
@@ -38,8 +38,8 @@ export function choosePlaces(
 }
 
 /**
- * The copies of a volume after a look at its nodes; undefined: they stay. `awayMs`: 0 for a node that is there, Infinity for one that has
- * left the cluster. A copy that may come back stays until there is another in its place.
+ * A volume's copies after checking their nodes; undefined if nothing changes. `awayMs` is 0 for a live node, and Infinity for
+ * one that has left the cluster. A copy that may return stays until it has a replacement.
  */
 export function repairedCopies(
   record: VolumeRecord,
@@ -47,9 +47,9 @@ export function repairedCopies(
 ): VolumeCopy[] | undefined {
   const { copies, wanted, writer, bytes } = record;
   const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= REPLACE_MS;
-  // What only lost copies have is waited for.
+  // If only lost copies have the data, wait for them.
   if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
-  // A writer waits for whole copies, until it has said itself that one is behind.
+  // A writer waits for in-sync copies until it has marked one as behind itself.
   const mayGo = (copy: VolumeCopy): boolean => isLost(copy) && (copy.state === 'behind' || writer === undefined);
   const firm = copies.filter((copy) => !mayGo(copy));
   // It stays beside its replacement, which fetches these snapshots when it is back.
@@ -73,10 +73,13 @@ export function repairedCopies(
   return isSame ? undefined : next;
 }
 
-/** What an administrator wants of a volume: a further copy on a node (empty: the best one), or one less; with `force` also if snapshots go with it. */
+/**
+ * An administrator's command: add a copy on a node (empty for the best one), or remove one; with `force` even if snapshots
+ * are lost.
+ */
 export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
 
-/** Snapshots of users that no other copy has on a node that `isThere`. Backups need theirs only to send less. */
+/** Users' snapshots that no other copy has on a node that `isThere`. Those of backups only make the next backup smaller. */
 export function lastSnapshotsOn(
   { copies, snapshots }: VolumeRecord,
   node: string,
@@ -89,7 +92,7 @@ export function lastSnapshotsOn(
   );
 }
 
-/** The record that follows. `places`: the nodes that answer. Faults: VOLUME_COPIES says what is in the way. */
+/** The resulting record. `places` are the nodes that answer. Faults: VOLUME_COPIES with the reason. */
 export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: readonly Place[]): VolumeRecord {
   const { copies, wanted, bytes, snapshots } = record;
   const refuse = (why: string): never => {
@@ -128,7 +131,7 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
   return { ...record, copies: next, wanted: Math.max(wanted, next.length) };
 }
 
-/** What people should know of a volume's copies. `isThere`: the node answers for its copy. */
+/** What users should know of a volume's copies. `isThere`: the node answers for its copy. */
 export function costOfLoss({ copies, wanted }: VolumeRecord, isThere: (node: string) => boolean): string {
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
   if (whole.length === 0)

@@ -1,6 +1,6 @@
 /**
- * A node's side of its volume process: starts it once the cluster has replicated volumes, sends it the records, and takes its questions to
- * the cluster. The process continues without the node.
+ * A node's client for its volume process: starts it once the cluster has replicated volumes, sends it the records, and
+ * forwards its requests to the cluster. The process outlives the node.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -41,18 +41,21 @@ const PROCESS_HANGS: ProblemKind = {
 };
 
 const PING_MS = 5000;
-/** Counted, not timed: a node that stood still itself has not seen the answers. */
+/** Counted, not timed: a node that was paused itself has not read the responses. */
 const UNANSWERED_MAX = 3;
-/** The time between two looks at the mark, which costs next to nothing. */
+/** The polling interval for `mark`, which is very cheap. */
 const LOOK_MS = 500;
-/** The same while the cluster has no volumes. Most nodes wake each second anyway, and twice as often would show in what an idle one costs. */
+/**
+ * The same while the cluster has no volumes. Most nodes wake each second anyway; twice as often would raise an idle node's
+ * CPU use.
+ */
 const UNUSED_LOOK_MS = 1000;
-/** A machine without FUSE may get it. Each attempt starts a program, so they become rare. */
+/** FUSE may become available later. Each attempt starts a process, so they back off. */
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 900_000;
-/** The port that the process was told may be taken. */
+/** The port that the process was given may be in use. */
 const PORT_MS = 3000;
-/** The process ends when the cluster has had no volumes for so long, and nothing that was deleted is kept here. */
+/** The process exits when the cluster has had no volumes for this long, and no removed copy is kept here. */
 const UNUSED_MS = 5 * 60_000;
 
 export interface ProcessClient {
@@ -90,14 +93,14 @@ export function createProcessClient(options: {
   /** What the process was told last. */
   let lastSent: { mark?: string | undefined; certificate?: string } = {};
   let portTimer: Timer | undefined;
-  /** Programs that were asked to give way. If one is still there, it was asked in vain. */
+  /** Processes that were asked to hand over. If one is still there, the handover failed. */
   const replaced = new Set<string | undefined>();
   let isGivingWay = false;
   /** The process of an earlier release says nothing about the files of its copies. */
   let isOwnRelease = true;
   let place = '';
   let records: readonly VolumeRecord[] = [];
-  /** Undefined: the process has not said it yet. */
+  /** Undefined until the process has reported. */
   let states: Record<string, CopyState> | undefined;
   let unusedSinceMs: number | undefined;
   let isResting = false;
@@ -114,7 +117,7 @@ export function createProcessClient(options: {
     log.problems.ended(PROCESS_HANGS);
   }
 
-  /** Continues while there is a link. The process of an earlier release does not know the question. */
+  /** Runs while there is a connection. The process of an earlier release does not know this request. */
   function ping(): void {
     pingTimer = undefined;
     if (link === undefined || !isOwnRelease) takeReport({});
@@ -126,7 +129,7 @@ export function createProcessClient(options: {
         PROCESS_HANGS,
         `the volume process has not answered for ${((unanswered - 1) * PING_MS) / 1000} s`,
       );
-    // One that hangs has enough of them to answer.
+    // A hung process has enough unanswered pings already.
     else link.send({ ping: true });
   }
 
@@ -168,7 +171,7 @@ export function createProcessClient(options: {
     });
   }
 
-  /** The process may be older than this node, which was upgraded. Its volumes continue meanwhile. */
+  /** The process may run an older release than this upgraded node. Its volumes keep working during the handover. */
   function giveWay(running: string | undefined): void {
     const { id, command } = options.process.program;
     isOwnRelease = running === id;
@@ -216,7 +219,7 @@ export function createProcessClient(options: {
   async function rest(): Promise<boolean> {
     unusedSinceMs ??= clock.monotonicMs();
     if (link === undefined && !isResting) {
-      // One from before may still be there.
+      // A process from before may still be running.
       const { peers } = (await cluster.ask({ look: true })) as News;
       isResting = peers[nodeName] === undefined;
       if (isResting) log.problems.ended(NO_PROCESS);
@@ -273,12 +276,12 @@ export function createProcessClient(options: {
     },
     room() {
       let freeBytes = options.process.freeBytes();
-      // What copies may still take is not free.
+      // Space that copies may still grow into is not free.
       for (const { id, bytes, copies } of records)
         if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
       for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
-      // The process looks at its files every few seconds, and another copy may be removed on the strength of this answer.
-      // One that hangs confirms nothing, and another node may take over its shared volumes.
+      // The process checks its files every few seconds, and another copy may be removed because of this report. A hung
+      // process confirms nothing, and another node may take over its shared volumes.
       const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
         ([id, { copy, ...rest }]): [string, CopyState] => [
           id,

@@ -1,4 +1,4 @@
-/** Lasting failures inside the volume process. It keeps them here, and its node asks for them and puts them on its list of problems. */
+/** Lasting failures inside the volume process. Its node polls them and adds them to its list of problems. */
 import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
 
 const part = 'replicated-volumes';
@@ -43,7 +43,7 @@ export class ProcessProblems {
     this.#failing.get(kind)?.delete(key);
   }
 
-  /** These are all failures of the kind. */
+  /** Replaces all failures of this kind. */
   replace(kind: KindName, causes: ReadonlyMap<string, string>): void {
     this.#failing.delete(kind);
     for (const [key, cause] of causes) this.failed(kind, key, cause);

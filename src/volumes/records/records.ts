@@ -4,7 +4,7 @@
  *   /kontiki/volumes/ID            a VolumeRecord
  *   /kontiki/volume-places/NODE    a VolumePlace
  *
- * Each change has the revision that it was decided on as its condition, so that of two writers one is refused.
+ * Each change is conditional on the revision that it was based on, so that of two writers one is refused.
  * Read next: src/node/volumes.ts (who asks).
  */
 import type { Reader, StoreView } from '#src/base/store/view.ts';
@@ -29,15 +29,15 @@ export interface VolumesState {
 }
 
 export interface VolumeRecords {
-  /** Has all that was acknowledged before the call. */
+  /** Includes everything acknowledged before the call. */
   confirmed(): Promise<VolumesState>;
   local(): VolumesState;
   localRecord(id: string): VolumeRecord | undefined;
   /** Faults: VOLUME_TAKEN when it is there already. */
   create(record: VolumeRecord): Promise<VolumeRecord>;
   /**
-   * A volume that is deleted and has no snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED when another write came first, VOLUME_CHANGE
-   * for one that is never right.
+   * A deleted volume without snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED on a conflict, VOLUME_CHANGE for an
+   * invalid change.
    */
   change(of: { id: string; revision: number; to: VolumeRecord }, isOfCluster?: boolean): Promise<VolumeRecord>;
   remove(id: string): Promise<void>;

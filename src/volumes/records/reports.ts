@@ -14,12 +14,12 @@ import { costOfLoss, lastSnapshotsOn } from './placement.ts';
 /** By node. Nodes that do not answer are missing. */
 export type Rooms = ReadonlyMap<string, Room>;
 
-/** States of a writer that is there. */
+/** The states of a running writer. */
 export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
 
 const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
 
-/** Without what a node has found under an older revision of the record: its copy may have been filled since. */
+/** Ignores what a node found under an older revision of the record: its copy may have been filled since. */
 export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
   const facts = new Map<string, CopyFacts>();
   for (const [node, { states }] of rooms) {
@@ -37,13 +37,13 @@ export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
   });
 }
 
-/** Whole copies that their nodes have confirmed. Nodes of earlier releases cannot, and count if they answer. */
+/** In-sync copies that their nodes have confirmed. Nodes of earlier releases cannot, and count if they answer. */
 export function confirmedCopies(record: VolumeRecord, rooms: Rooms): string[] {
   return record.copies.flatMap(({ node, state, from, isEmpty }) => {
     const room = rooms.get(node);
     if (state !== 'whole' || isEmpty === true || room === undefined) return [];
     const { copy, revision } = room.states[record.id] ?? {};
-    // What was found before may be of the history that was given up.
+    // Earlier findings may belong to the abandoned history.
     if (from !== undefined && revision !== record.revision) return [];
     const hasData = copy !== undefined && (copy.even > 0 || record.formatted !== true);
     return room.reportsCopies !== true || hasData ? [node] : [];
@@ -114,7 +114,7 @@ export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: 
     .toSorted((a, b) => (a.writtenAt < b.writtenAt ? 1 : -1));
 }
 
-/** What is nowhere else if this node leaves, as phrases like "the last copy of NAME". */
+/** What would be lost if this node left, as phrases like "the last copy of NAME". */
 export function lostWith(node: string, view: VolumeView, snapshots: 'named' | 'unnamed' = 'named'): string[] {
   const { id, claim, copies, setAside = [], undecided = [], isDeleted } = view;
   const own = copies.find((copy) => copy.node === node);

@@ -17,25 +17,25 @@ const ATTEMPTS_MAX = 5;
 
 export interface VolumeContent {
   /**
-   * The content at one moment during the call: with all that was written before, in the order of writes, and ready to be mounted. The same
-   * name again returns the snapshot that is there.
+   * Takes a crash-consistent snapshot at one moment during the call, with all earlier writes. Repeating a name returns the
+   * existing snapshot.
    */
   snapshot(volume: string, name: string): Promise<VolumeSnapshot>;
   /**
-   * In order of their offsets, and only what is not all zeros. With `since`, an older snapshot: what may differ from it, zeros too. At most
-   * 1 MiB a piece; who reads slowly holds nothing up.
+   * Yields the non-zero pieces by offset, at most 1 MiB each. With `since`, an older snapshot, yields what may differ from
+   * it, including zeros. A slow reader blocks nothing.
    */
   read(of: { volume: string; name: string; since?: string }): AsyncIterable<Piece>;
   /**
-   * Makes a volume with this content. Offsets and lengths are multiples of 4096. No Pod gets the volume before all is there, on all copies
-   * and their disks. After a failure it can be called again with the same id, and all of the content.
+   * Creates a volume with this content. Offsets and lengths are multiples of 4096. No Pod gets the volume until the content
+   * is durable on all copies. After a failure, call it again with the same id and the entire content.
    */
   fill(
     volume: { id: string; bytes: number; copies: number; node?: string; shared?: boolean },
     content: AsyncIterable<Piece>,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
-  /** Also those that a failure has left unfinished, and lost ones: they have no `nodes`. */
+  /** Includes unfinished and lost snapshots, which have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshot[]>;
 }
 
@@ -55,7 +55,7 @@ export function createVolumeContent(options: {
     }
   }
 
-  /** Nothing that is given is taken before the process can use it. */
+  /** No input is consumed until the process can use it. */
   async function ready(volume: string): Promise<VolumeRecord> {
     const untilMs = clock.monotonicMs() + READY_MS;
     for (;;) {

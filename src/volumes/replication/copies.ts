@@ -1,14 +1,14 @@
-/** The copies of a volume as its writer sees them: who is greeted, who is left out, and which changes of the record it asks for. */
+/** A volume's copies as its writer sees them: handshakes, excluding failed copies, and the resulting changes to the record. */
 import type { Core, Operation, Peer, WriterRecord } from './core.ts';
 import { type DiskError, type FromCopy, REGION_BYTES, regionsOf, SILENT_MS } from './messages.ts';
 import { answer, end, forget, missed, readFromOne, sendOperation, settle } from './operations.ts';
 import { grown } from './snapshot-chain.ts';
 
-/** A copy whose disk has not done a work for so long is left out, if another has. */
+/** A copy whose disk has not finished an operation for this long is excluded, if another has finished it. */
 const STUCK_MS = 10_000;
-/** A copy whose disk refused something is tried again. */
+/** The retry delay for a copy whose disk returned an error. */
 const RETRY_MS = 15_000;
-/** While somebody uses the volume, and otherwise. Several fit into a promise (LEASE_MS). */
+/** The heartbeat intervals while the volume is in use, and while it is idle. Several fit into a lease (LEASE_MS). */
 const [BEAT_MS, IDLE_BEAT_MS] = [1000, 4000];
 
 type Welcome = Extract<FromCopy, { type: 'welcome' }>;
@@ -31,7 +31,7 @@ export function greet(core: Core, peer: Peer, nowMs: number): void {
   peer.beatMs = nowMs;
   peer.silentSinceMs ??= nowMs;
   core.send(peer, { type: 'hello' });
-  // Pods do not wait for it before it is here. It gets what it misses when it is filled.
+  // Pods do not wait for a copy that is not connected. It gets the missed writes when it is filled.
   if ((core.counting & peer.bit) === 0) forget(core, peer, nowMs);
 }
 
@@ -41,7 +41,7 @@ export function beat(core: Core, peer: Peer, nowMs: number): void {
   core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
-/** Continues without a copy that is behind. What it misses from now on is noted, and it is greeted again. */
+/** Continues without a copy that is behind. The writes it misses are tracked, and the handshake is retried. */
 export function leave(core: Core, peer: Peer, nowMs: number): void {
   const isGreeted = peer.link === 'greeted';
   if (!isGreeted) peer.link = 'none';
@@ -56,19 +56,19 @@ function postpone(peer: Peer, nowMs: number): void {
   peer.retryMs = nowMs + RETRY_MS;
 }
 
-/** A copy is here again, while the volume is used. */
+/** A copy has reconnected while the volume is in use. */
 export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number): void {
   const isEmpty = core.safe.isEmpty(welcome.even);
   core.isDue = true;
   if ((welcome.lost || isEmpty) && (peer.isWhole || peer.joining === 'asked')) {
-    // It lacks writes that were acknowledged: first it leaves the record, then it is filled.
+    // It lacks acknowledged writes, so it is first marked as behind in the record, then filled.
     peer.link = 'none';
     peer.trouble = 'lost';
     if ([...core.peers.values()].every(({ isWhole, trouble }) => !isWhole || trouble === 'lost')) end(core, 'lost');
     return;
   }
   const { todo } = peer;
-  // What it was filled with already has a mark there, unless its files are gone since.
+  // Regions that it was already filled with have a mark there, unless its files were lost since.
   const isGone = (mark: number, region: number): boolean =>
     mark > 0 && !(welcome.marks[region]! > 0) && todo?.has(region) === false;
   const hasLost = welcome.lost || (isEmpty && core.marks.some(isGone));
@@ -118,7 +118,8 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
     if (!peer.isWhole && peer.joining !== 'asked') leave(core, peer, nowMs);
     return;
   }
-  // The last whole copy cannot be left out: whoever asked is told. Others may have the write now, so they get the region from this one.
+  // The last in-sync copy cannot be excluded, so the request fails. Other copies may have the write now, so they get the
+  // region from this one.
   operation.waiting &= ~peer.bit;
   const isReported = !operation.isAnswered;
   if (isReported) answer(core, operation, error);
@@ -126,11 +127,14 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
     for (const other of core.peers.values()) if (other !== peer) missed(other, operation);
     settle(core, operation, nowMs);
   }
-  // What a failed sync has dropped is not known, and who wrote believes that the data is there.
+  // It is unknown what a failed sync dropped, and the application believes that the data is durable.
   else end(core, 'lost');
 }
 
-/** Notices who is silent, greets those that may be back, and keeps up the promises. `stoodStill`: answers may wait to be read. */
+/**
+ * Detects silent copies, retries handshakes, and renews the leases. `stoodStill`: this process was paused, so responses may
+ * be unread.
+ */
 export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
   core.silent = 0;
@@ -142,7 +146,7 @@ export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void
   for (const peer of [...core.peers.values()]) {
     const isSilent = (core.silent & peer.bit) !== 0;
     if (isSilent && !peer.isWhole && peer.joining !== 'asked') {
-      // A slow disk would hold up the Pods again at once.
+      // A slow disk would stall the Pods again at once.
       if ((stuck & peer.bit) !== 0) postpone(peer, nowMs);
       leave(core, peer, nowMs);
     }
@@ -151,12 +155,12 @@ export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void
       greet(core, peer, nowMs);
     }
     if (peer.link === 'here' && nowMs - peer.beatMs >= beatMs) beat(core, peer, nowMs);
-    // The answer may have gone to a link that had ended.
+    // The response may have been sent on a closed link.
     if (peer.link === 'greeted' && nowMs - peer.beatMs >= RETRY_MS) greet(core, peer, nowMs);
   }
 }
 
-/** Copies whose disks have not done something for long. Those that are behind hold up the Pods for a shorter time. */
+/** Copies whose disks have stalled. Those that are behind get a shorter timeout. */
 function stuckCopies(core: Core, nowMs: number): number {
   let stuck = 0;
   for (const { sentMs, waiting } of core.operations.values()) {
@@ -168,16 +172,19 @@ function stuckCopies(core: Core, nowMs: number): number {
 
 // ── the record ────────────────────────────────────────────────────────────────────────────────
 
-/** Its files are new, and the volume is not. Before it serves, a writer knows only what the copies have said. */
+/** Its files are new, but the volume is not. Until it serves, a writer knows only what the copies have reported. */
 export function mayLackAll(core: Core, { welcome }: Peer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
   return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
 }
 
-/** The copies as the record should have them: without those that are gone, and with those that are whole again. Undefined: as it is. */
+/**
+ * The copies as the record should list them: without those that are gone, and with those that are in sync again. Undefined if
+ * unchanged.
+ */
 export function desiredCopies(core: Core): { copies: WriterRecord['copies']; joined: Peer[] } | undefined {
   const peers = [...core.peers.values()];
-  // The last whole copy is never taken out.
+  // The last in-sync copy is never marked as behind.
   const isSafe = peers.some(
     (peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer) && !mayLackAll(core, peer),
   );
@@ -195,7 +202,7 @@ export function desiredCopies(core: Core): { copies: WriterRecord['copies']; joi
       return { node, state: 'behind', since: lacksAll ? 1 : since };
     }
     if (peer.joining !== 'ready' && peer.joining !== 'asked') return copy;
-    // If the copy was asked for as whole and is gone since, a change that keeps it out takes the place of that one.
+    // If marking the copy as in sync was requested and it has gone since, a change that keeps it out replaces that request.
     isOther = true;
     if (core.isGone(peer)) return copy;
     joined.push(peer);
@@ -204,7 +211,7 @@ export function desiredCopies(core: Core): { copies: WriterRecord['copies']; joi
   return isOther ? { copies, joined } : undefined;
 }
 
-/** Brings the peers in line with the record. Returns those that have left it, that are no longer whole, and that are new. */
+/** Reconciles the peers with the record. Returns those that were removed, are no longer in sync, and are new. */
 export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; added: Peer[] } {
   const { copies } = core.record;
   const gone = [...core.peers.values()].filter((peer) => !copies.some(({ node }) => node === peer.node));
@@ -220,7 +227,7 @@ export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; a
       peer.todo = undefined;
       left.push(peer);
     } else if (joining === 'asked') {
-      // Somebody else changed the record first.
+      // Another change to the record came first.
       peer.joining = 'ready';
       if (core.isGone(peer)) left.push(peer);
     }

@@ -1,6 +1,6 @@
 /**
- * One copy of a volume. It does what the newest writer says, and refuses all older ones. The caller carries out the work for the disk,
- * and tells its results with `finished`.
+ * One copy of a volume. It obeys the newest writer, and refuses all older ones. The caller performs the disk operations, and
+ * reports their results with `finished`.
  */
 import { type DiskError, type FromCopy, LEASE_MS, regionsOf, type ToCopy } from './messages.ts';
 import { grown } from './snapshot-chain.ts';
@@ -11,20 +11,20 @@ export interface CopyHead {
   /** The newest writer that it has accepted. */
   generation: number;
   even: number;
-  /** The life of the machine in which all regions were last known to be here. */
+  /** The boot of the machine in which all regions were last known to be here. */
   life: string;
   /** Nodes whose writers may still believe that they are the only one. */
   writers: string[];
 }
 
-/** Writes that go on into the next region find it noted: so many are noted with the one before, for small writes and for large ones. */
+/** Sequential writes find the next region already marked: this many are marked ahead, for small writes and for large ones. */
 const [AHEAD_SMALL, AHEAD_LARGE] = [4, 32];
 const SMALL_BYTES = 64 * 1024;
 
 /**
- * `note`: on the disk when it has finished, the marks of regions too. Those that are `fresh` had none, and get small writes: the disk may
- * make room for them ahead. With `snapshot`, the snapshot is made before; its result has data if
- * the copy keeps it. `sync`: all writes that have finished are on the disk.
+ * `note` durably writes the header and the marks of regions. `fresh` regions had no mark and get small writes, so the disk
+ * may preallocate them. With `snapshot`, the snapshot is taken first; the result has data if the copy keeps it. `sync` makes
+ * all finished writes durable.
  */
 export type DiskWork = { id: number } & (
   | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; snapshot?: NewSnapshot }
@@ -34,7 +34,7 @@ export type DiskWork = { id: number } & (
   | { type: 'sync' }
 );
 
-/** `about`: what its keeper has to know of it. */
+/** `about` is the metadata that the copy stores with it. */
 export interface NewSnapshot {
   mark: number;
   about: Uint8Array;
@@ -60,13 +60,13 @@ export class Copy {
   /** Until when each node's writer may believe that it is the only one. */
   readonly #leases = new Map<string, number>();
   #nextId = 1;
-  /** Work of the disk under way, with the messages that it answers. */
+  /** Disk operations in flight, with the messages that they answer. */
   readonly #work = new Map<number, { type: DiskWork['type']; for: ToCopy[]; marks?: [number, number][] }>();
   #writing = 0;
-  /** What waits for a note, and for a sync. Both run one at a time, for all that wait. */
+  /** What waits for a note, and for a sync. Each runs one at a time, as a batch for all waiters. */
   #unnoted: Noted[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
-  /** Writes that are not on the disk's way yet, or on it, with their numbers in the order in which they came. */
+  /** Writes that are queued or in flight, numbered in order of arrival. */
   readonly #unwritten = new Map<ToCopy, number>();
   #lastWrite = 0;
   #isNoting = false;
@@ -74,8 +74,8 @@ export class Copy {
   #out: CopyOutput = { messages: [], work: [] };
 
   /**
-   * `stored`: undefined for a new, empty copy. `life` changes whenever writes without a sync may be lost: with each start of the machine,
-   * not with each start of the process.
+   * `stored` is undefined for a new, empty copy. `life` changes whenever unsynced writes may be lost: with each boot of the
+   * machine, not with each start of the process.
    */
   constructor(options: {
     stored?: { head: CopyHead; marks: Float64Array };
@@ -92,7 +92,7 @@ export class Copy {
     if (stored !== undefined) this.#marks.set(stored.marks);
     const { even, writers } = this.#head;
     this.#lost = this.#safe.hasLost(this.#head.life !== life && this.#marks.some((mark) => mark >= even && mark > 0));
-    // The heartbeats that were answered before are forgotten; the last may have been a moment ago.
+    // Leases granted before the restart are forgotten, and the last may have been a moment ago.
     for (const node of writers) this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(LEASE_MS));
   }
 
@@ -129,13 +129,13 @@ export class Copy {
     }
   }
 
-  /** The disk has done a work, or could not do it. */
+  /** A disk operation has finished or failed. */
   finished(id: number, result: { data?: Uint8Array; error?: DiskError }, nowMs: number): void {
     const work = this.#work.get(id);
     if (work === undefined) return;
     this.#work.delete(id);
     const { data, error } = result;
-    // What a failed sync has dropped is not known.
+    // It is unknown what a failed sync dropped.
     if (error !== undefined && work.type === 'sync') {
       this.#lost = true;
       this.#head = { ...this.#head, life: '' };
@@ -167,7 +167,7 @@ export class Copy {
     this.#note();
   }
 
-  /** The volume has so many now. Writes may come before somebody says so. */
+  /** The volume has this many regions now. Writes may arrive before the announcement. */
   grow(regions: number): void {
     this.#marks = grown(this.#marks, regions);
   }
@@ -181,13 +181,13 @@ export class Copy {
     return this.#marks;
   }
 
-  /** True if the region was written, and nobody writes to it now: its content belongs to its mark. */
+  /** Whether the region was written and has no write in flight, so that its mark identifies its content. */
   isSettled(region: number): boolean {
     const mark = this.#marks[region]!;
     return mark > 0 && mark < this.#head.even && !this.#lost;
   }
 
-  /** A check has found that the region is damaged. Without a writer the next check finds it again. */
+  /** A scrub found the region damaged. Without a writer, the next scrub finds it again. */
   damaged(region: number): void {
     if (this.#session > 0) this.#reply({ type: 'damaged', session: this.#session, region });
   }
@@ -218,7 +218,10 @@ export class Copy {
     this.#start(data === undefined ? { id, type: 'zero', at, length } : { id, type: 'write', at, data }, [message]);
   }
 
-  /** From now on older writers are refused. The answer waits for their last writes, which could otherwise land after newer ones. */
+  /**
+   * From now on older writers are refused. The response waits for their last writes, which could otherwise land after newer
+   * ones.
+   */
   #greet(from: string, message: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
     for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
@@ -249,7 +252,7 @@ export class Copy {
     return true;
   }
 
-  /** Writes to the disk which regions are about to change, before they do; after a power cut nobody else would know. */
+  /** Records on disk which regions are about to change, before they do; otherwise a power cut would leave that unknown. */
   #note(): void {
     if (this.#isNoting || this.#unnoted.length === 0) return;
     if (this.#unnoted[0]!.type === 'hello' && this.#safe.mustWaitFor(this.#writing) > 0) return;
@@ -293,7 +296,7 @@ export class Copy {
     this.#start(work, messages, changed);
   }
 
-  /** Regions that were written under the last mark are noted under the new one before somebody waits for it. */
+  /** Regions written under the last mark are marked with the new one in advance, before a write has to wait for that. */
   #keepHot({ even, hot }: Extract<ToCopy, { type: 'even' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
       if (this.#marks[region]! >= even - 1 && this.#marks[region]! < even) marks.set(region, even);

@@ -1,12 +1,13 @@
 /**
- * What the writer of a volume knows: the record, its copies, and the work under way. The other files change it: operations.ts (requests and
- * their order), copies.ts (who is here, and who is left out), marks.ts (what is equal everywhere, and who lacks what), takeover.ts (until it
- * serves). They call each other in this order only; what an earlier one leaves for a later one is due (`isDue`), and writer.ts sees to it.
+ * The state of a volume's writer: the record, its copies, and the operations in flight. These files change it: operations.ts
+ * (requests and their order), copies.ts (connected and excluded copies), marks.ts (what is in sync, and what each copy
+ * lacks), takeover.ts (until it serves). They call each other only in this order; work that an earlier one leaves for a later
+ * one sets `isDue`, and writer.ts runs it.
  */
 import { type DiskError, firstMark, type FromCopy, REGION_BYTES, type ToCopy } from './messages.ts';
 import type { Safeguards } from './safeguards.ts';
 
-/** The part of the record (`src/volumes/record.ts`) that decides. */
+/** The part of the record (`src/volumes/record.ts`) that the protocol uses. */
 export interface WriterRecord {
   bytes: number;
   generation: number;
@@ -32,43 +33,43 @@ export interface SnapshotAnswer {
 export interface WriterOutput<R extends WriterRecord> {
   messages: { to: string; message: ToCopy }[];
   answers: Answer[];
-  /** Writes whose data nobody needs any more. */
+  /** Writes whose buffers can be freed. */
   freed: number[];
-  /** To be stored if the record still has this revision. Whatever comes of it, the newest record is given to `learn`. */
+  /** To be stored if the record still has this revision. Whatever the outcome, the newest record is passed to `learn`. */
   change?: { revision: number; to: R };
 }
 
-/** `evening`: it resyncs the copies. Nodes of different releases exchange these words. */
+/** `evening` means resyncing the copies. The values are exchanged between releases, so they cannot be renamed. */
 export type WriterState = 'greeting' | 'evening' | 'serving' | 'ended';
-/** `empty`: the files of all whole copies are gone. */
+/** `empty`: the files of all in-sync copies are gone. */
 export type EndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
 
 export interface Peer {
   readonly node: string;
-  /** Its place in the sets of copies. */
+  /** Its bit in the sets of copies. */
   readonly bit: number;
   session: number;
-  /** `here`: it has welcomed this session and takes writes. */
+  /** `here`: it has accepted this session and takes writes. */
   link: 'none' | 'greeted' | 'here';
   /** By the record. */
   isWhole: boolean;
-  /** A copy that has been filled: all writes wait for it from `marking` on, and after `asked` the record may call it whole. */
+  /** For a filled copy: from `marking` on all writes wait for it, and after `asked` the record may call it in sync. */
   joining?: 'marking' | 'ready' | 'asked' | undefined;
   /** `lost`: acknowledged writes, or all files, are missing there. `failed`: its disk refused something. */
   trouble?: 'lost' | 'failed' | undefined;
   retryMs: number;
-  /** Since when nothing was heard, although something was asked. */
+  /** Since when it has left a request unanswered. */
   silentSinceMs?: number | undefined;
   beatMs: number;
-  /** Until then it has promised that no other writer has begun. */
+  /** Until then it guarantees that no other writer has started. */
   leaseMs: number;
   welcome?: Extract<FromCopy, { type: 'welcome' }>;
-  /** Regions in which it may differ. Undefined: not known before it has welcomed the writer. */
+  /** The regions in which it may differ; undefined until it has accepted the writer. */
   todo?: Set<number> | undefined;
 }
 
 export interface Wanted {
-  /** The last three are the writer's own work: `fill` copies a region, `even` and `bye` tell the copies something. */
+  /** The last three are the writer's own operations: `fill` copies a region, and `even` and `bye` notify the copies. */
   readonly type: 'write' | 'read' | 'flush' | 'fill' | 'even' | 'bye';
   readonly at: number;
   readonly length: number;
@@ -78,14 +79,14 @@ export interface Wanted {
 
 export interface Operation extends Wanted {
   readonly id: number;
-  /** When it was asked for, and when it was sent: it may have waited for others first. */
+  /** When it was requested, and when it was sent; it may have waited for others in between. */
   readonly askedMs: number;
   sentMs: number;
   mark: number;
   /** Copies that have not answered yet. */
   waiting: number;
   isAnswered: boolean;
-  /** Another one waits for it, and its copies have heard that. */
+  /** Another operation waits for it, and its copies have been told. */
   isHurried?: boolean;
 }
 
@@ -97,30 +98,33 @@ export class Core {
   record: WriterRecord;
   state: WriterState = 'greeting';
   endReason: EndReason | undefined;
-  /** Something that the writer has to look at before it rests. */
+  /** The writer has work to do before it returns. */
   isDue = false;
 
   readonly peers = new Map<string, Peer>();
   /** Copies that must have each write, and copies that are silent, as bits. */
   counting = 0;
   silent = 0;
-  /** Counted for all copies, also those that leave the record and return. No two writers have the same. */
+  /** Counted across all copies, including those that leave the record and return. Unique across writers. */
   session: number;
 
   /** Under way, the oldest first. */
   readonly operations = new Map<number, Operation>();
   /** In order: they wait for the takeover, or for others that overlap. */
   held: Operation[] = [];
-  /** Reads that are done, and wait for the promise that no other writer has begun. */
+  /** Finished reads that wait for a valid lease. */
   unleased: Operation[] = [];
-  /** Flushes that all disks have done, while a write that was acknowledged before is still on its way to one, or `durableMarkNeeded` is not reached. */
+  /**
+   * Flushes that all disks have finished, but that wait for an earlier acknowledged write to reach a disk, or for
+   * `durableMarkNeeded`.
+   */
   behindWrites: Operation[] = [];
   /** Not answered yet, and the bytes of writes that copies still need. */
   requests = 0;
   bytes = 0;
   nextId = 1;
 
-  /** The mark of new writes, and the one below which all regions are equal and durable on all whole copies. */
+  /** The mark of new writes, and the one below which all regions are equal and durable on all in-sync copies. */
   mark: number;
   syncedMark = 0;
   /** The `syncedMark` (`even` in messages) that all counting copies have on their disks, and the least with which a flush may be answered. */
@@ -131,9 +135,12 @@ export class Core {
   markedMs: number;
   /** Something was written under this mark. */
   isDirty = false;
-  /** What the beginning of a new mark waits for: older writes, then the disks, then that the copies know of it. */
+  /** What a new mark waits for: older writes, then the disks, then the copies' acknowledgement. */
   markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
-  /** Being made. It has all writes with a mark below the next one that begins, and others wait until the copies know of it. */
+  /**
+   * The snapshot being taken. It has all writes with a mark below the next one; other writes wait until the copies know of
+   * it.
+   */
   pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
   /** Regions that are copied to those that lack them. */
   readonly filling = new Set<number>();
@@ -165,7 +172,7 @@ export class Core {
     this.counting = 0;
     for (const { bit, isWhole, joining } of this.peers.values())
       if (isWhole || (joining !== undefined && this.safe.countsWhileJoining())) this.counting |= bit;
-    // The copy that has left may have the present one.
+    // The excluded copy may have the current mark.
     if ((before & ~this.counting) !== 0) this.durableMarkNeeded = this.syncedMark + 1;
   }
 }

@@ -1,11 +1,14 @@
-/** Marks say what may differ between copies (core.ts). The writer begins a new one every few seconds, and fills copies that are behind. */
+/**
+ * Marks track what may differ between copies (core.ts). The writer starts a new one every few seconds, and fills copies that
+ * are behind.
+ */
 import type { Core, Peer } from './core.ts';
 import { REGION_BYTES } from './messages.ts';
 import { begin, release, settleFlushes } from './operations.ts';
 
-/** Every so often in which something was written, a new mark begins. */
+/** The interval of new marks, if something was written. */
 const MARK_MS = 5000;
-/** Regions that are copied at once, while the Pods write and while they do not. */
+/** How many regions are copied concurrently: while the Pods write, and while they do not. */
 const FILLS_BUSY = 1;
 const FILLS_IDLE = 4;
 
@@ -33,7 +36,7 @@ export function tickMarks(core: Core, nowMs: number): void {
   if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginMark(core, nowMs);
 }
 
-/** The next step of a new mark, if nothing holds it up. */
+/** The next step of a new mark, unless it has to wait. */
 export function stepMark(core: Core, nowMs: number): void {
   if (core.markPhase === 'writes' && isOlderDone(core)) {
     core.markPhase = 'flush';
@@ -60,7 +63,7 @@ const isMarkAwaited = ({
   durableMarkNeeded: evenNeeded,
 }: Core): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
-/** The content of the volume at one moment is kept: copies tell old and new writes apart by their marks (snapshot-chain.ts). */
+/** Snapshots the volume at one moment; copies tell old and new writes apart by their marks (snapshot-chain.ts). */
 export function askSnapshot(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
   else if (core.pendingSnapshot !== undefined) core.out.answers.push({ request, error: 'failed' });
@@ -88,7 +91,7 @@ function isOlderDone(core: Core): boolean {
   return true;
 }
 
-/** Copies regions to those that lack them: few at once while the Pods have work. */
+/** Copies regions to the copies that lack them, with less concurrency while the Pods are busy. */
 export function fill(core: Core, nowMs: number): void {
   if (core.state !== 'evening' && core.state !== 'serving') return;
   const peers = [...core.peers.values()];

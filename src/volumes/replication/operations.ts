@@ -1,8 +1,11 @@
-/** What a writer is asked for, and its own work with the copies: in which order it is begun, who has to answer, and when it is over. */
+/**
+ * A writer's operations, requested or its own: the order in which they start, which copies must answer, and when they
+ * complete.
+ */
 import type { Answer, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
 
-/** While Pods write, copies note so many regions ahead. A crash makes the next writer compare them, too. */
+/** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
 const HOT_REGIONS = 256;
 
 export function ask(core: Core, wanted: Wanted & { request: number }, nowMs: number): void {
@@ -23,7 +26,7 @@ export function begin(core: Core, wanted: Wanted, nowMs: number): void {
     sentMs: 0,
     mark: 0,
     waiting: 0,
-    // Nobody is told what becomes of zeros (`discard`).
+    // The outcome of a `discard` is not reported.
     isAnswered: wanted.type === 'write' && wanted.request === undefined,
   };
   core.bytes += wanted.type === 'write' ? (wanted.data?.length ?? 0) : 0;
@@ -31,7 +34,10 @@ export function begin(core: Core, wanted: Wanted, nowMs: number): void {
   else hold(core, operation, nowMs);
 }
 
-/** It waits for writes that were answered already, and that may still lie at the links (`mayWait`): a heartbeat takes them along, and their answers. */
+/**
+ * It waits for acknowledged writes that may still be batched in the links (`mayWait`); a heartbeat flushes them and their
+ * responses.
+ */
 function hold(core: Core, operation: Operation, nowMs: number): void {
   core.held.push(operation);
   let late = 0;
@@ -53,7 +59,7 @@ function mayStart(core: Core, operation: Operation): boolean {
   return !core.held.some((other) => mustFollow(core, operation, other));
 }
 
-/** Reads wait, too: a write that is under way may be on one copy, and not on the next one that is asked. */
+/** Reads wait too: a write in flight may be on one copy, and not on the next one that is read. */
 function mustFollow(core: Core, operation: Operation, other: Operation): boolean {
   if (other.type !== 'write' && other.type !== 'fill') return false;
   if (operation.type === 'read' && other.type === 'fill') return false;
@@ -61,7 +67,7 @@ function mustFollow(core: Core, operation: Operation, other: Operation): boolean
   return overlaps && core.safe.mustFollow();
 }
 
-/** Begins what has waited for others. */
+/** Starts operations that were waiting for others. */
 export function release(core: Core, nowMs: number): void {
   const { held } = core;
   core.held = [];
@@ -85,7 +91,7 @@ function start(core: Core, operation: Operation, nowMs: number): void {
     const [first, last] = regionsOf(at, length);
     const mayAnswer = core.marks.subarray(first, last + 1).every((mark) => mark > 0);
     core.marks.fill(core.mark, first, last + 1);
-    // Flushes wait for it, and so does whoever reads or writes there.
+    // Flushes wait for it, and so do overlapping reads and writes.
     if (mayAnswer && !operation.isAnswered) answer(core, operation);
   }
   for (const peer of core.peers.values()) {
@@ -97,7 +103,7 @@ function start(core: Core, operation: Operation, nowMs: number): void {
   }
 }
 
-/** Asks the local copy, or another one that is whole there. */
+/** Reads from the local copy, or from another that has this range in sync. */
 export function readFromOne(core: Core, operation: Operation, nowMs: number): void {
   const [first, last] = regionsOf(operation.at, operation.length);
   let source: Peer | undefined;
@@ -130,7 +136,7 @@ export function sendOperation(
     });
   else if (type === 'read' || type === 'fill') core.send(peer, { type: 'read', id, at, length });
   else if (type === 'even') {
-    // A snapshot would have to keep them at once, while writes wait for it.
+    // A snapshot would have to save them immediately, while writes wait for it.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
     core.send(peer, { type, id, even: mark, hot, ...(data && { data }) });
   } else core.send(peer, { type, id });
@@ -160,7 +166,7 @@ export function done(
   settle(core, operation, nowMs);
 }
 
-/** Answers, and ends, what all copies have that take writes. So nobody needs the data afterwards. */
+/** Completes the operations that all copies which take writes have finished. Their data is not needed afterwards. */
 export function settle(core: Core, operation: Operation, nowMs: number): void {
   const { id, type, waiting, data, request } = operation;
   if (!core.operations.has(id)) return;
@@ -205,14 +211,14 @@ export function settleFlushes(core: Core, nowMs: number): void {
   for (const flush of flushes) settle(core, flush, nowMs);
 }
 
-/** A copy has left, and the others do not have a newer mark than it yet. marks.ts begins one. */
+/** A copy was excluded, and the others do not have a newer mark than it yet. marks.ts starts one. */
 function lacksMark(core: Core, { request }: Operation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;
   return true;
 }
 
-/** A copy that has refused a write may have flushed the others, and is still whole in the record. */
+/** A copy that failed a write may have flushed the others, and the record still calls it in sync. */
 function isBehindWrites(core: Core, flush: Operation): boolean {
   for (const other of core.operations.values()) {
     if (other === flush) return false;
@@ -265,7 +271,7 @@ function fail(core: Core, operation: Operation, error: DiskError, nowMs: number)
   if (core.held.length > 0) release(core, nowMs);
 }
 
-/** Nothing waits for this copy any more. What it misses is noted. */
+/** Stops waiting for this copy, and tracks the writes it misses. */
 export function forget(core: Core, peer: Peer, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     if ((operation.waiting & peer.bit) === 0) continue;

@@ -1,6 +1,6 @@
 /**
- * The decisions on which the safety of volumes hangs, one for each trap. Each is a small function, so that a mistake can take its place:
- * the simulator has to find each of them. A test shows for each mistake that it is found.
+ * The decisions that the safety of volumes depends on, one for each known pitfall. Each is a small function, so that a
+ * planted bug can replace it. A test shows for each such bug that the simulator finds it.
  */
 
 export const SAFEGUARDS = {
@@ -8,44 +8,53 @@ export const SAFEGUARDS = {
 
   /** A writer of an older generation may not know that it was replaced. */
   isOld: (generation: number, newest: number): boolean => generation < newest,
-  /** What was sent before the last greeting may arrive later. */
+  /** A message sent before the last handshake may arrive after it. */
   isCurrent: (isCurrent: boolean): boolean => isCurrent,
-  /** A region is written only when its mark is on the disk: after a power cut nobody else knows that it may differ. */
+  /** A region is written only once its mark is durable; otherwise, after a power cut, nothing shows that it may differ. */
   isMarked: (isMarked: boolean): boolean => isMarked,
   /** A flush is answered when the disk has synced. */
   mustSync: (): boolean => true,
-  /** Writes that came before a flush may be on their way to the disk still. */
+  /** Writes that arrived before a flush may still be in flight to the disk. */
   mustWrite: (isWritten: boolean): boolean => isWritten,
-  /** Writes of the writer before that are still on their way to the disk would land after newer ones. */
+  /** The previous writer's writes that are still in flight would land after newer ones. */
   mustWaitFor: (writing: number): number => writing,
   /** After a power cut, writes that were acknowledged without a flush may be missing. */
   hasLost: (mayHaveLost: boolean): boolean => mayHaveLost,
-  /** A copy that was started again does not know what it promised a moment ago. */
+  /** A restarted copy does not know which lease it granted a moment ago. */
   leaseAfterStartMs: (leaseMs: number): number => leaseMs,
 
   // ── the writer ──────────────────────────────────────────────────────────────────────────────
 
-  /** Sets of copies as bits. A write waits for silent ones, too, while the record calls them whole: another writer may begin from them. */
+  /**
+   * Sets of copies as bits. A write also waits for silent copies while the record calls them in sync, since another writer
+   * may start from them.
+   */
   mustHave: (waiting: number, _silent: number): number => waiting,
-  /** A flush covers writes that were acknowledged when they were sent: a copy may have refused one, and answered the flush. */
+  /**
+   * A flush covers writes that were acknowledged when they were sent: a copy may have failed one, and still answered the
+   * flush.
+   */
   mustFinish: (isBehindWrites: boolean): boolean => isBehindWrites,
-  /** A write that was acknowledged, and that the last copy has refused, cannot be told to anybody: nothing may be read any more. */
+  /** If the last copy fails an acknowledged write, there is no request to report it to, so all further reads must fail. */
   mustEnd: (isAcknowledged: boolean): boolean => isAcknowledged,
-  /** Another writer may have begun unless all whole copies have promised that none has. */
+  /** Another writer may have started, unless all in-sync copies have granted a lease. */
   mustBeLeased: (): boolean => true,
-  /** The promises that others still rely on. */
+  /** The leases that other writers still rely on. */
   waitMs: (busyMs: number): number => busyMs,
-  /** Writes that were under way when the last writer ended may be on some copies only. */
+  /** Writes that were in flight when the last writer ended may be on some copies only. */
   toResync: (regions: number[]): number[] => regions,
   /** Overlapping writes must end in the same order everywhere, and a region that is copied must not change. */
   mustFollow: (): boolean => true,
   /** A copy that comes back may have writes that nobody else has. */
   marksOfReturned: (marks: Float64Array): Float64Array => marks,
-  /** All copies that were ever complete know an `even`. One without has new files, whatever the record says: it lacks everything. */
+  /**
+   * Every copy that was ever complete has an `even` mark. One without has new files, whatever the record says, and lacks
+   * everything.
+   */
   isEmpty: (even: number): boolean => even === 0,
   /** Between the heartbeat of a copy and its return to the record, all writes must wait for it. */
   countsWhileJoining: (): boolean => true,
-  /** A flush without a copy that has left is answered under a new mark: otherwise nothing on the disks says which copy has it. */
+  /** A flush without an excluded copy is answered under a new mark; otherwise nothing on the disks shows which copy has it. */
   mustHaveDurableMark: (hasDurableMark: boolean): boolean => hasDurableMark,
 
   // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
@@ -56,14 +65,14 @@ export const SAFEGUARDS = {
   sizeOf: (recorded: number, found: number): number => Math.max(recorded, found),
   /** No writer notices a replaced disk while the volume is idle. */
   isFoundEmpty: (isEmpty: boolean): boolean => isEmpty,
-  /** A copy counts as whole only when its node has confirmed that. */
+  /** A copy counts as in sync only when its node has confirmed that. */
   confirmed: (nodes: string[], _record: { copies: { node: string; state: string }[] }): string[] => nodes,
 
   // ── snapshots ────────────────────────────────────────────────────────────────────────────────────
 
   /** While the copies begin a snapshot, new writes wait: they would be in it on some copies only. */
   mustWaitForSnapshot: (): boolean => true,
-  /** What a snapshot needs is kept before it is overwritten. */
+  /** Data that a snapshot needs is saved before it is overwritten. */
   toKeep: (regions: number[]): number[] => regions,
 };
 export type Safeguards = typeof SAFEGUARDS;
@@ -71,13 +80,13 @@ export type Safeguards = typeof SAFEGUARDS;
 const MISTAKES = {
   /** A copy obeys a writer that was replaced. */
   'old-writer-obeyed': { isOld: () => false, isCurrent: () => true },
-  /** Messages that were sent over an older link are carried out when they arrive at last. */
+  /** Messages from an older link are executed when they finally arrive. */
   'late-messages-obeyed': { isCurrent: () => true },
   /** Data may reach the disk before the mark of its region. */
   'data-before-mark': { isMarked: () => true },
   'flush-without-sync': { mustSync: () => false },
   'flush-before-write': { mustWrite: () => true },
-  /** A new writer is welcomed while writes of the old one are on their way to the disk. */
+  /** A new writer is accepted while the old one's writes are still in flight. */
   'welcome-before-last-write': { mustWaitFor: () => 0 },
   'power-cut-not-told': { hasLost: () => false },
   'promise-forgotten-at-start': { leaseAfterStartMs: () => 0 },
@@ -90,7 +99,7 @@ const MISTAKES = {
   'takeover-without-evening-out': { toResync: () => [] },
   'overlapping-at-once': { mustFollow: () => false },
   'own-writes-of-returned-copy-kept': { marksOfReturned: (marks) => new Float64Array(marks.length) },
-  /** A copy whose files are gone is taken as it was before. */
+  /** A copy whose files are gone is treated as intact. */
   'empty-copy-trusted': { isEmpty: () => false },
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
   'cut-amid-writes': { mustWaitForSnapshot: () => false },
@@ -100,7 +109,7 @@ const MISTAKES = {
 export type VolumeMutation = keyof typeof MISTAKES;
 export const VOLUME_MUTATIONS = Object.keys(MISTAKES) as readonly VolumeMutation[];
 
-/** Mistakes that only the actions of an operator show. */
+/** Planted bugs that only an operator's actions reveal. */
 const RECORD_MISTAKES = {
   'flush-under-the-old-mark': { mustHaveDurableMark: () => true },
   'unknown-writes-overwritten': { isKnown: () => true },

@@ -1,11 +1,11 @@
 /**
- * Snapshots of a copy: the content of the volume at one moment, under a name. Pure: which regions have to be kept before they change, and where
- * the content of a snapshot lies.
+ * Snapshots of a copy: the volume's content at one moment, under a name. Pure: decides which regions must be saved before
+ * they change, and where a snapshot's content is.
  *
- * A snapshot begins a new mark, so it costs no copying: a region with an older mark is still as it was. Before the first write to a region after
- * the newest snapshot, its old content is kept beside that snapshot. Other writes are as fast as without a snapshot, and so are all reads. A chain of files
- * would spare the copying, but each read would look through the chain, and each write of less than a region would have to say so on the
- * disk.
+ * A snapshot starts a new mark, so it copies nothing: a region with an older mark is unchanged. Before the first write to a
+ * region after the newest snapshot, its old content is saved beside that snapshot (copy-on-write). Other writes, and all
+ * reads, are as fast as without a snapshot. A chain of overlay files would avoid the copying, but each read would search the
+ * chain, and each partial write of a region would need metadata on disk.
  */
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
@@ -15,7 +15,7 @@ export interface Snapshot {
   mark: number;
   /** Of each region when the snapshot was made; 0: never written. */
   marks: Float64Array;
-  /** Nobody asks for it any more, but older snapshots need what it keeps. */
+  /** It was deleted, but older snapshots need the regions it holds. */
   isDropped: boolean;
 }
 
@@ -55,7 +55,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     this.#snapshots.push(snapshot);
   }
 
-  /** Of the regions that get these marks, those whose content must be kept beside the newest snapshot first. */
+  /** Of the regions that get these marks, those whose content must first be saved beside the newest snapshot. */
   toKeep(marks: readonly (readonly [region: number, mark: number])[]): number[] {
     const newest = this.#snapshots.at(-1);
     if (newest === undefined) return [];
@@ -78,7 +78,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     this.#marks = grown(this.#marks, regions);
   }
 
-  /** Where a region of a snapshot lies: beside this or a newer snapshot, or still in the volume itself. Undefined: it is all zeros. */
+  /** Where a region of a snapshot lies: beside this or a newer snapshot, or still in the volume itself. Undefined if it is all zeros. */
   placeOf(snapshot: C, region: number): C | 'volume' | undefined {
     if (!((snapshot.marks[region] ?? 0) > 0)) return undefined;
     for (let at = this.#snapshots.indexOf(snapshot); at < this.#snapshots.length; at += 1) {
@@ -89,7 +89,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     return 'volume';
   }
 
-  /** The content of a region could not be kept: the snapshots that need it are lost. Returns them. */
+  /** A region's content could not be saved, so the snapshots that need it are lost. Returns them. */
   lose(region: number): C[] {
     const lost = this.#snapshots.filter(
       (snapshot) => !snapshot.isDropped && this.placeOf(snapshot, region) === 'volume',
@@ -99,8 +99,8 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
   }
 
   /**
-   * A dropped snapshot that can go, and the older one that first has to get the regions which only the dropped one keeps. The newest snapshot stays
-   * while there are older ones, since it still gets more.
+   * A dropped snapshot that can be deleted, and the older one that must first get the regions that only it holds. The newest
+   * snapshot stays while there are older ones, since it still receives regions.
    */
   nextToGo(): { snapshot: C; into?: C; regions: number[] } | undefined {
     for (const [at, snapshot] of this.#snapshots.entries()) {

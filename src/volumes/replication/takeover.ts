@@ -1,4 +1,7 @@
-/** How a writer begins: all whole copies greet it, it resyncs what the last writer may have left different, and then it serves. */
+/**
+ * How a writer starts: it completes a handshake with all in-sync copies, resyncs what the last writer may have left
+ * different, and then serves.
+ */
 import type { Core, Peer } from './core.ts';
 import { firstMark, type FromCopy } from './messages.ts';
 import { end, release } from './operations.ts';
@@ -31,7 +34,7 @@ export class Takeover {
     } else if (peer.isWhole) this.restart(nowMs);
   }
 
-  /** A copy went or came in the middle of it. The sessions are new ones, since writes that are under way must end first. */
+  /** A copy connected or disconnected during the takeover. New sessions are used, since writes in flight must finish first. */
   restart(nowMs: number): void {
     const core = this.#core;
     core.state = 'greeting';
@@ -45,13 +48,13 @@ export class Takeover {
     for (const peer of core.peers.values()) if (peer.isWhole) greet(core, peer, nowMs);
   }
 
-  /** The next step, if nothing holds it up. */
+  /** The next step, unless it has to wait. */
   step(nowMs: number): void {
     if (this.#core.state === 'greeting') this.#resync();
     if (this.#core.state === 'evening') this.#serve(nowMs);
   }
 
-  /** When all whole copies have answered. */
+  /** When all in-sync copies have answered. */
   #resync(): void {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
@@ -62,7 +65,7 @@ export class Takeover {
       return;
     }
     if (empty.length > 0) {
-      // They leave the record first, and are filled while the volume is used.
+      // They are marked as behind first, and filled while the volume is in use.
       for (const peer of empty) peer.trouble = 'lost';
       return;
     }
@@ -73,7 +76,8 @@ export class Takeover {
     this.#hasResynced = true;
     core.state = 'evening';
     core.isDue = true;
-    // A record from an older backup may also call a copy whole that has missed writes since: they are newer than what it knows to be even.
+    // A record from an older backup may call a copy in sync that has missed writes since; these are newer than its `even`
+    // mark.
     core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
     const regions: number[] = [];
     for (let region = 0; region < core.marks.length; region += 1) {

@@ -1,9 +1,10 @@
 /**
- * The one writer of a volume. It takes the volume over, sends each write to all copies, leaves out those that are silent, and fills those
- * that come back. Requests are answered in any order; data is passed on, never copied.
+ * The single writer of a volume. It takes the volume over, sends each write to all copies, excludes silent ones, and fills
+ * those that return. Requests are answered in any order; data is passed by reference.
  *
- * greeting → evening → serving → ended. A writer that has ended answers errors for ever; the next one has a generation of its own.
- * Read next: core.ts (what it knows, and which file does what).
+ * greeting → evening (resync) → serving → ended. A writer that has ended fails all requests; the next one has a new
+ * generation.
+ * Read next: core.ts (its state, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
 import { greet, leave, meet, refusedByDisk, repair, returned, tickCopies, desiredCopies } from './copies.ts';
@@ -23,12 +24,15 @@ import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
 export type { Answer, SnapshotAnswer, WriterRecord } from './core.ts';
 
-/** What may be under way before `isFull` says so: requests, and bytes of writes. */
+/** The limits of requests, and of bytes of writes, in flight before `isFull` is true. */
 export const REQUESTS_MAX = 256;
 export const BYTES_MAX = 16 * REGION_BYTES;
-/** A request that waited so long for copies or the cluster ends the writer. Shorter gaps only delay: no file system becomes read-only. */
+/**
+ * A request that waits this long for copies or the cluster ends the writer. Shorter outages only delay requests, so no file
+ * system becomes read-only.
+ */
 export const PATIENCE_MS = 60_000;
-/** A change of the record that was not answered is asked for again. */
+/** The retry delay for an unanswered change of the record. */
 const ASK_MS = 2000;
 
 export class Writer<R extends WriterRecord = WriterRecord> {
@@ -60,7 +64,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   get endReason(): EndReason | undefined {
     return this.#core.endReason;
   }
-  /** Grows with everything that the copies are asked for. */
+  /** Increases with every request to the copies. */
   get asked(): number {
     return this.#core.nextId;
   }
@@ -77,14 +81,15 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   // ── requests ────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Answered at once, as by a disk with a cache: what is not flushed may be gone after a crash. `data` is passed on as it is, and must not
-   * change before it is freed (`take`). Writes to regions that are new are answered when all copies have them, since a disk may be full.
+   * Answered at once, like a disk with a write cache: unflushed data may be lost in a crash. `data` is not copied, and must
+   * not change until it is freed (`take`). Writes to new regions are answered when all copies have them, since a disk may be
+   * full.
    */
   write(request: number, at: number, data: Uint8Array, nowMs: number): void {
     ask(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
   }
 
-  /** Writes zeros, for which disks need no room. */
+  /** Writes zeros, for which disks need no space. */
   discard(request: number, at: number, length: number, nowMs: number): void {
     this.#discards.push({ request, at, length });
     this.#advance(nowMs, true);
@@ -94,25 +99,25 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     ask(this.#core, { type: 'read', at, length, request }, nowMs);
   }
 
-  /** Answered when all writes that were acknowledged before are on the disks of all whole copies. */
+  /** Answered when all writes that were acknowledged before are on the disks of all in-sync copies. */
   flush(request: number, nowMs: number): void {
     ask(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
   }
 
-  /** Answered when the copies have a snapshot with all writes that were asked for before, and none that came later. One is made at a time. */
+  /** Answered when the copies have a snapshot with all earlier writes and no later ones. Only one is taken at a time. */
   snapshot(request: number, about: Uint8Array, nowMs: number): void {
     askSnapshot(this.#core, { request, about });
     this.#advance(nowMs, true);
   }
 
-  /** Ends when all that was asked is answered. The next writer then has nothing to wait for, and nothing to resync. */
+  /** Ends once all requests are answered. The next writer then has nothing to wait for, and nothing to resync. */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
     if (this.state !== 'serving') end(this.#core, 'closed');
     this.#advance(nowMs, true);
   }
 
-  /** Ends at once: the record on which it relies is no longer true. */
+  /** Ends at once, because its record is no longer valid. */
   abandon(): void {
     end(this.#core, 'replaced');
   }
@@ -125,7 +130,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
 
   // ── news ────────────────────────────────────────────────────────────────────────────────────
 
-  /** A link to this node was opened. What was sent over an older one may have arrived or not. */
+  /** A link to this node was opened. Messages sent over an older one may or may not have arrived. */
   linked(node: string, nowMs: number): void {
     const peer = this.#core.peers.get(node);
     if (peer === undefined || this.state === 'ended') return;
@@ -133,7 +138,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs);
   }
 
-  /** The newest record, after each change by whomever. */
+  /** Receives the newest record, after any change. */
   learn(record: R, nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended' || (record.revision ?? 0) <= (core.record.revision ?? 0)) return;
@@ -190,7 +195,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   tick(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
-    // If this process stood still, the answers of the copies may be here already.
+    // If this process was paused, the copies' responses may be waiting to be read.
     const stoodStill = nowMs - this.#tickedMs > 4 * TICK_MS;
     this.#tickedMs = nowMs;
     tickCopies(core, stoodStill, nowMs);
@@ -203,7 +208,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs, true);
   }
 
-  /** Does what has become possible, until nothing is left. */
+  /** Runs all work that has become possible. */
   #advance(nowMs: number, isDue = false): void {
     const core = this.#core;
     core.isDue ||= isDue;
@@ -236,7 +241,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     }
   }
 
-  /** Asks for a record that says which copies are whole. */
+  /** Requests a change of the record that lists which copies are in sync. */
   #wish(nowMs: number): void {
     const core = this.#core;
     const wished = core.state === 'ended' ? undefined : desiredCopies(core);

@@ -1,29 +1,29 @@
 /**
- * What a machine has cached of a shared volume, and may use until the home recalls it (leases.ts): names, attributes, and the content of small
- * files. Pure; mount.ts asks it before it asks the home.
+ * A machine's cache of a shared volume, valid until the home recalls it (leases.ts): names, attributes, and the content of
+ * small files. Pure; mount.ts consults it before it asks the home.
  */
 import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
 
 const [FILES_MAX, NAMES_MAX, CONTENT_BYTES_MAX] = [100_000, 200_000, 32 * 1024 * 1024];
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
-/** Files whose content is asked for at once, and the least of them. */
+/** The most and the fewest files that are prefetched at once. */
 const [BRING_MAX, BRING_MIN] = [64, 4];
-/** Names that are looked at for that. */
+/** How many names are examined for one prefetch. */
 const STEPS_MAX = 1000;
-/** So many files in a row that nobody has asked for: the program reads in another order. */
+/** After this many prefetch misses in a row, the program is taken to read in another order. */
 const MISSES_MAX = 8;
-/** All files of a smaller folder come soon, in whatever order. */
+/** All files of a smaller folder are prefetched soon, whatever the order. */
 const ORDERED_MIN = 256;
 const [S_IFMT, S_IFREG] = [0o170000, 0o100000];
-/** There is a name, and nothing more is known of it. */
+/** The name exists, and nothing more is known about it. */
 const UNKNOWN = -1n;
 const NOTHING = Buffer.alloc(0);
 
 interface File {
   /** Of its attributes. */
   place: number;
-  /** False: a request from here has changed them. */
+  /** False if a local request has changed them. */
   isCurrent: boolean;
   folder: bigint | undefined;
 }
@@ -31,23 +31,23 @@ interface File {
 interface Folder {
   /** The number of each file; 0: there is none. In the order of the listing. */
   names: Map<string, bigint>;
-  /** Names that are not here do not exist. */
+  /** The listing is complete: other names do not exist. */
   isWhole: boolean;
-  /** Files that were opened to be read, and those that were brought and not opened yet. */
+  /** Files that were opened for reading, and those that were prefetched and not opened yet. */
   reads: number;
   unread: number;
   isAsked: boolean;
-  /** Files in a row that were not among those that were brought. */
+  /** Consecutive opens of files that were not prefetched. */
   misses: number;
-  /** Of ORDERS, in which the program seems to read. Behind the last one: in none of them. */
+  /** The index in ORDERS of the order in which the program seems to read; past the end for none. */
   order: number;
-  /** The names after those that were brought. */
+  /** The names after those that were prefetched. */
   rest: Iterator<bigint> | undefined;
 }
 
 /**
- * Of those that were added first, as soon as there are more than `max`. Many at once: a Map looks for its first entry among all that were deleted
- * before it, so that one for each new one would take longer the more there are.
+ * Evicts the oldest entries when there are more than `max`. It evicts many at once: a Map skips all deleted entries to find
+ * its first one, so evicting one at a time would get slower and slower.
  */
 export function dropOldest<K>(
   map: ReadonlyMap<K, unknown> & { delete(key: K): unknown },
@@ -57,7 +57,10 @@ export function dropOldest<K>(
   if (map.size > max) for (const key of [...map.keys().take(Math.ceil(max / 16))]) drop(key);
 }
 
-/** The attributes of all files, side by side: 100,000 files with a Buffer for each take 280 MB of this process, and 80 MB so. */
+/**
+ * The attributes of all files in one buffer: 100,000 files take 280 MB of this process with a Buffer each, and 80 MB this
+ * way.
+ */
 class Attributes {
   readonly #blocks: Buffer[] = [];
   readonly #free: number[] = [];
@@ -80,7 +83,7 @@ class Attributes {
   }
 }
 
-/** With memory of its own: a piece of what came over the link would keep all of it, and so would one of the 64 KiB that Node gives to several. */
+/** Copies into its own memory: a slice would retain the entire message from the link, or Node's shared pool of 64 KiB. */
 function copyOf(data: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(data.length);
   data.copy(copy);
@@ -91,8 +94,8 @@ function copyOf(data: Buffer): Buffer {
 const halvesSwapped = (node: bigint): bigint => (BigInt.asUintN(32, node) << 32n) | (node >> 32n);
 
 /**
- * Programs read a folder as it is listed (tar, cp), by name (a shell's `*`), or as it was filled, which the numbers of inodes show. Sorted without
- * functions that compare: a large folder must not hold up this process.
+ * Programs read a folder in listing order (tar, cp), by name (a shell's `*`), or in creation order, which inode numbers show.
+ * Sorted without comparator functions, so that a large folder does not block this process.
  */
 const ORDERS: ((names: ReadonlyMap<string, bigint>) => Iterable<bigint>)[] = [
   (names) => names.values(),
@@ -123,17 +126,17 @@ function after(node: bigint, nodes: Iterable<bigint>): Iterator<bigint> {
 const isFile = (attributes: Buffer): boolean => (attributes.readUInt32LE(60) & S_IFMT) === S_IFREG;
 
 export class Cache {
-  /** The one that was told last is the last. */
+  /** In the order in which they were last learned. */
   readonly #files = new Map<bigint, File>();
   #attributes = new Attributes();
   readonly #folders = new Map<bigint, Folder>();
   #names = 0;
   readonly #contents = new Map<bigint, Buffer>();
   #contentBytes = 0;
-  /** Requests under way that change a file. What is heard of it meanwhile may be old. */
+  /** Requests in flight that change a file. Responses about it meanwhile may be stale. */
   readonly #changing = new Map<bigint, number>();
 
-  /** To be read before anything else is told. */
+  /** The result must be read before the cache is changed. */
   attributes(node: bigint): Buffer | undefined {
     const file = this.#files.get(node);
     return file?.isCurrent === true ? this.#attributes.at(file.place) : undefined;
@@ -147,13 +150,13 @@ export class Cache {
   /** The number of the file with this name; 0n: there is none. */
   child(folder: bigint, name: string): bigint | undefined {
     const known = this.#folders.get(folder);
-    // Of a longer name the home says that it is too long.
+    // For a longer name the home returns ENAMETOOLONG.
     const isMissing = known?.isWhole === true && name.length <= NAME_BYTES_MAX;
     const node = known?.names.get(name) ?? (isMissing ? 0n : undefined);
     return node === UNKNOWN ? undefined : node;
   }
 
-  /** All of it, if it is a small one. */
+  /** The entire content, if the file is small. */
   content(node: bigint): Buffer | undefined {
     const attributes = this.attributes(node);
     if (attributes === undefined) return undefined;
@@ -202,7 +205,7 @@ export class Cache {
 
   // ── what is old ─────────────────────────────────────────────────────────────────────────────
 
-  /** A request from here changes this file. Names in a folder stay: whoever asks has changed them. */
+  /** A local request is changing this file. A folder's names stay cached, since the caller updates them. */
   begin(node: bigint): void {
     this.#changing.set(node, (this.#changing.get(node) ?? 0) + 1);
     const known = this.#files.get(node);
@@ -229,13 +232,13 @@ export class Cache {
     this.dropContent(node);
   }
 
-  /** It is gone, by a request from here. */
+  /** A local request has removed it. */
   forgetName(folder: bigint, name: string): void {
     const known = this.#folders.get(folder);
     if (known?.names.delete(name) === true) this.#names -= 1;
   }
 
-  /** By a request from here. `isExchange`: the other file has the old name. */
+  /** A local request has renamed it. With `isExchange`, the other file gets the old name. */
   renamed([folder, name]: [bigint, string], [to, newName]: [bigint, string], isExchange: boolean): void {
     const node = this.child(folder, name) ?? UNKNOWN;
     const other = this.child(to, newName) ?? UNKNOWN;
@@ -251,7 +254,7 @@ export class Cache {
     this.#contentBytes -= data.length;
   }
 
-  /** All but the requests under way. */
+  /** All but the requests in flight. */
   clear(): void {
     this.#files.clear();
     this.#attributes = new Attributes();
@@ -263,8 +266,8 @@ export class Cache {
   // ── what will be read ───────────────────────────────────────────────────────────────────────
 
   /**
-   * A program opens this file to read it. Returns files of the same folder whose content it may want next: the more of them, the more it has
-   * read there. Whoever asks for them says so to `brought`.
+   * A program opens this file for reading. Returns files of the same folder to prefetch; the more it has read there, the more
+   * files. The caller reports those it fetches to `brought`.
    */
   opened(
     node: bigint,

@@ -1,9 +1,10 @@
 /**
- * Answers requests of FUSE from a mounted file system, as its only user: by the numbers of its inodes, with the functions of libc that Node
- * does not offer. Their kernel has checked the rights of whoever asks (`default_permissions`), so all is done as root, and new files are given
- * to their owners.
+ * Answers FUSE requests from a mounted file system, as its only user. It addresses files by inode number, with libc functions
+ * that Node lacks. The client's kernel has checked the caller's permissions (`default_permissions`), so everything runs as
+ * root, and new files are chowned to their owners.
  *
- * A file's number is that of its inode with the generation above it, which is what an ext4 handle holds (linux/exportfs.h, FILEID_INO32_GEN).
+ * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle (linux/exportfs.h,
+ * FILEID_INO32_GEN).
  */
 import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -11,14 +12,14 @@ import { command } from '#src/volumes/process/device.ts';
 import { ATTRIBUTES, ENTRY, ERRNO, nodesIn, O, OP, OPEN_BYTES, ROOT, versionIn, type Request } from './protocol.ts';
 import { FileError, loadLibc } from './libc.ts';
 
-/** How long a kernel may believe a name or attributes without asking. */
+/** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
 /** Folders that are kept open. */
 const FOLDERS_MAX = 256;
 const NAMES_BYTES = 64 * 1024;
 /** The content of a smaller file comes with the answer to OPEN. */
 const SMALL_BYTES_MAX = 128 * 1024;
-/** Of the files that a machine asks for before they are opened. */
+/** The size limit of one prefetch. */
 const BROUGHT_BYTES_MAX = 1024 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
 const [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH, AT_REMOVEDIR] = [0x100, 0x1000, 0x200];
@@ -45,7 +46,7 @@ const SET = {
 } as const;
 const [UTIME_NOW, UTIME_OMIT] = [0x3fffffffn, 0x3ffffffen];
 const UNCHANGED = 0xffffffff;
-/** The marks S_ISUID and S_ISGID are to go: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
+/** Flags that ask to clear S_ISUID and S_ISGID: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
 const [WRITE_KILLS_MARKS, OPEN_KILLS_MARKS] = [4, 1];
 const EMPTY = Buffer.from('\0');
 
@@ -59,7 +60,7 @@ const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   if (end === 0) throw new FileError(ERRNO.EINVAL);
   return [bytes.subarray(from, end), end];
 };
-/** Access lists: the kernels that check the rights do not know them here. */
+/** Refuses ACLs, which the kernels that check permissions do not see here. */
 function refuseLists(name: Buffer): void {
   if (name.toString('latin1').startsWith('system.posix_acl')) throw new FileError(ERRNO.EOPNOTSUPP);
 }
@@ -71,7 +72,7 @@ export class Files {
   readonly #root: number;
   readonly #rootNode: bigint;
   readonly #open = new Map<bigint, OpenNode>();
-  /** The one that was used last is the last. */
+  /** In order of last use. */
   readonly #folders = new Map<bigint, number>();
   readonly #handle = Buffer.alloc(8 + 128);
   readonly #mount = Buffer.alloc(8);
@@ -89,7 +90,7 @@ export class Files {
       throw new Error(`${folder} is not the root of an ext4 file system`);
   }
 
-  /** It stays until it is released as often, also without a name. */
+  /** Keeps the file, even if unlinked, until it is released as many times. */
   retain(node: bigint, count = 1): void {
     const known = this.#open.get(node);
     if (known !== undefined) {
@@ -107,12 +108,12 @@ export class Files {
     closeSync(known.descriptor);
   }
 
-  /** The file with this name, which ends with a zero; undefined: there is none. */
+  /** The file with this name, which ends with a zero; undefined if there is none. */
   child(folder: bigint, name: Buffer): bigint | undefined {
     try {
       return this.#nodeAt(this.#folder(folder), name);
     } catch {
-      // Whoever asked for more than its number hears why.
+      // A caller that needs more than its number gets the error.
       return undefined;
     }
   }
@@ -121,7 +122,7 @@ export class Files {
     return this.#withNode(node, (at) => this.#attributesAnswer(at)).subarray(16);
   }
 
-  /** That programs without rights of their own may fill. */
+  /** The free space for unprivileged programs. */
   get freeBytes(): number {
     const { bavail, bsize } = statfsSync(`/proc/self/fd/${this.#root}`);
     return bavail * bsize;
@@ -157,7 +158,7 @@ export class Files {
         const [from, next] = textTo(body, operation === OP.RENAME ? 8 : 16);
         const to = textTo(body, next)[0];
         const flags = operation === OP.RENAME ? 0 : body.readUInt32LE(8);
-        // The second folder may push the first out of those that are kept open.
+        // The second folder may evict the first from the cache of open folders.
         const target = this.#folder(body.readBigUInt64LE(0));
         libc.renameat2(this.#folder(node), from, target, to, flags);
         return EMPTY.subarray(1);
@@ -282,7 +283,7 @@ export class Files {
     return descriptor;
   }
 
-  /** `at` is open only for its place in the tree: reading and writing need `#withData`. */
+  /** `at` is open only as a path; reading and writing need `#withData`. */
   #withNode(node: bigint, use: (at: number) => Buffer): Buffer {
     const known = this.#open.get(node)?.descriptor ?? this.#folders.get(node);
     if (known !== undefined) return use(known);
@@ -375,12 +376,12 @@ export class Files {
     if (isNew) this.#giveTo(uid, gid, folder, name);
     const entry = this.#entry(folder, name);
     if (operation !== OP.CREATE) return entry;
-    // ext4 writes a file that was cut to nothing to its disk as soon as it is closed, and would do so for each new one.
+    // ext4 flushes a file that was truncated to zero when it is closed, and would do so for each new file.
     const openFlags = isNew ? flags & ~O.TRUNC : flags;
     return Buffer.concat([entry, this.#opened(entry.readBigUInt64LE(0), openFlags, body.readUInt32LE(12))]);
   }
 
-  /** A folder with the bit S_ISGID has given its group already. */
+  /** A folder with S_ISGID has already set the group. */
   #giveTo(uid: number, gid: number, folder: number, name: Buffer): void {
     const libc = this.#libc;
     libc.statx(folder, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
@@ -423,7 +424,7 @@ export class Files {
 
   // ── content ─────────────────────────────────────────────────────────────────────────────────
 
-  /** The attributes follow, by which a machine knows whether what it has of the file is current. */
+  /** The attributes follow, so that a machine can tell whether its cached content is current. */
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
     this.retain(node);
     const { descriptor } = this.#open.get(node)!;
@@ -434,7 +435,7 @@ export class Files {
     return Buffer.concat([Buffer.alloc(16), this.#attributesAnswer(descriptor).subarray(16)]);
   }
 
-  /** Whoever opens a small file to read it gets all of it, unless it has this version. */
+  /** Opening a small file for reading returns its content, unless the caller has this version. */
   #withContent(node: bigint, body: Buffer, opened: Buffer): Buffer {
     const size = Number(opened.readBigUInt64LE(16 + 8));
     const isRead = (body.readUInt32LE(0) & (O.ACCMODE | O.TRUNC)) === 0;
@@ -447,7 +448,7 @@ export class Files {
     return answer.subarray(0, opened.length + length);
   }
 
-  /** Small files as they are: the number of each (u64), its length (u64), attributes, content. Others are left out. */
+  /** Prefetches small files: for each its number (u64), length (u64), attributes and content. Other files are skipped. */
   #bring(nodes: readonly bigint[]): Buffer {
     const found: { node: bigint; head: Buffer; size: number }[] = [];
     let bytes = 0;
@@ -456,12 +457,12 @@ export class Files {
       try {
         const head = Buffer.concat([Buffer.alloc(16), this.attributes(node)]);
         const size = Number(head.readBigUInt64LE(16 + 8));
-        // Opening something else may do more than to read it.
+        // Opening anything but a regular file may have side effects.
         if ((head.readUInt32LE(16 + 60) & S_IFMT) !== S_IFREG || size === 0 || size > SMALL_BYTES_MAX) continue;
         this.retain(node);
         found.push({ node, head, size });
         bytes += head.length + size;
-        // All are on their way from the disk before the first one is waited for.
+        // All reads are started before the first is awaited.
         this.#libc.posix_fadvise(this.#open.get(node)!.descriptor, 0n, BigInt(size), WILL_NEED);
       } catch {
         // It was deleted, or is no file.
@@ -474,7 +475,7 @@ export class Files {
         head.writeBigUInt64LE(BigInt(data.length), 8);
         return [head, data];
       } catch {
-        // Whoever opens it hears why it cannot be read.
+        // The error is reported when the file is opened.
         return [];
       } finally {
         this.release(node);
@@ -501,7 +502,7 @@ export class Files {
     const answer = Buffer.alloc(8);
     this.#withData(node, (file) => {
       let at = body.readBigInt64LE(8);
-      // The kernel that asks may not know how long the file has become.
+      // The calling kernel may not know the file's current length.
       if ((flags & O.APPEND) !== 0) {
         libc.statx(file, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
         at = this.#status.readBigInt64LE(40);
@@ -535,7 +536,7 @@ export class Files {
     try {
       await command('sync', ['-f', this.#path]);
     } catch {
-      // Whoever asks syncs file by file, and hears which one cannot be written.
+      // The caller falls back to syncing each file, and so learns which one fails.
       throw new FileError(ERRNO.ENOSYS);
     }
     return EMPTY.subarray(1);
@@ -553,7 +554,7 @@ export class Files {
     return answer;
   }
 
-  /** Names with their places, as getdents64(2) has them; `isPlus`: with their attributes, too. */
+  /** Names with their offsets, as from getdents64(2); with `isPlus`, also their attributes. */
   #list(node: bigint, body: Buffer, isPlus: boolean): Buffer {
     const libc = this.#libc;
     const folder = this.#folder(node);

@@ -1,7 +1,7 @@
 /** The pipe between the volume process and the process of a home. */
 import type { Socket } from 'node:net';
 
-/** As a frame's kind: the link of a machine is closed; nobody uses the volume. */
+/** Frame kinds: a machine's link has closed; the volume is unused. */
 export const [CLOSED, IDLE, READY, FINISH, FINISHED] = [100, 101, 102, 103, 104];
 /** Length of the rest (u32), length of the machine's name (u16), the name, the frame. */
 export function writeTo(channel: Socket, client: string, bytes: Uint8Array): void {

@@ -5,7 +5,7 @@ import { Home } from './home.ts';
 import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
 
 const TICK_MS = 1000;
-/** A home that nobody uses continues for so long. */
+/** An unused home keeps running for this long. */
 const IDLE_MS = 3000;
 
 export async function serveHome([

@@ -1,12 +1,13 @@
 /**
- * The home of a shared volume: it answers what the machines ask of its files, and keeps what belongs to them, open files and locks, until they
- * are gone. Pure but for `Files`, which it is given.
+ * The home of a shared volume: it answers the machines' file requests, and keeps their open files and locks until they are
+ * gone. Pure except for the `Files` that it is given.
  *
- * A machine whose link broke comes back with its session, and asks again for what was not answered: what was done meanwhile is not done
- * twice. After a change of the home, machines say what they had. Until all can have done so, nobody gets a lock that may be theirs. What their
- * programs have written and closed may not be here yet: nobody opens a file before those machines are back that the others know of.
+ * A machine whose link broke reconnects with its session and repeats unanswered requests; none is executed twice. After a
+ * change of home, machines reclaim their state. Until all have had time for that, no lock that may be theirs is granted. Data
+ * that their programs wrote and closed may not have arrived yet, so no file is opened until the machines that the others know
+ * of are back.
  *
- * Machines cache answers (leases.ts). A request that changes something waits until the others have let go of it.
+ * Machines cache responses (leases.ts). A request that changes something waits until the others have given up their leases.
  */
 import { END, LockTable, wholeFile, type Lock } from './locks.ts';
 import {
@@ -40,12 +41,12 @@ import { isOnce, repeatable, writtenBy, foundIn } from './operations.ts';
 
 /** A machine without a link loses its locks after this time. */
 export const SESSION_MS = 30_000;
-/** After a change of the home, machines have this time to name their locks. They notice it within a few seconds. */
+/** After a change of home, machines have this long to reclaim their locks. They notice the change within a few seconds. */
 export const GRACE_MS = 10_000;
-/** Answers that are kept for a machine that may ask again. It has fewer such requests under way. */
+/** How many responses are kept for a machine's retries. It has fewer such requests in flight. */
 const ANSWERS_MAX = 512;
 const LOCKS_MAX = 100_000;
-/** An error of the disk may mean that another node is the home now: machines hear of that first, and ask there. */
+/** Delays disk errors: one may mean that another node is the home now, so machines should learn that first and retry there. */
 const DOUBT_MS = 3000;
 
 export interface HomeFiles {
@@ -61,9 +62,9 @@ export interface HomeFiles {
 interface Session {
   id: string;
   open: Map<bigint, number>;
-  /** By the number of their request. Undefined: it is under way. */
+  /** By the number of their request. Undefined if it is in flight. */
   answers: Map<bigint, Buffer | undefined>;
-  /** Undefined: it has a link. */
+  /** Undefined if it has a link. */
   silentSinceMs: number | undefined;
   /** It answers recalls. */
   remembers: boolean;
@@ -73,7 +74,7 @@ export interface HomeOptions {
   files: HomeFiles;
   /** Changes when the file system is remounted. */
   mounted: string;
-  /** Another home was there before: machines may have locks. */
+  /** There was an earlier home, so machines may hold locks. */
   hasGrace: boolean;
   /** This machine. */
   node?: string;
@@ -93,7 +94,7 @@ export class Home {
   readonly #leases = new Leases((client, nodes) => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes))));
   /** Requests for locks that wait, by ticket: the machine and the number of its request. */
   readonly #tickets = new Map<string, { client: string; unique: bigint }>();
-  /** Until then only the locks of before are given. */
+  /** Until then, only reclaimed locks are granted. */
   #graceUntilMs: number;
   #delayed: (() => void)[] = [];
   /** Machines that had the volume before, and may still have writes for it. */
@@ -113,7 +114,7 @@ export class Home {
     this.#locks = new LockTable((ticket) => this.#granted(ticket));
   }
 
-  /** What one machine hears while its frames are read that came together. */
+  /** The responses to one machine, batched while a batch of its frames is read. */
   #answers: { client: string; frames: Buffer[] } | undefined;
 
   /** Machines that have the volume, also those that are silent for a short time. */
@@ -168,7 +169,7 @@ export class Home {
     }
   }
 
-  /** Nothing more is begun. `done` is called when all that was begun is answered. */
+  /** Starts no more requests. `done` is called when all running ones are answered. */
   finish(done: () => void): void {
     this.#finished = done;
     if (this.#working === 0) done();
@@ -227,7 +228,7 @@ export class Home {
       );
   }
 
-  /** All machines are back, or had their time. */
+  /** All machines are back, or their grace period is over. */
   #goOn(): void {
     if (this.#awaited.size === 0) for (const ask of this.#held.splice(0)) ask();
   }
@@ -239,14 +240,17 @@ export class Home {
         this.#options.files.retain(node, count);
         opened.set(node, (opened.get(node) ?? 0) + count);
       } catch {
-        // It was deleted while it was open, and ended with the last home: whoever has it open gets ESTALE.
+        // It was deleted while open, and vanished with the last home; programs that have it open get ESTALE.
       }
   }
 
-  /** The machine may rely on what it knows, and answer so many bytes of writes by itself: all machines together have room for twice as much. */
+  /**
+   * Lets the machine use its cache, and acknowledge this many bytes of writes locally. The volume has space for twice the sum
+   * over all machines.
+   */
   #trust(client: string, content: Buffer, nowMs: number): void {
     if (this.#sessions.get(client)?.remembers !== true) return;
-    // What it had written before came first.
+    // Its earlier writes arrived before this.
     if (this.#awaited.delete(client)) this.#goOn();
     this.#leases.asked(client, nowMs);
     const answer = Buffer.alloc(16);
@@ -266,7 +270,7 @@ export class Home {
     this.#notifyOthers();
   }
 
-  /** `isKnown`: it stays true until it is recalled. */
+  /** `isKnown`: the response may be cached until it is recalled. */
   #answer(client: string, { operation, unique }: Request, errno: number, body?: Buffer, isKnown = false): void {
     const answer = answerTo(unique, errno, body);
     const answers = this.#sessions.get(client)?.answers;
@@ -327,7 +331,7 @@ export class Home {
     });
   }
 
-  /** True: others have to let go of these files before. */
+  /** True if other machines must first give up their leases on these files. */
   #waits(client: string, session: Session, request: Request, changed: bigint[], read: bigint[]): boolean {
     if (this.#sessions.size === 1) return false;
     const waits = this.#leases.waits(client, changed, read, () => {
@@ -344,7 +348,7 @@ export class Home {
       const answer = this.#options.files.answer(request);
       for (const written of writtenBy(request, changed)) this.#leases.wrote(client, written);
       if (answer instanceof Promise) {
-        // Writes and syncs: done twice they do no harm, except at the end of a file.
+        // Writes and syncs are idempotent, except for appends.
         session.answers.set(unique, undefined);
         this.#working += 1;
         void answer
@@ -386,7 +390,10 @@ export class Home {
     this.#failed.push({ sinceMs: this.#nowMs, answer });
   }
 
-  /** Answers a machine that remembers what it hears. Its kernel asks for the attributes of a folder after each change there: they come along. */
+  /**
+   * Answers a machine that caches responses. Its kernel asks for a folder's attributes after each change there, so they are
+   * included.
+   */
   #answerAndLease(client: string, request: Request, answer: Buffer, changed: readonly bigint[]): void {
     const { operation, node, body } = request;
     const leases = this.#leases;
@@ -436,7 +443,7 @@ export class Home {
     }
   }
 
-  /** Files that others may know, and that are different afterwards; and those whose last state is asked for. */
+  /** The files that others may have cached and that the request changes, and those whose latest state it reads. */
   #touched({ operation, node, body }: Request): { changed: bigint[]; read: bigint[] } {
     const child = (folder: bigint, from: number): bigint[] => {
       const name = body.subarray(from, body.indexOf(0, from) + 1);
@@ -496,7 +503,7 @@ export class Home {
 
   // ── locks ───────────────────────────────────────────────────────────────────────────────────
 
-  /** What a machine has named already it may also take again. */
+  /** A machine may take a lock again that it has already reclaimed. */
   #isHeld(client: string, request: Request): boolean {
     const wish = lockIn(client, request.node, request.body);
     const isTheirs = this.#locks.all.some(
@@ -532,7 +539,7 @@ export class Home {
         answer.writeBigUInt64LE(BigInt(other.start), 0);
         answer.writeBigUInt64LE(other.end === END ? OFFSET_MAX : BigInt(other.end), 8);
         answer.writeUInt32LE(other.isExclusive ? LOCK.EXCLUSIVE : LOCK.SHARED, 16);
-        // A process of another machine has no number here.
+        // A process of another machine has no pid here.
         answer.writeInt32LE(other.client === client ? other.pid : 0, 20);
       }
       this.#answer(client, request, 0, answer);
@@ -583,7 +590,7 @@ function keepOpen({ open }: Session, node: bigint): void {
   open.set(node, (open.get(node) ?? 0) + 1);
 }
 
-/** In FLUSH and RELEASE the owner stands at the same place. */
+/** FLUSH and RELEASE have the owner at the same offset. */
 const ownedBy = (client: string, { node, body }: Request, kind: Lock['kind']): Lock =>
   wholeFile({ client, owner: String(body.readBigUInt64LE(16)), file: node, kind });
 

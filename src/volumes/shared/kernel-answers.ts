@@ -1,4 +1,4 @@
-/** Turns the home's answers into those that this machine's kernel gets. Pure. */
+/** Converts the home's responses into those for this machine's kernel. Pure. */
 import { entriesIn, OP, OUT_HEAD, type Request } from './protocol.ts';
 
 export const MAKES_NAMES: ReadonlySet<number> = new Set([OP.SYMLINK, OP.MKNOD, OP.MKDIR, OP.LINK, OP.CREATE]);
@@ -6,14 +6,14 @@ export const MAKES_NAMES: ReadonlySet<number> = new Set([OP.SYMLINK, OP.MKNOD, O
 export const giveHandle = (answer: Buffer, at: number): void =>
   void answer.writeBigUInt64LE(answer.readBigUInt64LE(8), at);
 
-/** Without what is for this process alone. */
+/** Strips the fields that are meant only for this process. */
 export function shortened(answer: Buffer, length: number): Buffer {
   if (answer.length <= length) return answer;
   answer.writeUInt32LE(length, 0);
   return answer.subarray(0, length);
 }
 
-/** Nobody will say when this changes: the kernel has to ask each time. */
+/** No recall will come when this changes, so the kernel must not cache it. */
 export function askAgain(operation: number, answer: Buffer): void {
   // The validity of a name and of its attributes.
   const forget = (entry: number): void => void answer.fill(0, entry + 16, entry + 32);

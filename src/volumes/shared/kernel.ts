@@ -1,6 +1,7 @@
 /**
- * The folder of a shared volume on this machine, as its kernel sees it: requests of FUSE come in, answers and notices go out (linux/fuse.h, 7.31).
- * Owns: the descriptor. mount.ts decides what is answered.
+ * The FUSE connection of a shared volume on this machine: requests come in, responses and notifications go out (linux/fuse.h,
+ * 7.31).
+ * Owns: the descriptor. mount.ts decides the responses.
  */
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -13,8 +14,8 @@ const PAGE_BYTES = 4096;
 /** Requests that the kernel sends without waiting for answers. */
 const BACKGROUND_MAX = 64;
 /**
- * FUSE_* of INIT. Without READDIRPLUS_AUTO, by which only the first names of a listing come with their attributes: most programs ask for those
- * after the whole listing, and each file of a large folder would be a request.
+ * The FUSE_* flags of INIT. READDIRPLUS_AUTO is off: with it only the first names of a listing come with attributes, and
+ * since most programs ask for those after the whole listing, each file of a large folder would cost a request.
  */
 const INIT_FLAGS =
   (1 << 0) | // ASYNC_READ
@@ -30,11 +31,11 @@ const INIT_FLAGS =
   (1 << 24) | // NO_OPENDIR_SUPPORT
   (1 << 28); // HANDLE_KILLPRIV_V2
 const NOTIFY_INVAL_INODE = 2;
-/** Linux 6.16. An older one believes names for a second. */
+/** Needs Linux 6.16. An older kernel caches names for a second. */
 const NOTIFY_INC_EPOCH = 8;
 
 export interface KernelOptions {
-  /** `bytes` are the whole request, and are written over by the next one. */
+  /** `bytes` is the entire request, and is overwritten by the next one. */
   take(request: Request, bytes: Buffer): void;
   /** The folder was unmounted. */
   ended(): void;
@@ -107,13 +108,13 @@ export class Kernel {
     try {
       writeSync(this.descriptor, answer);
     } catch (error) {
-      // ENOENT: whoever asked was interrupted, or the kernel does not know this file. ENODEV, EPERM: it was unmounted.
+      // ENOENT: the caller was interrupted, or the kernel does not know this file. ENODEV, EPERM: it was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
         process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
     }
   }
 
-  /** Attributes of the file become old: the kernel asks again, and drops data that has changed. */
+  /** Invalidates the file's attributes: the kernel asks again, and drops data that has changed. */
   forget(node: bigint): void {
     const notice = Buffer.alloc(OUT_HEAD + 24);
     notice.writeUInt32LE(notice.length, 0);

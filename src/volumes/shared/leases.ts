@@ -1,22 +1,22 @@
 /**
- * Leases: what machines have cached of the home's answers, and use without asking again. Before a file changes, the home recalls the leases of
- * other machines, and the change waits until they have confirmed: a program sees what others have written, and a folder that nobody changes is
- * answered by each machine itself (cache.ts).
+ * Leases on the home's responses that machines have cached. Before a file changes, the home recalls the other machines'
+ * leases, and the change waits for their confirmation. So a program sees what others have written, and each machine answers
+ * for an unchanged folder itself (cache.ts).
  *
- * A machine that has opened a file to write, and is the only one that knows it, is alone with it: it answers writes before the home
- * does. Whoever else asks for the file waits until these writes are here, since the machine confirms behind them. If it was silent for too long,
- * they may come after what others have written, and are refused then.
- * Pure: `recall` sends to a machine.
+ * A machine that has a file open for writing, and is the only one that knows it, is *alone* with it (a write delegation): it
+ * acknowledges writes before the home does. Any other request for the file waits until these writes have arrived, since the
+ * machine confirms the recall after them. If it was silent for too long, they may arrive after others' writes, and are then
+ * refused. Pure: `recall` sends to a machine.
  */
 import { dropOldest } from './cache.ts';
 import { TRUST_MS } from './protocol.ts';
 
-/** More than that, and the first of them are recalled. */
+/** Beyond this many, the oldest are recalled. */
 const LEASES_MAX = 300_000;
 const RECALLED_AT_ONCE = 1000;
 /** Files of which the last writer is known. */
 const WRITERS_MAX = 100_000;
-/** The clocks of machines do not run at quite the same speed. */
+/** Includes a margin, since the machines' clocks run at slightly different rates. */
 const SILENT_MS = TRUST_MS + 1000;
 
 interface Waiting {
@@ -27,17 +27,20 @@ interface Waiting {
 }
 
 export class Leases {
-  /** Machines that rely on something of a file. Those with one machine share their list. */
+  /** The machines with a lease on each file. Files with a single machine share its list. */
   readonly #knowing = new Map<bigint, readonly string[]>();
   readonly #alone = new Map<bigint, string>();
-  /** The one that was written last is the last. */
+  /** In order of last write. */
   readonly #writers = new Map<bigint, string>();
-  /** Somebody waits for them, and nobody is told anything of them that lasts. */
+  /** Files that a request waits for; no leases are granted on them. */
   readonly #wanted = new Map<bigint, number>();
-  /** Files that changed lately while others knew them: only the machine that changed them hears what lasts, or none ('') if there are several. */
+  /**
+   * Files that changed recently while others had leases. Only the machine that changed them gets a lease, or none ('') if
+   * there are several.
+   */
   readonly #restless = new Map<bigint, string>();
   readonly #single = new Map<string, readonly string[]>();
-  /** When each machine last asked whether it may rely on what it knows. */
+  /** When each machine last renewed its leases. */
   readonly #askedMs = new Map<string, number>();
   #waiting: Waiting[] = [];
   readonly #recall: (client: string, nodes: bigint[]) => void;
@@ -46,7 +49,7 @@ export class Leases {
     this.#recall = recall;
   }
 
-  /** This machine answers recalls. It has forgotten what it knew. */
+  /** This machine answers recalls, and starts with an empty cache. */
   begin(client: string, nowMs: number): void {
     this.forget(client);
     this.#single.set(client, [client]);
@@ -58,7 +61,7 @@ export class Leases {
     this.#askedMs.set(client, nowMs);
   }
 
-  /** False: what it hears of these files may be old as soon as it is there. */
+  /** False if no lease is granted, so the response about these files must not be cached. */
   grant(client: string, nodes: readonly bigint[]): boolean {
     const single = this.#single.get(client);
     if (single === undefined || nodes.some((node) => this.#wanted.has(node))) return false;
@@ -87,12 +90,12 @@ export class Leases {
     dropOldest(this.#writers, WRITERS_MAX);
   }
 
-  /** What this machine wrote while it was alone with the file is older than what another one has written. */
+  /** Whether this machine's delegated writes to the file are older than another machine's writes. */
   isOvertaken(client: string, node: bigint): boolean {
     return (this.#writers.get(node) ?? client) !== client;
   }
 
-  /** It has closed the file, and all that it wrote is here. */
+  /** It has closed the file, and all its writes have arrived. */
   closed(client: string, node: bigint): void {
     if (this.#alone.get(node) === client) this.#alone.delete(node);
   }
@@ -103,8 +106,8 @@ export class Leases {
   }
 
   /**
-   * `go` is called when no other machine relies on what it knows of `changed`, and nobody else is alone with `read`. Returns false when that is
-   * so already, and `go` is not called.
+   * Calls `go` once no other machine has a lease on `changed`, or is alone with `read`. Returns false, without calling `go`,
+   * if that is already so.
    */
   waits(client: string, changed: readonly bigint[], read: readonly bigint[], go: () => void): boolean {
     const left = new Map<string, Set<bigint>>();
@@ -127,7 +130,7 @@ export class Leases {
     return true;
   }
 
-  /** This machine has let go of these files. */
+  /** This machine has given up its leases on these files. */
   confirmed(client: string, nodes: readonly bigint[]): void {
     for (const node of nodes) this.#drop(client, node);
     this.#goOn(client, nodes);
@@ -141,7 +144,7 @@ export class Leases {
     this.#goOn(client);
   }
 
-  /** Every second. A machine that has not asked for so long relies on nothing. */
+  /** Called every second. The leases of a machine that has stopped renewing them expire. */
   tick(nowMs: number): void {
     this.#restless.clear();
     for (const [client, askedMs] of this.#askedMs) if (nowMs - askedMs > SILENT_MS) this.forget(client);

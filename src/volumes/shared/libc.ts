@@ -29,7 +29,7 @@ const FUNCTIONS = {
   posix_fadvise: ['i32', 'i64', 'i64', 'i32'],
   copy_file_range: ['i32', 'buffer', 'i32', 'buffer', 'u64', 'u32'],
 } as const;
-/** Those that return a count of bytes, or a place. */
+/** Those that return a byte count or an offset. */
 const LONG: ReadonlySet<string> = new Set([
   'readlinkat',
   'getxattr',

@@ -1,6 +1,6 @@
 /**
- * What this machine answers to its kernel without the home: from cache.ts, which has the answers whose leases the home has not recalled. Knows, too, which
- * content of files the kernel still has, so that it need not be sent again.
+ * Answers this machine's kernel without the home, from the responses in cache.ts whose leases are not recalled. Also tracks
+ * which file contents the kernel still has, so that they need not be sent again.
  */
 import type { OpenState } from './open-state.ts';
 import { dropOldest, Cache } from './cache.ts';
@@ -18,12 +18,12 @@ import {
   type Request,
 } from './protocol.ts';
 
-/** Files whose last state is remembered, so that what the kernel has of them stays. */
+/** How many files' last versions are remembered, so that the kernel can keep its cached pages. */
 const VERSIONS_MAX = 100_000;
 /** FOPEN_* of linux/fuse.h. */
 const [DIRECT_IO, KEEP_CACHE] = [1, 2];
 const RENAME_EXCHANGE = 2;
-/** The kernel may believe a name or attributes that were told for good. Others it asks for again. */
+/** How long the kernel may cache a name or attributes that have a lease. It does not cache others. */
 const VALID_SECONDS = 1n;
 /** Where the name begins in requests that make one, and in LOOKUP. */
 const NAME_AT: Partial<Record<number, number>> = {
@@ -37,7 +37,7 @@ const NAME_AT: Partial<Record<number, number>> = {
 
 export interface LocalAnswersOptions {
   held: OpenState;
-  /** Files of this folder will be read: the home is asked for their content. */
+  /** Asks the home to prefetch these files of a folder. */
   bring(folder: bigint, files: Buffer): void;
 }
 
@@ -60,7 +60,7 @@ export class LocalAnswers {
     return this.#versions.get(node);
   }
 
-  /** The whole answer; undefined: only the home knows. */
+  /** The complete response; undefined if only the home can answer. */
   answer({ operation, unique, node, body }: Request): Buffer | undefined {
     const { memory } = this;
     switch (operation) {
@@ -117,7 +117,7 @@ export class LocalAnswers {
     return opened;
   }
 
-  /** Whoever reads some files of a folder may read the others, too. */
+  /** A program that reads some files of a folder is likely to read the others. */
   #bring(node: bigint): void {
     const next = this.memory.opened(node, (other, about) => this.#versions.get(other) === versionIn(about));
     if (next !== undefined) this.#options.bring(next.parent, bytesOf(next.found));
@@ -131,12 +131,15 @@ export class LocalAnswers {
 
   // ── what the home says ──────────────────────────────────────────────────────────────────────
 
-  /** The home has opened it. `at`: of fuse_open_out in the answer. Behind it are attributes, which are no part of what the kernel expects. */
+  /**
+   * The home has opened it. `at` is the offset of fuse_open_out in the response. Attributes follow, which the kernel does not
+   * expect.
+   */
   opened(node: bigint, flags: number, answer: Buffer, at: number): void {
     const version = versionIn(answer.subarray(at + 16, at + 16 + ATTRIBUTES));
     const isSame = this.#versions.get(node) === version;
     this.#keeps(node, version);
-    // The end of the file is where the home finds it, so the kernel must not put the data where it believes the end to be.
+    // The home determines the end of the file, so the kernel must not cache appended data at its own idea of the end.
     const isAppended = (flags & O.APPEND) !== 0 && (flags & O.ACCMODE) !== 0;
     answer.writeUInt32LE(isAppended ? DIRECT_IO : isSame ? KEEP_CACHE : 0, at + 8);
   }

@@ -1,6 +1,6 @@
 /**
- * The locks of programs on several machines on the files of one volume, with the meaning that fcntl(2) and flock(2) have on one machine.
- * Pure: whoever has to wait is told by `granted`.
+ * File locks of programs on several machines for one volume, with the semantics of fcntl(2) and flock(2) on one machine.
+ * Pure: waiters are notified through `granted`.
  */
 
 /** To the end of the file, however long it becomes. */
@@ -59,7 +59,7 @@ export class LockTable {
     return this.#held.get(file)?.some((lock) => lock.kind === 'fcntl' && lock.owner === owner) === true;
   }
 
-  /** Who is in the way of this lock. */
+  /** The lock that conflicts with this one. */
   conflict(wish: Lock): Lock | undefined {
     return this.#held
       .get(wish.file)
@@ -72,19 +72,19 @@ export class LockTable {
       );
   }
 
-  /** False: somebody is in the way, and nothing has changed. */
+  /** Returns false, changing nothing, if there is a conflict. */
   take(wish: Lock): boolean {
     if (this.conflict(wish) !== undefined) return false;
     this.#replace(wish, wish);
-    // A weaker lock in place of a stronger one may be what others wait for.
+    // Downgrading a lock may unblock waiters.
     this.#wake(wish.file);
     return true;
   }
 
-  /** `deadlock`: it would wait for somebody who waits for it. */
+  /** Returns `deadlock` if waiting would create a cycle. */
   wait(ticket: string, wish: Lock): 'taken' | 'waits' | 'deadlock' {
     if (this.take(wish)) return 'taken';
-    // flock(2): what was held is given back before the next lock is waited for.
+    // flock(2): the held lock is released before waiting for the new one.
     if (wish.kind === 'flock') this.free(wish);
     if (wish.kind === 'fcntl' && this.#waitsFor(wish, personOf(wish))) return 'deadlock';
     const waiting = this.#waiting.get(wish.file);
@@ -105,13 +105,13 @@ export class LockTable {
     return false;
   }
 
-  /** Gives back these bytes, as far as their owner has them. */
+  /** Unlocks this range, as far as its owner holds it. */
   free(range: Lock): void {
     this.#replace(range);
     this.#wake(range.file);
   }
 
-  /** A machine is gone: all that it holds, and waits for. */
+  /** Drops all locks and waiting requests of a machine that is gone. */
   forget(client: string): void {
     for (const [file, waiting] of this.#waiting) {
       const left = waiting.filter(({ wish }) => wish.client !== client);
@@ -126,7 +126,7 @@ export class LockTable {
     }
   }
 
-  /** Nobody has locks there any more. */
+  /** Drops all locks on the file. */
   forgetFile(file: bigint): void {
     this.#held.delete(file);
     this.#wake(file);

@@ -1,11 +1,12 @@
 /**
- * A shared volume as a file system of this machine: takes what the kernel asks (kernel.ts) to the home of the volume, and brings the answers back.
- * Keeps what it takes to continue with the next home: requests without an answer, open files and locks (open-state.ts), and which files have changes that
- * are on no disk (unsynced.ts). Who the home is, and the way to it, is the work of shares.ts.
+ * A shared volume as a file system of this machine: forwards the kernel's requests (kernel.ts) to the volume's home, and
+ * returns the responses. Keeps what is needed to continue with the next home: unanswered requests, open files and locks
+ * (open-state.ts), and which files have unsynced changes (unsynced.ts). shares.ts finds the home and connects to it.
  *
- * The kernel keeps names, attributes and data, and believes them for a second. Opening a file always asks this process, so that a program sees
- * all that was written before the file was closed elsewhere; so does taking a lock. Much is answered here: local-answers.ts keeps what the home has
- * told and not recalled, and a machine that is alone with a file need not wait for what it writes (leases.ts).
+ * The kernel caches names, attributes and data for a second. Opening a file or taking a lock always reaches this process, so
+ * that a program sees everything written before the file was closed elsewhere. Many requests are answered locally:
+ * local-answers.ts has the responses that the home has not recalled, and a machine that is alone with a file need not wait
+ * for its writes (leases.ts).
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { OpenState } from './open-state.ts';
@@ -42,21 +43,21 @@ import { Unsynced } from './unsynced.ts';
 import { changesOf } from './operations.ts';
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
-/** Requests under way, and their bytes. More wait in the kernel. Whoever waits for a lock does not count. */
+/** The limits of requests in flight, and of their bytes; more wait in the kernel. Requests that wait for a lock do not count. */
 const [REQUESTS_MAX, REQUEST_BYTES_MAX] = [256, 16 * 1024 * 1024];
-/** Requests that nobody waits for go to the home with the next one, or after this time. */
+/** Requests that nothing waits for are sent with the next one, or after this delay. */
 const [DELAY_MS, DELAYED_BYTES_MAX] = [2, 128 * 1024];
 const LOCK_WAITS_MAX = 10_000;
-/** Without a home for so long, all that wait get an error, and so does everybody until there is one. */
+/** After this long without a home, all pending and new requests fail until there is one. */
 const HOME_MS = 60_000;
-/** A home that is there, but does not answer. */
+/** The timeout for a home that is connected but does not answer. */
 const ANSWER_MS = 180_000;
 const CAPABILITIES = 'security.capability\0';
 const MADE_MAX = 1000;
-/** What it asks by itself has these numbers; those of the kernel are even, and of its interrupts odd. */
+/** This process numbers its own requests from here; the kernel's are even, and its interrupts odd. */
 const OWN_FROM = 2n ** 62n;
 
-/** What the home answers. The kernel does without the others once it has heard ENOSYS. */
+/** The operations that the home handles. The kernel stops sending the others after ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(OP));
 
 interface Pending {
@@ -89,19 +90,19 @@ export class SharedMount {
   readonly #held: OpenState;
   readonly #unsynced: Unsynced;
   readonly #known: LocalAnswers;
-  /** Until then it may be used. 0: the home does not say when something changes. */
+  /** The cache may be used until then; 0 if the home sends no recalls. */
   #trustedUntilMs = 0;
-  /** Files that nobody else knows, as the home says: writes are answered here. */
+  /** Files that the home has delegated to this machine; writes to them are acknowledged locally. */
   readonly #alone = new Set<bigint>();
-  /** Bytes for which the volume has room, whatever others write. */
+  /** The bytes that may be written locally; the volume has space for them whatever others write. */
   #roomBytes = 0;
   /** Machines that a next home waits for. */
   #others: readonly string[] = [];
   /** Files that were made here lately, and have no capabilities yet. */
   readonly #made = new Set<bigint>();
-  /** The home may still know the answers to what a process before this one has asked. */
+  /** The home may still have cached responses to a previous process's requests. */
   #nextOwn = OWN_FROM + 2n ** 14n * BigInt(randomInt(2 ** 47));
-  /** The way to the home; undefined: it is looked for. */
+  /** Sends to the home; undefined while there is no link. */
   #send: ((frame: Buffer) => void) | undefined;
   #delayed: Buffer[] = [];
   #delayedBytes = 0;
@@ -142,12 +143,12 @@ export class SharedMount {
     await this.#kernel.serve();
   }
 
-  /** Something is to be answered that does not wait for a lock. */
+  /** Whether a request is pending, other than one that waits for a lock. */
   get isBusy(): boolean {
     return this.#pending.size > this.#lockWaits;
   }
 
-  /** Takes nothing more from the kernel. */
+  /** Stops reading requests from the kernel. */
   pause(): void {
     this.#isLettingGo = true;
     this.#pace();
@@ -162,7 +163,7 @@ export class SharedMount {
   get state(): MountState {
     return {
       session: this.#session,
-      // A successor asks by itself for what it wants. An answer to this process says nothing of what has changed since.
+      // A successor makes its own requests. A response to this process says nothing about later changes.
       pending: [...this.#pending].flatMap(([unique, { bytes }]) => (unique < OWN_FROM ? bytes.toString('base64') : [])),
       hello: this.#hello(),
       mounted: this.#mounted,
@@ -179,7 +180,7 @@ export class SharedMount {
 
   // ── the home ────────────────────────────────────────────────────────────────────────────────
 
-  /** There is a way to the home, or a new one. */
+  /** Called when a link to the home opens, or is replaced. */
   connect(send: (frame: Buffer) => void): void {
     this.#distrust();
     this.#isWelcome = false;
@@ -254,7 +255,7 @@ export class SharedMount {
   tick(nowMs: number): void {
     this.#unsynced.nowMs = nowMs;
     if (!this.#isTrusting) this.#distrust();
-    // Nobody has told the home of these while it was trusted.
+    // The home was not told about these while the cache was trusted.
     if (!this.#isTrusting && this.#isWelcome) this.#announceOpen();
     if (this.#isWelcome) this.#askTrust();
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
@@ -275,7 +276,7 @@ export class SharedMount {
     return performance.now() < this.#trustedUntilMs;
   }
 
-  /** Nobody says any more when something changes. */
+  /** No more recalls will come, so the cache cannot be trusted. */
   #distrust(): void {
     this.#sayDelayed();
     this.#trustedUntilMs = 0;
@@ -288,7 +289,7 @@ export class SharedMount {
     if (open.length > 0) this.#say(frame(FRAME.OPENED, open));
   }
 
-  /** Somebody else wants to change these files. What was written here is on its way before the answer. */
+  /** Another machine wants to change these files. Local writes are sent before the confirmation. */
   #recalled(nodes: readonly bigint[]): void {
     const { memory } = this.#known;
     this.#announceOpen(nodes);
@@ -316,7 +317,7 @@ export class SharedMount {
     this.#homelessSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
     for (const { bytes } of this.#pending.values()) this.#send?.(frame(FRAME.REQUEST, bytes));
-    // Behind them: the home knows by this that it has all.
+    // Sent after them, so that the home knows that it has them all.
     this.#askTrust();
   }
 
@@ -398,7 +399,7 @@ export class SharedMount {
     if (this.#isWelcome) this.#say(frame(FRAME.REQUEST, bytes));
   }
 
-  /** Programs that close a file and do not sync it rely on this. */
+  /** Programs that close a file without syncing it rely on this. */
   #syncAll(): void {
     this.#ask(OP.SYNCFS, ROOT, Buffer.alloc(8));
   }
@@ -457,14 +458,14 @@ export class SharedMount {
     return errno !== undefined;
   }
 
-  /** Only who waits for a lock can be interrupted; all else is answered soon. */
+  /** Only a request that waits for a lock can be interrupted; all others are answered soon. */
   #interrupt(bytes: Buffer, unique: bigint): void {
     if (this.#pending.get(unique)?.operation !== OP.SETLKW) return;
     if (this.#isWelcome) this.#say(frame(FRAME.REQUEST, Buffer.from(bytes)));
     else this.#fail(unique, ERRNO.EINTR);
   }
 
-  /** Writes have been answered already, so that closing a file without locks needs nobody. */
+  /** Writes are already acknowledged, so closing a file without locks needs no request to the home. */
   #flushHere(request: Request): boolean {
     const hadLocks = this.#held.flushed(request);
     if (this.#failLost(request)) return true;
@@ -472,17 +473,17 @@ export class SharedMount {
     return !hadLocks;
   }
 
-  /** Of a file that nobody else knows, with room for the data: the home gets it before anybody can ask for it. */
+  /** True for a delegated file with space for the data: the home gets the write before any other machine can read it. */
   #mayWrite({ operation, node, body }: Request): boolean {
     if (operation !== OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
     const size = body.readUInt32LE(16);
-    // What is appended twice would be there twice, if the home's process ended in between.
+    // An append could be applied twice if the home's process died in between.
     if ((body.readUInt32LE(32) & (O.APPEND | O.DSYNC)) !== 0 || size > this.#roomBytes) return false;
     this.#roomBytes -= size;
     return true;
   }
 
-  /** Returns whether the home need not hear of it. */
+  /** Returns true if the home need not be told. */
   #closed(request: Request): boolean {
     for (const owner of this.#held.released(request)) this.#ask(OP.SETLK, request.node, unlockOf(owner));
     const isQuiet = this.#held.closed(request);
@@ -493,7 +494,7 @@ export class SharedMount {
 
   // ── answers ─────────────────────────────────────────────────────────────────────────────────
 
-  /** `isKnown`: it is true until it is recalled. */
+  /** `isKnown`: the response may be cached until it is recalled. */
   #answered(answer: Buffer, isKnown: boolean): void {
     const unique = answer.readBigUInt64LE(8);
     const errno = -answer.readInt32LE(4);
@@ -507,13 +508,13 @@ export class SharedMount {
     if (operation === OP.SYNCFS) this.#syncsAll = errno !== ERRNO.ENOSYS;
     const noted = errno === 0 ? this.#noted(pending, answer) : answer;
     if (!isKnown && errno === 0 && this.#isTrusting) askAgain(operation, noted);
-    // Writes before it may have been answered here, and failed there.
+    // Earlier writes may have been acknowledged here, and failed at the home.
     const lost = operation === OP.FSYNC && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
     if (lost !== undefined) this.#kernel.answer(unique, lost);
     else if (!this.#isHeard(pending, unique, errno)) this.#kernel.write(noted);
   }
 
-  /** What has been done is kept for the next home. Returns the answer for the kernel. */
+  /** Records the effect for the next home. Returns the response for the kernel. */
   #noted({ operation, node, bytes }: Pending, answer: Buffer): Buffer {
     if (CHANGES_NAMES.has(operation)) this.#changed(node);
     const body = bytes.subarray(IN_HEAD);
@@ -543,7 +544,7 @@ export class SharedMount {
         return shortened(answer, OUT_HEAD + 8);
       case OP.SETLK:
       case OP.SETLKW:
-        // Before the lock is given: the kernel asks again for what others may have changed.
+        // Before the lock is granted, so that the kernel rereads what others may have changed.
         if (this.#held.locked(node, body)) this.#kernel.forget(node);
         return answer;
       default:

@@ -1,6 +1,6 @@
 /**
- * What programs of this machine hold of a shared volume: open files and locks. A home that does not know it hears of it when it is greeted.
- * Pure; mount.ts says what has happened.
+ * The open files and locks that this machine's programs hold on a shared volume. A new home learns them in the handshake.
+ * Pure; mount.ts reports the events.
  */
 import { END, LockTable, wholeFile } from './locks.ts';
 import { isUnlock, lockIn, O, type Hello, type OpenFile, type Request } from './protocol.ts';
@@ -11,12 +11,12 @@ const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
 
 export class OpenState {
   readonly #open = new Map<bigint, number>();
-  /** Those of them that the home has not heard of. */
+  /** Those that the home has not been told about. */
   readonly #quiet = new Map<bigint, number>();
   readonly #locks = new LockTable(() => undefined);
   /** By file and owner of fcntl locks: the handle of the open file through which it took the last one. */
   readonly #lockers = new Map<bigint, Map<string, bigint>>();
-  /** Somebody else has their locks now. They cannot be used until they are closed. */
+  /** Files whose locks another machine has taken. They cannot be used until they are closed. */
   readonly #lost = new Set<bigint>();
 
   constructor(before?: Hello) {
@@ -48,7 +48,7 @@ export class OpenState {
     if (isQuiet) this.#quiet.set(node, (this.#quiet.get(node) ?? 0) + 1);
   }
 
-  /** By RELEASE. Returns whether the home need not hear of it. */
+  /** On RELEASE. Returns true if the home need not be told. */
   closed({ node, body }: Request): boolean {
     this.#locks.free(wholeFile({ client: '', owner: ownerIn(body), file: node, kind: 'flock' }));
     const [count, quiet] = [this.#open.get(node) ?? 0, this.#quiet.get(node) ?? 0];
@@ -68,7 +68,7 @@ export class OpenState {
     return (this.#open.get(node) ?? 0) > (this.#quiet.get(node) ?? 0);
   }
 
-  /** What the home has not heard of these files, or of all. It is told now. */
+  /** The opens of these files, or of all, that the home does not know yet. They count as reported afterwards. */
   takeQuiet(nodes: readonly bigint[] = [...this.#quiet.keys()]): OpenFile[] {
     const files = new Map<bigint, number>();
     for (const node of nodes) {

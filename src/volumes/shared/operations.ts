@@ -1,4 +1,4 @@
-/** What each operation of FUSE changes and finds, and which must not be carried out twice. Pure. */
+/** What each FUSE operation changes and looks up, and which are not idempotent. Pure. */
 import { ALONE_AT, ATTRIBUTES, CHANGES_NAMES, ENTRY, entriesIn, OP, OUT_HEAD, type Request, O } from './protocol.ts';
 
 /** FATTR_SIZE. */
@@ -14,7 +14,7 @@ export const isOnce = (operation: number): boolean =>
   operation === OP.SETLK ||
   operation === OP.SETLKW;
 
-/** What is said again to a machine that asks again: it is not alone with a file any more, and can read again what was in it. */
+/** The response to a retry: the machine is no longer alone with the file, and can reread its content. */
 export function repeatable(operation: number, answer: Buffer): Buffer {
   const at = operation === OP.OPEN ? OUT_HEAD : operation === OP.CREATE ? OUT_HEAD + ENTRY : 0;
   if (at === 0 || answer.length === OUT_HEAD) return answer;
@@ -24,7 +24,7 @@ export function repeatable(operation: number, answer: Buffer): Buffer {
   return again;
 }
 
-/** Of the files that this request changes, those whose content is another one. */
+/** Of the files that this request changes, those whose content changes. */
 export function writtenBy({ operation, body }: Request, changed: readonly bigint[]): readonly bigint[] {
   switch (operation) {
     case OP.WRITE:

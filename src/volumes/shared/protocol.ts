@@ -1,7 +1,7 @@
 /**
- * What the kernel asks of a file system over FUSE (linux/fuse.h, 7.31), and how these requests travel to the home of a volume. A request
- * goes there as the kernel wrote it, and its answer comes back as the kernel wants it. Files are named by the numbers that the file system
- * on the volume has for them, so that they mean the same at the next home.
+ * The FUSE requests (linux/fuse.h, 7.31), and the protocol that carries them to a volume's home. Requests and responses keep
+ * the kernel's format. Files are identified by their numbers in the volume's file system, so that they mean the same at the
+ * next home.
  */
 
 import { END, type Lock } from './locks.ts';
@@ -46,7 +46,7 @@ export const OP = {
   LSEEK: 46,
   COPY_FILE_RANGE: 47,
   SYNCFS: 50,
-  /** Not of the kernel: a machine asks for the content of small files before a program does. The body has their numbers. */
+  /** Not a kernel operation: a machine prefetches small files. The body has their numbers. */
   BRING: 4096,
 } as const;
 
@@ -66,7 +66,7 @@ export const ERRNO = {
   ESTALE: 116,
 } as const;
 
-/** Requests that change names or attributes: twice is not the same as once. */
+/** Requests that change names or attributes, and so are not idempotent. */
 export const CHANGES_NAMES: ReadonlySet<number> = new Set([
   OP.SYMLINK,
   OP.MKNOD,
@@ -84,9 +84,9 @@ export const OUT_HEAD = 16;
 export const ATTRIBUTES = 88;
 export const ENTRY = 40 + ATTRIBUTES;
 export const ROOT = 1n;
-/** Behind the open file in an answer of the home: this machine may answer writes before the home does (leases.ts). */
+/** A flag after the open file in the home's response: this machine may acknowledge writes before the home does (leases.ts). */
 export const ALONE_AT = 12;
-/** In the padding of WRITE: the program has its answer already, and may have closed the file. */
+/** A flag in the padding of WRITE: the program already has its response, and may have closed the file. */
 export const EARLY_AT = 36;
 /** Flags of open(2), the same on x64 and arm64. */
 export const O = { ACCMODE: 3, EXCL: 0o200, TRUNC: 0o1000, APPEND: 0o2000, DSYNC: 0o10000 } as const;
@@ -119,7 +119,7 @@ export function answerTo(unique: bigint, errno: number, body?: Uint8Array): Buff
   return answer;
 }
 
-/** Size and times of the last changes, from attributes: while they are the same, so is the content. */
+/** Size and change times from the attributes. While they are unchanged, so is the content. */
 export const versionIn = (attributes: Buffer): string =>
   attributes.toString('latin1', 8, 16) + attributes.toString('latin1', 32, 60);
 /** The body of OPEN as the kernel writes it. The version of what the kernel still has of the file may follow. */
@@ -144,7 +144,7 @@ export function lockIn(client: string, file: bigint, body: Buffer): Lock {
     pid: body.readInt32LE(36),
   };
 }
-/** The body of a SETLK that gives back all locks of fcntl that this owner has on a file. */
+/** The body of a SETLK that releases all of this owner's fcntl locks on a file. */
 export function unlockOf(owner: string): Buffer {
   const body = Buffer.alloc(48);
   body.writeBigUInt64LE(BigInt(owner), 8);
@@ -162,13 +162,16 @@ export const FRAME = {
   REQUEST: 2,
   /** The machine has unmounted the volume. */
   BYE: 3,
-  /** The home should show that it is there. */
+  /** A heartbeat that the home should answer. */
   BEAT: 4,
-  /** Both ways: a number of the machine's clock, and in the answer the bytes that it may write before they are answered. */
+  /**
+   * Lease renewal: a reading of the machine's clock, and in the response the bytes that it may write before they are
+   * acknowledged.
+   */
   TRUST: 5,
   /** The machine has had these files open without a request: OpenFile[]. */
   OPENED: 6,
-  /** The machine does not rely on what it was told of these files. */
+  /** The machine has given up its leases on these files. */
   RECALLED: 7,
   /** Both ways: several frames, the length (u32) before each. */
   MANY: 8,
@@ -179,15 +182,15 @@ export const FRAME = {
   ELSEWHERE: 13,
   /** An answer that stays true until the home recalls it. */
   KNOWN: 14,
-  /** Somebody wants to change these files, and waits for RECALLED. */
+  /** Another machine wants to change these files, and waits for RECALLED. */
   RECALL: 15,
   /** The names of the machines that use the volume beside that of the home: string[]. */
   OTHERS: 16,
-  /** The home mounts the files again, which takes as long as it takes: nobody needs another home. */
+  /** The home is remounting the file system; machines should wait instead of looking for another home. */
   WAIT: 17,
 } as const;
 
-/** A machine relies on what it was told for so long after it last asked the home whether it may. */
+/** A machine trusts its cache for this long after it last requested a renewal. */
 export const TRUST_MS = 5000;
 
 export const nodesIn = (bytes: Buffer): bigint[] =>
@@ -248,17 +251,17 @@ export interface HeldLock {
   pid: number;
 }
 
-/** What a machine has of a volume, for a home that does not know it. */
+/** A machine's state for a volume, sent to a home that does not know it. */
 export interface Hello {
-  /** Of this mount; another one has nothing to do with what was open before. */
+  /** Identifies this mount; another session is unrelated to what was open before. */
   session: string;
   open: OpenFile[];
-  /** Those of them that a home of this session has not heard of. */
+  /** Those that no home has been told about in this session. */
   quiet?: OpenFile[];
   locks: HeldLock[];
   /** For the next process of this machine, not for the home: through which open file each owner has taken locks of fcntl. */
   lockers?: { node: string; owner: string; handle: string }[];
-  /** It answers recalls, and so hears more. */
+  /** It answers recalls, and so gets leases. */
   remembers?: boolean;
   /** What it last heard by OTHERS. */
   others?: readonly string[];
@@ -267,7 +270,7 @@ export interface Hello {
 export interface Welcome {
   /** Changes when the file system was remounted: what was not synced may be gone. */
   mounted: string;
-  /** Files whose locks somebody else has now. */
+  /** Files whose locks another machine has taken. */
   lost: string[];
 }
 

@@ -1,11 +1,14 @@
 /**
- * Volumes that Pods of several nodes use at once. One node, the home, has the file system mounted as the writer of the replicated volume; all
- * nodes with such Pods, the home too, reach it through a file system of their own (mount.ts), so that locks and caches have one meaning.
- * Owns: these mounts, and who the home is: whoever uses the volume first, and when it is gone, whoever is first to take its place.
+ * Volumes that Pods on several nodes use at once. One node, the home, mounts the file system as the replicated volume's
+ * writer. All nodes with such Pods, including the home, reach it through a FUSE mount (mount.ts), so that locks and caches
+ * behave alike everywhere.
+ * Owns: these mounts, and the choice of the home: the first node that uses the volume, and after its loss the first to
+ * replace it.
  *
- * The home answers in a process of its own (`kontiki volumes --home`): whoever reads the file system waits for the bytes of the volume, which
- * this process serves.
- * Read next: protocol.ts (what is said), home.ts with leases.ts and files.ts, mount.ts with cache.ts; src/volumes/process/process.ts (who calls).
+ * The home runs in a separate process (`kontiki volumes --home`), since reading the file system blocks on the volume's bytes,
+ * which this process serves.
+ * Read next: protocol.ts (the messages), home.ts with leases.ts and files.ts, mount.ts with cache.ts;
+ * src/volumes/process/process.ts (the caller).
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -24,17 +27,20 @@ import { FRAME, frame } from './protocol.ts';
 import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
 
 const TICK_MS = 1000;
-/** A home that says nothing for so long is gone, or its machine. */
+/** A home that is silent for this long is considered dead. */
 const SILENT_MS = 5000;
 /** The time between two attempts to reach the home. */
 const SEEK_MS = 200;
-/** A home without a link may come back. After this time, others ask the cluster to take its place; one without a copy waits longer. */
+/**
+ * A disconnected home may come back. After this time other nodes ask the cluster to replace it; a node without a copy waits
+ * longer.
+ */
 const [PATIENCE_MS, NO_COPY_MS] = [2000, 1500];
-/** The kubelet should hear the reason. */
+/** Short enough that the kubelet gets the reason before its own timeout. */
 const STAGE_MS = 90_000;
 const START_MS = 20_000;
 const READ_AHEAD_KB = 1024;
-/** Requests are answered within it, before another process takes over. */
+/** The time for pending requests before another process takes over. */
 const LET_GO_MS = 5000;
 /** The whole process has 4 s to end its volumes. */
 const STOP_MS = 1000;
@@ -50,20 +56,20 @@ export interface SharesHost {
   /** Becomes the writer, and mounts the file system. */
   stage(volume: Omit<StagedVolume, 'published'>): Promise<void>;
   unstage(id: string, path: string): Promise<void>;
-  /** Takes back the mount of a Pod. */
+  /** Unmounts a Pod's mount. */
   unbind(id: string, path: string): Promise<void>;
   /** Unmounts it, and blocks its path. */
   seal(id: string, path: string): Promise<void>;
-  /** After the calls of CSI for this volume that have begun. */
+  /** Runs after the CSI calls for this volume that have already started. */
   inTurn(id: string, work: () => Promise<void>): Promise<void>;
-  /** No other node has taken its place. */
+  /** No other node has replaced it as the writer. */
   isWriter(id: string): boolean;
   /** Links to these nodes are wanted. */
   wantLinks(): void;
   isLinked(node: string): boolean;
   send(node: string, id: string, data: Uint8Array): void;
   log(message: string): void;
-  /** Also in the log of the node. */
+  /** Also logs to the node's log. */
   warn(message: string): void;
 }
 
@@ -87,7 +93,7 @@ interface RunningHome {
   mounted: string;
   /** How to answer each machine. */
   clients: Map<string, (frame: Buffer) => void>;
-  /** It ends in order, and takes nothing more. This is called when all that it had begun is answered. */
+  /** Set during a clean stop, when it accepts no more requests. Called when all running ones are answered. */
   finished?: () => void;
 }
 
@@ -113,7 +119,7 @@ export class Shares {
   readonly #used = new Map<string, Used>();
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
-  /** Homes that end. They can begin again after that. */
+  /** Homes that are stopping. They can be restarted afterwards. */
   readonly #ending = new Map<string, Promise<void>>();
   /** Volumes that are remounted here, and the machines that wait for that. */
   readonly #renewed = new Map<string, RunningHome['clients']>();
@@ -157,7 +163,7 @@ export class Shares {
       await this.#seal(id);
       await device.unmount(path, '-l');
       const descriptor = openFuse();
-      // Each Pod's own mount is read-only, so that this one can be taken back in order.
+      // Each Pod's own mount is read-only, so that this one can be unmounted cleanly.
       const known = flags.filter((flag) => flag !== 'ro' && MOUNT_OPTIONS.includes(flag));
       await device.mountFuse(descriptor, path, 'default_permissions', ...known);
       const published = this.#mounts.of(id)?.published ?? [];
@@ -212,7 +218,7 @@ export class Shares {
     for (const { id } of this.#mounts.all) await this.#seal(id);
   }
 
-  /** A process before this one was killed: its folders are mounted again. The kubelet restarts their containers. */
+  /** Remounts the folders of a previous process that was killed. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
     const mount = async ({ id, path, flags, published }: StagedVolume): Promise<void> => {
       if (this.#used.has(id) || !this.has(id)) return;
@@ -232,7 +238,7 @@ export class Shares {
     );
   }
 
-  /** Answers what was asked, and asks no more. Fills in what a successor has to know beside the descriptors. */
+  /** Finishes pending requests and sends no more. Fills in what a successor needs besides the descriptors. */
   async letGo(held: readonly Held[]): Promise<void> {
     this.#isStopped = true;
     for (const { mount } of this.#used.values()) mount.pause();
@@ -254,7 +260,7 @@ export class Shares {
           : { mounted: this.#mountedBefore.get(one.id) };
   }
 
-  /** There is no successor after all. */
+  /** Resumes after a failed handover. */
   goBack(): void {
     this.#isStopped = false;
     for (const used of this.#used.values()) {
@@ -273,7 +279,7 @@ export class Shares {
     this.#isStopped = true;
     clearInterval(this.#ticking);
     for (const { id, path, published } of this.#mounts.all) {
-      // One mount that stays must not keep the others, or what is still to be written.
+      // One stuck mount must not block the others, or the remaining writes.
       const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`);
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await device.unmount(path, '-l').catch(failed);
@@ -327,7 +333,7 @@ export class Shares {
     else used.mount.receive(bytes, used.heardMs);
   }
 
-  /** The link to a node is open: whoever waits for it says hello. */
+  /** The link to a node has opened; mounts that wait for it send their hello. */
   linked(node: string): void {
     for (const used of this.#used.values()) if (used.home === node) this.#greet(used);
   }
@@ -348,7 +354,7 @@ export class Shares {
       try {
         await this.#look(used, sinceMs);
       } catch (error) {
-        // Whoever asked for the volume hears that it has no home; others were faster, or the cluster does not answer.
+        // The caller is told that the volume has no home: another node was faster, or the cluster does not answer.
         if (performance.now() - sinceMs > STAGE_MS) this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
       }
       await sleep(SEEK_MS);
@@ -361,7 +367,8 @@ export class Shares {
     const record = await this.#host.newest(used.id);
     const { writer } = record;
     if (writer !== undefined && writer !== used.home) {
-      // Others were faster, and it has the same time to answer as the one before. Without a link to it, this node would find it silent for ever.
+      // Another node was faster, and gets the same timeout as the previous home. Without a link to it, this node would
+      // consider it silent forever.
       [used.home, used.homeSinceMs] = [writer, performance.now()];
       this.#host.wantLinks();
     }
@@ -372,7 +379,8 @@ export class Shares {
     const lostMs = performance.now() - Math.max(sinceMs, used.homeSinceMs);
     if (writer !== node && lostMs < patienceMs) return;
     used.homeSinceMs = performance.now();
-    // The cluster refuses it while another home is there for others. This node may lose its place to another one before the volume is mounted.
+    // The cluster refuses this while other nodes still reach the current home. This node may be replaced before the volume is
+    // mounted.
     await Promise.race([this.#startHome(used.id, record), sleep(SILENT_MS)]);
     if (!this.#running.has(used.id)) return;
     used.home = node;
@@ -389,7 +397,7 @@ export class Shares {
   #toHome(from: string, id: string, bytes: Buffer, answer: (frame: Buffer) => void): void {
     const waiting = this.#renewed.get(id);
     if (waiting !== undefined) {
-      // All else is asked again afterwards.
+      // All other requests are retried afterwards.
       if (bytes[0] === FRAME.HELLO) waiting.set(from, answer);
       else if (bytes[0] === FRAME.BEAT) answer(bytes);
       else return;
@@ -413,7 +421,7 @@ export class Shares {
         if (finished !== undefined) return;
         if (bytes[0] === FRAME.HELLO) clients.set(from, answer);
         if (bytes[0] === FRAME.BEAT || !clients.has(from)) {
-          // Without a greeting on this link it would wait for answers that go nowhere.
+          // Without a hello on this link, it would wait for responses that are never delivered.
           answer(clients.has(from) ? bytes : frame(FRAME.ELSEWHERE));
           return;
         }
@@ -451,13 +459,13 @@ export class Shares {
 
   async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
     const path = join(this.#folder, 'homes', id);
-    // It is the home that notes when files were read.
+    // The home updates access times.
     const flags =
       this.#mounts.of(id)?.flags.filter((flag) => MOUNT_OPTIONS.includes(flag) && flag.endsWith('atime')) ?? [];
     await this.#host.stage({ id, path, type: 'ext4', flags });
     const mounted = this.#mountedBefore.get(id) ?? randomUUID();
     this.#mountedBefore.delete(id);
-    // Somebody was the home, so machines may have locks. One that ended in order is no longer the writer.
+    // There was an earlier home, so machines may hold locks. One that stopped cleanly is no longer the writer.
     const hadHome = writer !== undefined || this.#used.get(id)?.mount.hadHome === true;
     const where = [this.#host.node, this.#used.has(id) ? 'used' : ''];
     const args = ['volumes', '--home', path, mounted, hadHome ? 'again' : 'new', ...where];
@@ -512,7 +520,7 @@ export class Shares {
     if (!this.#isStopped && this.#running.has(id)) void this.#endHome(id, { isCutOff: true });
   }
 
-  /** The home ends in order and begins again here, so that nothing is lost. Whoever uses the files waits for it. */
+  /** Stops the home cleanly and restarts it here, so that nothing is lost. Programs that use the files wait meanwhile. */
   async mountAnew(id: string): Promise<void> {
     const running = await this.#homes.get(id)?.catch(() => undefined);
     // Programs continue meanwhile, and then wait only for what they have written since.
@@ -556,7 +564,7 @@ async function syncFiles(folder: string): Promise<void> {
   await device.command('sync', ['-f', folder]);
 }
 
-/** The kernel asks for more of a large file at a time than it does of FUSE by itself: each request takes its way to the home. */
+/** Raises the read-ahead above FUSE's default, since each request is a round trip to the home. */
 async function readAhead(path: string): Promise<void> {
   const point = device.mountPoints().find((one) => one.path === path);
   const setting = `/sys/class/bdi/${point?.device}/read_ahead_kb`;
@@ -564,13 +572,13 @@ async function readAhead(path: string): Promise<void> {
   await writeFile(setting, String(READ_AHEAD_KB)).catch(() => undefined);
 }
 
-/** All that was asked is answered, or as much as can be within this time. */
+/** Waits until all requests are answered, or the timeout. */
 async function settled(some: readonly Used[], ms: number): Promise<void> {
   for (const until = performance.now() + ms; some.some(({ mount }) => mount.isBusy) && performance.now() < until;)
     await sleep(1);
 }
 
-/** What is done and not answered would be asked for once more, and a line that was appended would be there twice. */
+/** A request that was executed but not answered would be retried, which would duplicate an append. */
 async function finish(running: RunningHome): Promise<void> {
   const { child } = running;
   const { promise, resolve } = Promise.withResolvers<void>();

@@ -1,14 +1,14 @@
 /**
- * Files with changes that the home has answered and that are on no disk yet. If it ends before, they may be gone, and whoever syncs or closes
- * such a file next hears so. Pure; mount.ts says what has happened.
+ * Files with changes that the home has acknowledged but not synced. If it dies first they may be lost, and the next sync or
+ * close of such a file reports that. Pure; mount.ts reports the events.
  */
 import { ERRNO } from './protocol.ts';
 
-/** With more of them, the home syncs all at once: a sync for each file would take longer than to write it. */
+/** Above this many, the home syncs everything at once: a sync per file would take longer than writing it. */
 const FILES_MAX = 10_000;
-/** With so many more meanwhile, programs wait for it. */
+/** With this many more during a sync, programs wait for it. */
 const WAITING_MAX = 4 * FILES_MAX;
-/** What is older should be on the disks, as with the journal of ext4. */
+/** Changes are synced after this time, like ext4's journal commit interval. */
 const AGE_MS = 5000;
 
 export class Unsynced {
@@ -20,13 +20,13 @@ export class Unsynced {
   #whole: { request: bigint; sinceMs: number } | undefined;
   /** The disk has other work until then. */
   #restsUntilMs = 0;
-  /** Errors of writes that were answered here, or ended with their home. */
+  /** Errors of writes that were acknowledged locally, or lost with their home. */
   readonly #lost = new Map<bigint, number>();
 
-  /** Whoever says what has happened sets it before. */
+  /** The caller sets this before it reports an event. */
   nowMs = 0;
 
-  /** Nobody knows how old the changes of these files are, so they are due. */
+  /** It is unknown how old the changes of these files are, so they are due. */
   constructor(files: Iterable<bigint> = []) {
     for (const node of files) this.changed(node);
   }
@@ -44,7 +44,7 @@ export class Unsynced {
     return this.#whole === undefined && this.#files.size > FILES_MAX;
   }
 
-  /** Some have waited for long enough. A disk that needs long for it is left alone for as long. */
+  /** Whether some are old enough to sync. After a slow sync, the disk is left alone for as long as that took. */
   get isDue(): boolean {
     const [sinceMs = Infinity] = this.#files.values();
     return this.#whole === undefined && this.nowMs >= Math.max(sinceMs + AGE_MS, this.#restsUntilMs);
@@ -58,7 +58,7 @@ export class Unsynced {
     return this.#files.keys().next().value!;
   }
 
-  /** A request syncs this file, or all. What is written from now on it may miss. */
+  /** A request syncs this file, or all. It may miss writes from now on. */
   begin(request: bigint, node?: bigint): void {
     if (node !== undefined) {
       if (this.#files.delete(node)) this.#syncing.set(request, [node]);
@@ -92,7 +92,7 @@ export class Unsynced {
     this.#lost.set(node, errno);
   }
 
-  /** The next sync of a file whose writes are lost says so, and so does the next close. */
+  /** The next sync of a file with lost writes reports the error, and so does the next close. */
   takeLost(node: bigint): number | undefined {
     const errno = this.#lost.get(node);
     this.#lost.delete(node);
