@@ -1,6 +1,6 @@
 /**
- * The key of a backup. A backup has Secrets and private keys only as the store has them: encrypted. What opens them is the cluster's
- * key, which is kept apart: in a file of its own beside the backup, and in pki.json of each data directory.
+ * The key of a backup. A backup has Secrets and private keys encrypted, as the store has them. The cluster key decrypts them,
+ * and is kept separately: in a file beside the backup, and in pki.json of each data directory.
  */
 import { allKeys, keyIdOf } from '#src/cluster/own-key.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -14,8 +14,8 @@ export function backupKeyText({ clusterId, clusterKey }: { clusterId: string; cl
 }
 
 /**
- * Reads a key file or a pki.json, which also has the keys that the cluster had before. `keyId`: of the backup that is to be opened.
- * Faults: BACKUP_KEY. The content of the file is in no message.
+ * Reads a key file or a pki.json, which also has the cluster's earlier keys. `keyId` is that of the backup to decrypt.
+ * Faults: BACKUP_KEY; no message quotes the file's content.
  */
 export function readBackupKey(text: string, name: string, keyId?: string): string {
   let keys: string[] = [];

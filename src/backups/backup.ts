@@ -3,8 +3,8 @@
  *
  *   one line of JSON (BackupHeader) · the store's snapshot · SHA-256 of all before, 64 hex digits and a line end
  *
- * Secrets and private keys are in it as the store has them: encrypted with keys that only the cluster's key opens, which is not in it
- * (backup-key.ts). Version 1, of earlier releases, has that key in its header, and Secrets in clear.
+ * Secrets and private keys are in it as the store has them: encrypted with keys that only the cluster key decrypts, which is
+ * not in the file (backup-key.ts). Version 1, of earlier releases, has that key in its header, and unencrypted Secrets.
  */
 import { keysAt } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -27,7 +27,7 @@ export interface BackupHeader {
   voters: string[];
   /** In version 1 only: the cluster's key. */
   clusterKey?: string;
-  /** In version 2: names the key that opens it (`backupKeyId`). */
+  /** In version 2: identifies the key that decrypts it (`backupKeyId`). */
   keyId?: string;
 }
 
@@ -70,8 +70,9 @@ export async function* backupChunks(
 }
 
 /**
- * Sends a backup as fast as the client takes it, and returns why the client did not get all of it. A client that takes nothing for
- * BACKUP_STALL_MS (a terminal with Ctrl-Z) is cut off: until the end of a backup the store frees no history.
+ * Streams a backup at the client's pace, and returns the reason if the client did not get all of it. A client that reads
+ * nothing for BACKUP_STALL_MS (a terminal with Ctrl-Z) is disconnected, since the store cannot compact its history during a
+ * backup.
  */
 export async function sendBackup(
   response: Pick<HttpResponse, 'write' | 'drained' | 'end' | 'abort' | 'closed'>,
@@ -94,7 +95,7 @@ export async function sendBackup(
       if (isStalled === true) return abort(`the client read nothing of its backup for ${BACKUP_STALL_MS} ms`);
     }
   } catch (error) {
-    // A value that is not what was written: without its end the file is refused when it is read.
+    // A corrupt value. The file is left without its trailer, so reading it fails.
     return abort(messageOf(error));
   }
   response.end();
@@ -107,7 +108,7 @@ export interface OpenBackup {
   body: () => AsyncIterable<Uint8Array>;
 }
 
-/** The source of a backup: a file of the operator's, not of the data directory. */
+/** The source of a backup: an operator's file, outside the data directory. */
 export interface BackupSource {
   size: number;
   read: (offset: number, length: number) => Promise<Uint8Array>;
@@ -115,7 +116,7 @@ export interface BackupSource {
 
 const READ_BYTES = 1024 * 1024;
 
-/** Reads only the first line; what follows may be damaged. Undefined: it is no backup. */
+/** Reads only the first line; what follows may be damaged. Undefined if it is no backup. */
 export async function headerOf(source: BackupSource): Promise<{ header: BackupHeader; lineEnd: number } | undefined> {
   const head = await source.read(0, Math.min(HEADER_BYTES_MAX, source.size));
   const lineEnd = head.indexOf(10);
@@ -123,7 +124,7 @@ export async function headerOf(source: BackupSource): Promise<{ header: BackupHe
   return header && { header, lineEnd };
 }
 
-/** Reads it all once. Faults: BACKUP_BROKEN says what is wrong with the file. */
+/** Reads and verifies the entire file. Faults: BACKUP_BROKEN says what is wrong with it. */
 export async function openBackup(source: BackupSource): Promise<OpenBackup> {
   const begun = await headerOf(source);
   if (begun === undefined) throw broken('it is not a Kontiki snapshot');

@@ -1,6 +1,7 @@
 /**
- * The files of `local-path` claims in backups. The node that has the directory sends it as a tar archive, and takes one for a restore.
- * In the place for backups the archive is the content of a volume (volumes.ts), written whole each time. Only servers may ask.
+ * Backs up the files of `local-path` claims. The node that has the directory sends it as a tar archive, and unpacks one for a
+ * restore. At the destination the archive is stored as a volume's content (volumes.ts), in full each time. Only servers may
+ * call this.
  */
 import { CLAIM_DIRECTORY, CLAIM_HANDLE } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -47,7 +48,7 @@ export async function saveFiles(
 ): Promise<{ index: VolumeIndex; sentBytes: number }> {
   const { peers, directory, time, attempt, cut, cutAt } = of;
   const stream = await peers.openStream(directory.node, PACK, directory.id);
-  // The size is known when the last piece is read, which is before the index is made.
+  // The size is known once the last piece is read, which is before the index is written.
   const about = { volume: directory.id, cut, cutAt, bytes: 0 };
   async function* pieces(): AsyncGenerator<Piece> {
     let rest: Uint8Array = new Uint8Array();
@@ -92,7 +93,7 @@ export async function restoreFiles(
   });
 }
 
-/** Otherwise the other node, and its `tar`, would wait for ever. */
+/** Otherwise the other node, and its `tar`, would wait forever. */
 async function closing<T>(stream: ByteStream, work: () => Promise<T>): Promise<T> {
   try {
     return await work();

@@ -5,7 +5,10 @@ import { DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from 
 import type { Directory } from './claim-files.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
-/** An annotation of a claim. `files`: backups copy the files of its directory. `none`: it needs no backup, so nobody is warned. */
+/**
+ * An annotation of a claim. `files`: backups copy the files of its directory. `none`: it needs no backup, and gives no
+ * warning.
+ */
 export const BACKUP_ANNOTATION = 'kontiki/backup';
 
 export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
@@ -26,7 +29,7 @@ export interface Coverage {
   uncovered: string[];
 }
 
-/** Of all claims that may have content, except a Pod's own and those that need no backup. */
+/** Covers all claims that may have content, except ephemeral ones and those that need no backup. */
 export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: readonly PersistentVolume[]): Coverage {
   const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
   const coverage: Coverage = { directories: [], replicated: [], uncovered: [] };

@@ -1,11 +1,11 @@
-/** A directory as the place for backups. */
+/** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
 import { type BackupTarget, readBack, absent } from './target.ts';
 
 const PARTIAL = '.partial';
 
-/** Backups as files of a directory. A file has the ending `.partial` until it was read back. */
+/** Stores backups as files in a directory. A file has the suffix `.partial` until it has been read back. */
 export function directoryTarget(disk: Disk, path: string): BackupTarget {
   return {
     place: path,
@@ -30,7 +30,7 @@ export function directoryTarget(disk: Disk, path: string): BackupTarget {
         await disk.syncDirectory('');
         return size;
       } catch (error) {
-        // The first failure says more than one of the removal. The next backup removes what is left.
+        // The original error is more useful than that of the removal. The next backup removes leftovers.
         await disk.remove(aside).catch(() => undefined);
         throw error;
       }

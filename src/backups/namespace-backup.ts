@@ -1,4 +1,4 @@
-/** What a backup has of one namespace: its objects, their volumes, and the objects without a namespace that they need. */
+/** One namespace in a backup: its objects, their volumes, and the cluster-scoped objects that they need. */
 import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
@@ -23,7 +23,7 @@ export interface NamespaceBackup {
   name: string;
   namespace: KubeObject | undefined;
   objects: Stored[];
-  /** Objects without a namespace which the others may need. */
+  /** Cluster-scoped objects that the others may need. */
   around: Stored[];
   /** PersistentVolumes by name. */
   volumes: ReadonlyMap<string, PersistentVolume>;
@@ -42,7 +42,10 @@ const AROUND = [
   'namespaces',
 ];
 
-/** Reads all of the backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE names those that it has. */
+/**
+ * Reads the entire backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE lists the namespaces that it
+ * has.
+ */
 export async function readNamespace(
   { header, body }: OpenBackup,
   { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },

@@ -1,7 +1,8 @@
 /**
- * What of a namespace a backup brings back: which objects, in which form and order, and how they differ from those that are there.
- * Objects that a controller makes from others are left to it, as are fields that belong to one life of an object: uid, addresses,
- * the volume of a claim. Velero does the same. Pure. Read next: restore-plan.ts.
+ * What a restore brings back of a namespace: which objects, in which form and order, and how they differ from the live ones.
+ * Objects that a controller derives from others are left to it, and so are fields that belong to one instance of an object:
+ * uid, addresses, a claim's volume. Velero does the same. Pure.
+ * Read next: restore-plan.ts.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import {
@@ -40,9 +41,9 @@ export interface Item {
   /** `Deployment web`, `Certificate.cert-manager.io web`. */
   title: string;
   object: KubeObject & { metadata: ObjectMeta };
-  /** Its uid in the life from which it comes. */
+  /** Its uid in the backup. */
   uid: string;
-  /** Their uids are of that life, too: a restore finds owners by kind and name. */
+  /** Their uids are also those of the backup; a restore finds owners by kind and name. */
   owners: readonly OwnerReference[];
   /** Of a claim: the PersistentVolume that it names. */
   volumeName?: string;
@@ -57,19 +58,19 @@ export interface Change {
   isRecreated?: boolean;
 }
 
-/** Written again and again by those who use them. */
+/** Kinds that their users rewrite constantly. */
 const MOMENTARY = new Set(['events', 'leases', 'controllerrevisions', 'resourceclaims', 'pods.metrics.k8s.io']);
 /** What built-in controllers create from their objects. */
 const CONTROLLED = new Set(['pods', 'replicasets', 'jobs', 'endpoints', 'endpointslices']);
 const OWN_SLICES = /^endpointslice(mirroring)?-controller\.k8s\.io$/;
 const AUTHORITY = 'kube-root-ca.crt';
-/** Annotations that tell of one life of the object. */
+/** Annotations that describe one instance of the object. */
 const LIFE =
   /^(pv\.kubernetes\.io\/|deployment\.kubernetes\.io\/revision$|volume\.(beta\.)?kubernetes\.io\/(storage-provisioner|selected-node)$|endpoints\.kubernetes\.io\/)/;
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ACCOUNT_VOLUME = /^kube-api-access-/;
 
-/** In this order objects find what they need. Custom resources come before the workloads that their operators make. */
+/** Dependencies come first. Custom resources come before the workloads that their operators create. */
 const ORDER = [
   'serviceaccounts',
   'limitranges',
@@ -94,12 +95,12 @@ const ORDER = [
   'cronjobs',
   'horizontalpodautoscalers',
   'ingresses',
-  // It would count what is there before it.
+  // It would count the objects that are restored before it.
   'resourcequotas',
 ];
 const placeOf = ({ kind, owners }: Item): number => {
   const place = ORDER.indexOf(kind.custom === undefined ? kind.resource : 'OTHERS');
-  // Whoever is owned comes after its owner.
+  // Dependents come after their owners.
   return (place < 0 ? ORDER.indexOf('OTHERS') : place) + (owners.length > 0 ? 0.5 : 0);
 };
 
@@ -112,20 +113,20 @@ export const isPod = ({ kind }: { kind: Kind }): boolean => kind.group === '' &&
 export const isSnapshot = ({ kind }: { kind: Kind }): boolean =>
   kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
 
-/** Identifies an owner across lives of the object and versions of its kind. */
+/** Identifies an owner across instances of the object and versions of its kind. */
 export const ownerKey = ({ apiVersion, kind, name }: Pick<OwnerReference, 'apiVersion' | 'kind' | 'name'>): string =>
   `${apiVersion.includes('/') ? apiVersion.split('/')[0] : ''}/${kind}/${name}`;
 export const keyOf = ({ kind, object }: Stored): string => `${kind.group}/${kind.kind}/${object.metadata?.name}`;
 
-/** Kinds of definitions may have the name of another kind. */
+/** A custom kind may have the same name as another kind. */
 export const titleOf = ({ kind, group, custom }: Kind, name = ''): string =>
   `${kind}${custom === undefined ? '' : `.${group}`} ${name}`;
 
 export const titleOfStored = ({ kind, object }: Stored): string => titleOf(kind, object.metadata?.name);
 
 /**
- * The objects that a restore may write or remove. A VolumeSnapshot is never among them: created again it would have other content, and
- * its deletion could not be undone. `to`: the name of the namespace in which they shall be.
+ * The objects that a restore may write or delete. VolumeSnapshots are excluded: a recreated one would have different content,
+ * and a deletion could not be undone. `to` is the target namespace.
  */
 export function itemsOf(stored: readonly Stored[], to: string): Item[] {
   const withSelector = new Set(
@@ -149,7 +150,7 @@ export function itemsOf(stored: readonly Stored[], to: string): Item[] {
   return inOrder(items);
 }
 
-/** One version of each kind whose objects are stored in a namespace: that in which they are stored, where it is served. */
+/** One version of each stored, namespaced kind: the storage version, if it is served. */
 export function storedKinds(kinds: readonly Kind[]): Kind[] {
   const chosen = new Map<string, Kind>();
   for (const kind of kinds) {
@@ -167,16 +168,17 @@ function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<stri
   if (kind.resource === 'configmaps' && name === AUTHORITY) return true;
   if (kind.resource === 'endpoints' && withSelector.has(name)) return true;
   if (OWN_SLICES.test(labels['endpointslice.kubernetes.io/managed-by'] ?? '')) return true;
-  // The federation brings copies of other clusters' objects; a file of the node, its mirror Pod.
+  // The federation recreates copies of other clusters' objects, and a node its mirror Pods.
   if (labels[HOME_LABEL] !== undefined || annotations[MIRROR_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
-  // A built-in controller would make a StatefulSet's claim empty, and a Secret that somebody gave to a Deployment not at all.
+  // A built-in controller would recreate a StatefulSet's claim empty, and would not recreate a Secret that a user gave a
+  // Deployment as owner.
   if (kind.custom !== undefined || !CONTROLLED.has(kind.resource)) return owner.kind === 'Pod';
   return /^(v1|apps\/.*|batch\/.*)$/.test(owner.apiVersion);
 }
 
-/** It is about to go, or its work is done. */
+/** Whether it is being deleted, or has finished. */
 function hasEnded({ kind, object }: Stored): boolean {
   if (object.metadata?.deletionTimestamp !== undefined) return true;
   const { status = {} } = object as { status?: { phase?: string; conditions?: ConditionLike[] } };
@@ -189,7 +191,7 @@ export interface Rest extends Loose {
   spec?: Loose & { template?: { metadata?: ObjectMeta; spec?: Loose } };
 }
 
-/** Without what the cluster has filled in for one life of the object. */
+/** Strips what the cluster filled in for one instance of the object. */
 function cleaned({ kind, object }: Stored, to: string): Item['object'] {
   const { metadata = {}, status: _status, ...rest } = deepCopy(unpaused(object)) as KubeObject & Rest;
   const { name, labels = {}, annotations = {}, namespace: from } = metadata;
@@ -221,7 +223,7 @@ function cleaned({ kind, object }: Stored, to: string): Item['object'] {
 function cleanService(spec: Loose, { annotations = {}, managedFields = [] }: ObjectMeta): void {
   if (spec['clusterIP'] !== 'None') for (const field of ['clusterIP', 'clusterIPs']) delete spec[field];
   delete spec['healthCheckNodePort'];
-  // A port that somebody has chosen is part of the application; others come from the cluster.
+  // An explicitly chosen port is part of the application; others are allocated by the cluster.
   const isChosen =
     annotations[LAST_APPLIED_ANNOTATION]?.includes('"nodePort"') === true ||
     JSON.stringify(managedFields).includes('"f:nodePort"');
@@ -279,7 +281,7 @@ export function differencesOf({ kind, object: before, owners: had }: Item, { obj
     : [...found.slice(0, FIELDS_MAX), `and ${found.length - FIELDS_MAX} more fields`];
 }
 
-/** The members of two objects, or of two lists, side by side; undefined: they are compared as a whole. */
+/** The members of two objects, or of two lists, side by side; undefined if they are compared as a whole. */
 function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknown][] | undefined {
   const isList = Array.isArray(a ?? b);
   // What is absent has no members: an annotation may hold more than should be shown.
@@ -303,7 +305,7 @@ const METADATA = new Set(['metadata']);
 
 type Port = { name?: string; port: number; nodePort?: number };
 
-/** The wished content in the life of the object that is there. Owners stay as they are, and so does the spec of a claim. */
+/** The desired content applied to the live object. Owners stay unchanged, and so does the spec of a claim. */
 export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): KubeObject {
   const { labels, annotations, namespace = '' } = wanted.metadata;
   const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};

@@ -1,6 +1,6 @@
 /**
- * How a restore stops a workload without deleting it: no replicas, or a suspended Job. An annotation keeps the values of before, so
- * that an interrupted restore, and a backup taken meanwhile, still know them. Pure.
+ * How a restore stops a workload without deleting it: zero replicas, or a suspended Job. An annotation keeps the previous
+ * values, so that an interrupted restore, and a backup taken meanwhile, still know them. Pure.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -12,7 +12,7 @@ const FIELDS: Record<string, Record<string, unknown>> = {
   deployments: { replicas: 0 },
   replicasets: { replicas: 0 },
   replicationcontrollers: { replicas: 0 },
-  // With `whenScaled: Delete` its claims would go with its Pods.
+  // With `whenScaled: Delete` its claims would be deleted with its Pods.
   statefulsets: { replicas: 0, persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Retain' } },
   jobs: { suspend: true },
 };

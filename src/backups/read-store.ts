@@ -1,7 +1,7 @@
-/** The state in a backup, as a store to look at. */
+/** Loads the state in a backup into a store for reading. */
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 
-/** Read a store's snapshot whole, or only some keys, to look at them. A broken stream is refused by its hash before. */
+/** Loads a store's snapshot, or only some of its keys. A damaged stream has already been refused by its hash. */
 export async function storeFrom(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   isWanted?: (key: string) => boolean,

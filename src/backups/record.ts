@@ -1,4 +1,4 @@
-/** What became of scheduled backups: the ConfigMap `backups-status`, which `kontiki status` shows. */
+/** The outcome of scheduled backups: the ConfigMap `backups-status`, which `kontiki status` shows. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
@@ -7,7 +7,7 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 export const STATUS_NAME = 'backups-status';
 
-/** Times are those of ISO 8601. */
+/** Times are in ISO 8601. */
 export interface BackupRecord {
   /** When the last backup was tried, and the text of the settings then. */
   triedAt?: string;
@@ -18,7 +18,7 @@ export interface BackupRecord {
   bytes?: string;
   /** `data`: on the disk of the data; `other`: on another one. Absent in a bucket, and from earlier releases. */
   disk?: string;
-  /** Why the last try failed; absent after a good one. */
+  /** Why the last attempt failed; absent after a success. */
   error?: string;
   /** Why older backups were not removed after a good one. */
   trouble?: string;
@@ -26,18 +26,21 @@ export interface BackupRecord {
   next?: string;
   /** The node that has written the last good one. */
   node?: string;
-  /** The number of volumes in the last good backup, the bytes of their content, and what of that was new. Absent: it has none. */
+  /** The number of volumes in the last good backup, the bytes of their content, and how many were new. Absent if it has none. */
   volumes?: string;
   volumeBytes?: string;
   newBytes?: string;
   /** Volumes that are missing in it, with the reasons. They are tried again. */
   missing?: string;
-  /** The claims whose content no backup has, as they are now: their number, and the first names. */
+  /** The claims that currently have no backup: their number, and the first names. */
   uncovered?: string;
   uncoveredClaims?: string;
-  /** `kontiki backup now` waits for a backup. Every leader sees this; the number rises with each request until one is written. */
+  /**
+   * Set while `kontiki backup now` waits for a backup, so that every leader sees it. Each request increments it until one is
+   * written.
+   */
   asked?: string;
-  /** The last backup that was tried out: when, which namespace, the seconds until its Pods were ready, or why they were not. */
+  /** The last rehearsal: when, which namespace, and the seconds until its Pods were ready, or why they were not. */
   rehearsedAt?: string;
   rehearsed?: string;
   rehearsalSeconds?: string;
@@ -54,7 +57,7 @@ export async function readRecord(client: Client): Promise<BackupRecord> {
   }
 }
 
-/** Faults: Conflict when this node leads no more. */
+/** Faults: Conflict if this node is no longer the leader. */
 export async function writeRecord(client: Client, record: BackupRecord, term: number): Promise<void> {
   const given = Object.entries(record).filter(([, value]) => value !== undefined);
   const object: ConfigMap = {

@@ -1,6 +1,7 @@
 /**
- * The copy of a namespace that a rehearsal runs. It shares nothing with the original: no volume, device, port or right, and no rule of
- * scheduling. What cannot be separated is left out. Pure. Read next: rehearsals.ts (the shield around its network).
+ * The copy of a namespace that a rehearsal runs. It shares no volume, device, port, permission or scheduling rule with the
+ * original. What cannot be isolated is left out. Pure.
+ * Read next: rehearsals.ts (its network isolation).
  */
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
@@ -8,12 +9,12 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts';
 
-/** The PriorityClass of its Pods, and the StorageClass of its claims that begin empty. */
+/** The PriorityClass of its Pods, and the StorageClass of its claims that start empty. */
 export const QUIET_CLASS = 'kontiki-rehearsal';
 
-/** These are reached from outside, or act by themselves. */
+/** Kinds that are reachable from outside, or that act by themselves. */
 const LOUD = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
-/** Every other type of volume, also one that Kubernetes adds later, may be the original's data. */
+/** Any other volume type, including one that Kubernetes adds later, may hold the original's data. */
 const OWN_VOLUMES = new Set([
   ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],
   ...['emptyDir', 'image', 'persistentVolumeClaim', 'ephemeral'],
@@ -33,7 +34,7 @@ export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: strin
   };
 }
 
-/** A claim of its own class can be bound to no volume that was there before, and leaves none behind. */
+/** With its own class, a claim cannot bind to an existing volume, and leaves none behind. */
 export function withOwnStorage(item: Item): Item {
   const object = deepCopy(item.object);
   separate(object);
@@ -67,7 +68,7 @@ function reachesOut(pod: PodSpec | undefined): boolean {
   );
 }
 
-/** One Pod of each workload, which gives way to all others, and no way in from outside. */
+/** One Pod per workload, at the lowest priority, and no access from outside. */
 function hushed(given: Item): Item {
   const item = { ...given, object: deepCopy(given.object) };
   const { spec = {} } = item.object as unknown as Rest;

@@ -1,7 +1,8 @@
 /**
- * Tries a backup out in the cluster itself: a namespace is restored beside its original, its Pods have to become ready, and all of it is
- * removed again. The copy has one Pod of each workload, no way in, and none out but to its own Pods and to names; whoever acts by himself,
- * such as a CronJob, stays out of it. It gives way to everything else. Read next: rehearsal-copy.ts.
+ * Tests a backup in the cluster itself: a namespace is restored beside its original, its Pods must become ready, and all of
+ * it is deleted again. The copy has one low-priority Pod per workload, no ingress, and egress only to its own Pods and DNS.
+ * Objects that act by themselves, such as CronJobs, are left out.
+ * Read next: rehearsal-copy.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -33,7 +34,7 @@ export const REHEARSAL_METHOD = 'backups.rehearse';
 const READY_MS = 600_000;
 const GONE_MS = 300_000;
 const LOOK_MS = 2000;
-/** Larger volumes are not tried out: they would need the room of what runs. */
+/** Larger volumes are not rehearsed: they would take space from running workloads. */
 const VOLUME_BYTES_MAX = 20 * 1024 ** 3;
 const PRIORITY_CLASSES: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' };
 const OWN = /^(kube-|kontiki-)/;
@@ -43,11 +44,11 @@ export interface Rehearsal {
   /** All its Pods have become ready. */
   isGood: boolean;
   ms: number;
-  /** What was not, or why nothing was tried. */
+  /** What did not become ready, or why nothing was rehearsed. */
   why?: string;
 }
 
-/** The namespace after the one that was tried last, by their names; undefined: none has anything to try. */
+/** The next namespace by name after the last one rehearsed; undefined if none has anything to rehearse. */
 export async function nextNamespace(
   client: Client,
   wanted: readonly string[] | true,
@@ -62,7 +63,7 @@ export async function nextNamespace(
   return names.find((name) => name > last) ?? names[0];
 }
 
-/** Takes some minutes. What goes wrong is part of the answer. */
+/** Takes some minutes. Failures are part of the result. */
 export async function rehearse(
   namespace: string,
   {
@@ -125,16 +126,16 @@ export async function rehearse(
   return await tryOut().catch((error: unknown) => resultOf(false, messageOf(error)));
 }
 
-/** A node on which Pods would reach everything; undefined: there is none. */
+/** A node that does not enforce NetworkPolicies, if there is one. */
 async function unguardedNode(client: Client, dataplane: Pick<Dataplane, 'capabilities'>): Promise<string | undefined> {
   if ((await dataplane.capabilities()).mode === 'userspace') return 'this node';
   const { items } = await client.list<Node>(NODES, { isLean: true });
   return items.find(({ metadata }) => metadata.annotations?.[SUBNETS] === '')?.metadata.name;
 }
 
-/** Before the first object of the copy is there. */
+/** Runs before the copy's first object is created. */
 async function shield(client: Client): Promise<void> {
-  // Every node answers names at the address of this Service.
+  // Every node answers DNS at the address of this Service.
   const { items } = await client.list<Service>(SERVICES, { namespace: 'kube-system' });
   const dns = items.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIPs ?? [];
   const names = dns.map((ip) => ({ ipBlock: { cidr: `${ip}/${ip.includes(':') ? 128 : 32}` } }));

@@ -92,7 +92,7 @@ export function planClaim(
   return { type: 'create', item: withoutSource(wanted), fate: { claim, fate: 'empty', why: reason } };
 }
 
-/** Only its node sees the directory of a local-path volume, and the PersistentVolume outlives both. */
+/** Only its node can see a local-path volume's directory, and the PersistentVolume outlives both. */
 function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
   if (spec?.csi?.driver !== LOCAL_PATH) return {};
   const home = spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
@@ -122,7 +122,7 @@ function naming(item: Item, volumeName: string): Item {
   return { ...item, object };
 }
 
-/** A claim whose volume had still to grow would not be bound to it again: it asks for the size that the volume has. */
+/** A claim with a pending expansion would not bind to its volume again, so it requests the volume's actual size. */
 function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');
   const { requests = {} } = (item.object as PersistentVolumeClaim).spec?.resources ?? {};
@@ -131,7 +131,7 @@ function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
   return item;
 }
 
-/** The snapshot or claim from which it was made has other content by now, or is gone. */
+/** The snapshot or claim that it was created from has different content by now, or is gone. */
 function withoutSource(item: Item): Item {
   const object = deepCopy(item.object) as PersistentVolumeClaim;
   if (claimSourceOf(object)?.kind === 'other') return item;
@@ -140,7 +140,7 @@ function withoutSource(item: Item): Item {
   return { ...item, object };
 }
 
-/** A string says why the claim cannot be filled. */
+/** Returns a string with the reason if the claim cannot be filled. */
 function fillOf(
   wanted: Item,
   { then, present }: { then: PersistentVolume | undefined; present: Item | undefined },
@@ -161,10 +161,10 @@ function fillOf(
   if (driver === LOCAL_PATH && node === undefined) return 'no node is ready to take its files';
 
   const id = facts.newVolume(name);
-  // The claim may have grown between the cut of its volume and the backup of the objects.
+  // The claim may have grown between the snapshot of its volume and the backup of the objects.
   const asked = Number(quantityValue(parseQuantity(claim.spec?.resources?.requests?.['storage'] ?? '0')));
   const bytes = Math.max(driver === REPLICATED ? content.bytes : 0, Math.ceil(asked / MEBIBYTE) * MEBIBYTE);
-  // Protection that was added since the backup is not taken away.
+  // Protection that was added since the backup is kept.
   const isRetained = [then, now].some((one) => one !== undefined && policyOf(one) === 'Retain');
   const copies = Math.max(
     facts.backup.copies.get(from) ?? 2,

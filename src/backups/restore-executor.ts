@@ -1,6 +1,7 @@
 /**
- * Carries out the steps of a restore, one after the other. It decides nothing: each write is named by a step, and deletions have the uid
- * that the plan saw as their condition. Read next: restore-steps.ts.
+ * Executes the steps of a restore, one at a time. It decides nothing: each write is named by a step, and deletions are
+ * conditional on the uid that the plan saw.
+ * Read next: restore-steps.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, deepEqual, type KubeObject, type OwnerReference } from '#src/api/object.ts';
@@ -30,9 +31,9 @@ const CONFLICTS_MAX = 20;
 export interface VolumeContents {
   /** Undefined: the backup has nothing of this volume. */
   find(id: string): Promise<Content | undefined>;
-  /** Makes the volume `to` with the content of `id`. */
+  /** Creates the volume `to` with the content of `id`. */
   fill(id: string, to: FillStep['to']): Promise<void>;
-  /** Removes a replicated volume that `fill` has made, or begun. */
+  /** Deletes a replicated volume that `fill` has created, even if unfinished. */
   drop(id: string): Promise<void>;
   /** The number of copies of each replicated volume of this cluster, by id. */
   copies?(): Promise<ReadonlyMap<string, number>>;
@@ -44,7 +45,7 @@ export interface Execution {
   namespace: string;
   volumes: VolumeContents;
   save: (step: Extract<Step, { type: 'save' }>, client: Client) => Promise<void>;
-  /** Called as soon as a new namespace is there, and before anything is in it. */
+  /** Called once a new namespace exists, before anything is created in it. */
   before?: (() => Promise<void>) | undefined;
   say: (text: string) => void;
 }
@@ -63,7 +64,7 @@ export function restoring(client: Client): Client {
   };
 }
 
-/** The owner with its present uid; undefined: it does not exist. */
+/** The owner with its present uid; undefined if it does not exist. */
 export async function findOwner(
   client: Client,
   owner: OwnerReference,
@@ -125,7 +126,8 @@ class Executor {
       case 'fill':
         say(`filling the volume of ${step.claim}: ${Math.ceil(step.usedBytes / 1024 / 1024)} MiB`);
         this.#filled.push(step);
-        // First, so that nodes of a cluster without volumes start to carry them, and that the next restore finds the volume.
+        // First, so that the nodes of a cluster without volumes start their volume processes, and so that the next restore
+        // finds the volume.
         await client.create(PERSISTENT_VOLUMES, step.volume);
         return await this.#of.volumes.fill(step.from, step.to);
       case 'createNamespace':
@@ -180,7 +182,7 @@ class Executor {
       case 'resume':
         return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpaused));
       case 'finish':
-        // After troubles the same restore is started again, and `--undo` must still lead to the state before the first start.
+        // After a failure the same restore is run again, and `--undo` must still return to the state before the first run.
         return this.#troubles.length === 0 && (await finishSaved(client, namespace, step.number));
       case 'forgetSaved':
         return await removeSaved(client, namespace, step.numbers);
@@ -188,7 +190,7 @@ class Executor {
         return await this.#editVolume(step.volume, (volume) => {
           if (!isParked(volume, 'saved', namespace)) throw changed(`the volume ${step.volume} is in use again`);
           giveBack(volume);
-          // With the uid of no claim it is Released, as after the deletion of its claim.
+          // With a uid that matches no claim it becomes Released, as after its claim's deletion.
           volume.spec!.claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
         });
     }
@@ -201,7 +203,7 @@ class Executor {
     });
   }
 
-  /** Reads, changes and writes an object. Returns it as it is then; undefined: it does not exist. */
+  /** Reads, changes and writes an object. Returns it as it is then; undefined if it does not exist. */
   async #edit<T extends KubeObject>(
     resource: ResourceRef,
     name: string,
@@ -242,12 +244,12 @@ class Executor {
       if (!isUnusedFill(one, namespace)) throw changed(`the volume ${name} is in use`);
       return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
     });
-    // The PersistentVolume goes last: by it the next restore finds what a failure here has left.
+    // The PersistentVolume is deleted last: it lets the next restore find what a failure here has left.
     if (volume?.spec?.csi?.driver === REPLICATED) await volumes.drop(id);
     await found(client.delete(PERSISTENT_VOLUMES, name));
   }
 
-  /** Waits for a StatefulSet's controller: with a Pod left, or its former policy in mind, it would still delete claims. */
+  /** Waits for a StatefulSet's controller: with a Pod left, or its former policy cached, it would still delete claims. */
   async #pause(target: Target): Promise<void> {
     const { client, namespace, say } = this.#of;
     say(`stops ${target.title}`);
@@ -340,7 +342,7 @@ class Executor {
     try {
       await client.create(kind, object, { namespace });
     } catch (error) {
-      // Controllers are quick: the account `default` comes with its namespace, and an operator creates its Pods.
+      // A controller may have been first: the account `default` comes with its namespace, and an operator creates its Pods.
       if (isApiError(error, 'AlreadyExists'))
         return isPod(item) && item.owners.length > 0 ? undefined : await this.#update(item);
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };

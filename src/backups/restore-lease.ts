@@ -83,7 +83,7 @@ async function acquire(request: Request): Promise<Lease> {
   });
 }
 
-/** Deletes the Lease of a holder that is dead, or only waits. Faults: RESTORE_RUNNING as soon as another one shows that it lives. */
+/** Deletes the Lease of a holder that is dead or only waiting. Faults: RESTORE_RUNNING as soon as a holder renews it. */
 async function awaitFree({ client, clock, namespace, isForget, say }: Request): Promise<void> {
   const name = nameOf(namespace);
   const look = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));

@@ -1,6 +1,6 @@
 /**
- * Plans a restore: the objects now, the objects then and the flags give the steps. Pure. An undo is the same plan, with a saved state
- * in place of the backup. The order of the steps keeps three rules:
+ * Plans a restore: computes the steps from the live objects, the backup and the flags. Pure. An undo is the same plan, with a
+ * saved state in place of the backup. The order of the steps keeps three rules:
  *   1. New volumes are filled before anything of the application is touched.
  *   2. Nothing is changed or deleted before the objects are saved and the volumes concerned are retained.
  *   3. After any step a new plan leads to the same end, or back to the saved state.
@@ -33,12 +33,12 @@ import { isParked, isUnusedFill, setAsideOf } from './set-aside.ts';
 
 export interface RestoreFacts extends ClaimFacts {
   backup: NamespaceBackup;
-  /** All objects in the namespace; undefined: it does not exist. */
+  /** All objects in the namespace; undefined if it does not exist. */
   live: readonly Stored[] | undefined;
   keepsNew: boolean;
-  /** Objects without a namespace that are needed, and that the cluster lacks. */
+  /** Cluster-scoped objects that are needed, and that the cluster lacks. */
   missing: readonly Stored[];
-  /** The `ownerKey` of each owner without a namespace that exists. */
+  /** The `ownerKey` of each existing cluster-scoped owner. */
   outsideOwners: ReadonlySet<string>;
   /** Titles of the objects whose update the API refuses, because it changes an immutable field. */
   immutable: ReadonlySet<string>;
@@ -48,7 +48,7 @@ export interface RestoreFacts extends ClaimFacts {
   interrupted?: { first: number; last: number; objects: readonly Stored[] };
 }
 
-/** What becomes of one name in the namespace. Without `item` it is removed; without `now` it is added. */
+/** The change for one name in the namespace. Without `item` it is deleted; without `now` it is added. */
 interface Move {
   item?: Item;
   now?: Stored;
@@ -103,7 +103,7 @@ export function wantedOf(facts: Pick<RestoreFacts, 'backup' | 'to' | 'isQuiet'>)
   return facts.isQuiet ? quietCopyOf(items) : { items, notes: [] };
 }
 
-/** Name, uid and volume of each claim that is not a Pod's own, and not being deleted. */
+/** Name, uid and volume of each claim that is neither ephemeral nor being deleted. */
 export function bindingsOf(live: readonly Stored[]): string[] {
   return itemsOf(live.filter(isClaim), '')
     .map(({ title, uid, volumeName = '' }) => `${title} ${uid} ${volumeName}`)
@@ -132,7 +132,7 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
   const present = new Map(itemsOf(live, to).map((item) => [item.title, item]));
   const inBackup = new Set(wanted.map(({ title }) => title));
   const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaim(item))));
-  // An interrupted run may have deleted a younger Pod, or taken the owner from a younger object.
+  // An interrupted run may have deleted a newer Pod, or removed the owner of a newer object.
   for (const item of itemsOf(facts.interrupted?.objects ?? [], to)) {
     const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
@@ -194,7 +194,7 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
   const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', Step[]> = {
     ...{ unused: [], retain: [], reserve: [], afterClaims: [], release: [] },
   };
-  /** The volumes that claims give up, with the names of these. A Pending claim may name a volume that is somebody else's. */
+  /** The volumes that claims release, with the claims' names. A Pending claim may name a volume that belongs to another. */
   const given = new Map<string, string>();
   for (const claim of deletedOf(moves).filter(isClaim)) {
     const volume = volumes.get(volumeNameOf(claim));
@@ -263,7 +263,7 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   }
   for (const { now, item } of moves)
     if (now && mayDeleteClaims(now, deleted.has(now) ? undefined : item)) paused.add(now);
-  // Also one that has no Pod at this moment: with its next Pod it would create the claim itself.
+  // Includes one that has no Pod right now: with its next Pod it would create the claim itself.
   const coming = moves.flatMap(({ claim }) =>
     claim === undefined || claim.type === 'keep' ? [] : [nameOf(claim.item)],
   );
@@ -311,7 +311,7 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
     live.flatMap((one) => ownersOf(one).map((owner) => ({ owner, one }))),
     ({ owner }) => owner,
   );
-  // All that the garbage collector takes along. A Set also visits what is added while it is iterated.
+  // Everything that the garbage collector would delete with it. A Set also visits what is added during iteration.
   const doomed = new Set([...deleted.map(uidOf), ...ending]);
   for (const uid of doomed)
     for (const { one } of dependents.get(uid) ?? []) if (!staying.has(one)) doomed.add(uidOf(one));
@@ -370,7 +370,7 @@ function namespaceFor({ namespace }: NamespaceBackup, name: string): KubeObject 
   return { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels, ...(annotations && { annotations }) } };
 }
 
-/** The steps of `--forget`. A volume that a claim uses again is not given up. */
+/** The steps of `--forget`. A volume that a claim uses again is kept. */
 export function planForgetSteps(facts: {
   to: string;
   saved: readonly number[];
@@ -381,7 +381,7 @@ export function planForgetSteps(facts: {
     if (held === undefined || !isParked(volume, 'saved', facts.to)) return [];
     return [{ type: 'forgetVolume', claim: held.claim, volume: volume.metadata.name ?? '', policy: held.policy }];
   });
-  // The states first: one whose volumes are gone could not be brought back.
+  // The states are deleted first: one without its volumes could not be restored.
   return facts.saved.length + volumes.length === 0
     ? []
     : [{ type: 'forgetSaved', numbers: [...facts.saved] }, ...volumes];

@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isClaim, titleOfStored, type Change, type Item, type Stored } from './namespace.ts';
 
-/** One life of an object in the namespace. */
+/** One instance of an object in the namespace. */
 export interface Target {
   kind: Kind;
   name: string;
@@ -45,10 +45,10 @@ export interface FillStep {
 }
 
 export type Step =
-  /** Change nothing, and are part of the preview. */
+  /** These change nothing, and only appear in the preview. */
   | { type: 'note'; text: string }
   | { type: 'keepClaim'; claim: string; why: string }
-  /** An object without a namespace that the cluster lacks. */
+  /** A cluster-scoped object that the cluster lacks. */
   | { type: 'createAround'; stored: Stored }
   /** Deletes a volume that an interrupted restore has filled. */
   | { type: 'dropUnused'; volume: string; id: string }
@@ -59,7 +59,7 @@ export type Step =
   /** From now on the volume outlives its claim. */
   | { type: 'retain'; claim: string; volume: string }
   | { type: 'pause'; target: Target }
-  /** The garbage collector shall not take it along with these owners. */
+  /** Keeps the garbage collector from deleting it with these owners. */
   | { type: 'disown'; target: Target; owners: string[] }
   /** `orphans`: an operator may give it dependents at any time. `isReplaced`: a `create` follows. */
   | { type: 'delete'; target: Target; isReplaced: boolean; orphans?: boolean; volumeName?: string }
@@ -77,7 +77,7 @@ export type Step =
   | { type: 'release'; volume: string }
   | { type: 'resume'; target: Target }
   | { type: 'finish'; number: number }
-  /** The volume goes the way of its own reclaim policy. */
+  /** The volume's own reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }
   | { type: 'forgetSaved'; numbers: number[] };
 
@@ -144,7 +144,7 @@ function changeOf(step: Step): Change[] {
   if (step.type !== 'create') return [];
   const { item, replaces: fields } = step;
   if (fields === undefined) return [{ type: 'added', title: item.title }];
-  // The table of volumes tells that a claim is replaced.
+  // The table of volumes shows that a claim is replaced.
   return isClaim(item) && fields.length === 0
     ? []
     : [{ type: 'changed', title: item.title, fields, isRecreated: true }];

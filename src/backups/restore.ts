@@ -1,7 +1,8 @@
 /**
- * Brings one namespace back from a backup, or from the state that a restore has saved. This file looks at the cluster; restore-plan.ts
- * turns what it sees into steps, restore-steps.ts shows them, and restore-executor.ts carries them out. An interrupted restore is
- * simply started again. Read next: namespace.ts (which objects, in which form), saved-states.ts (what `--undo` returns to).
+ * Restores one namespace from a backup, or from the state that a restore has saved. This file reads the cluster;
+ * restore-plan.ts turns that into steps, restore-steps.ts previews them, and restore-executor.ts executes them. An
+ * interrupted restore is simply run again.
+ * Read next: namespace.ts (which objects, in which form), saved-states.ts (what `--undo` returns to).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, isConditionTrue } from '#src/api/object.ts';
@@ -46,22 +47,22 @@ export interface RestoreOptions {
   backup: NamespaceBackup;
   /** The name of the namespace in this cluster. */
   to: string;
-  /** Objects that are younger than the backup stay. */
+  /** Objects that are newer than the backup stay. */
   keepsNew?: boolean;
   /** Claims that are there keep their content. */
   keepsVolumes?: boolean;
   /** For a rehearsal (rehearsal-copy.ts). */
   isQuiet?: boolean;
   volumes: VolumeContents;
-  /** Called as soon as a new namespace is there, and before anything is in it. */
+  /** Called once a new namespace exists, before anything is created in it. */
   before?: () => Promise<void>;
 }
 
 export interface Restore {
   plan: Plan;
   /**
-   * Returns what could not be done; [] when all was. `say` is told each step. `wait` runs after the last one of a restore or undo, and no
-   * forget runs before it ends. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
+   * Returns the failures; [] if there were none. `say` is called for each step. `wait` runs after the last step of a restore
+   * or undo, and no forget runs until it ends. Faults: RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
    */
   run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
 }
@@ -76,12 +77,12 @@ const NO_CONTENTS: VolumeContents = {
   drop: () => Promise.resolve(),
 };
 
-/** Looks at the cluster, and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the cluster. */
+/** Reads the cluster, and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the cluster. */
 export async function planRestore(options: RestoreOptions): Promise<Restore> {
   return await planReturn(options);
 }
 
-/** `number`: of a saved state; absent: that before the last restore. Faults: RESTORE_NOT_SAVED, and as `planRestore`. */
+/** `number` names a saved state; by default the one before the last restore. Faults: RESTORE_NOT_SAVED, and as `planRestore`. */
 export async function planUndo(options: Local & { number?: number | undefined }): Promise<Restore> {
   const { client, to, number } = options;
   const states = await listSaved(client, to);
@@ -109,7 +110,7 @@ function describeSaved({ number, atMs, undoes, continues }: SavedState): string 
   return `${number} (${new Date(atMs).toISOString().slice(0, 19)}Z, ${when})`;
 }
 
-/** Gives up all saved states of the namespace, and the volumes that were set aside for them. */
+/** Plans the deletion of the namespace's saved states, and of the volumes that were set aside for them. */
 export async function planForget(options: Local): Promise<Restore> {
   const { client, clock, to } = options;
   const look = async (): Promise<{ steps: Step[]; times: number[] }> => {
@@ -195,7 +196,10 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
   };
 }
 
-/** People take their time to agree. Only the present values of fields that are overwritten anyway may differ. Faults: RESTORE_CHANGED. */
+/**
+ * Time passes until the user confirms. Only the values of fields that are overwritten anyway may have changed. Faults:
+ * RESTORE_CHANGED.
+ */
 function unchanged(shown: readonly Step[], now: Step[]): Step[] {
   const gist = (steps: readonly Step[]): object => {
     const { changes, ...rest } = previewOf(steps);
@@ -277,7 +281,7 @@ async function immutableIn(steps: readonly Step[], { client, to }: Local): Promi
     const { kind, object, title } = step.item;
     for (let attempt = 1; attempt <= DRY_RUNS_MAX; attempt += 1) {
       const live = await found(client.get(kind, object.metadata.name ?? '', { namespace: to }));
-      // Any other refusal comes again with the real update, which reports it.
+      // Any other error recurs in the real update, which reports it.
       const error: unknown =
         live &&
         (await restoring(client)

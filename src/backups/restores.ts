@@ -1,7 +1,7 @@
 /**
  * Restores of one namespace, as an administrator asks for them at /cluster/v1 (docs/operations.md): a plan is shown first, and what it says
  * is done when it is wanted. The node that reaches the backup does the work. The same work tries backups out (rehearsals.ts).
- *   GET  backups        what lies in the place of scheduled backups
+ *   GET  backups        what lies instead of scheduled backups
  *   POST backups        one is written at once, beside those of the schedule
  *   POST restores       {namespace, …}: a plan, with its id; {run: ID}: begins with it
  *   POST restores/look  {id}: how far it is
@@ -42,7 +42,7 @@ const ASK_MS = 300_000;
 const NOW_MS = 30_000;
 const HELD_MAX = 16;
 const STEPS_MAX = 1000;
-/** Pods that are not ready by then are told. Some never are. */
+/** Pods that are not ready by then are reported. Some never will be. */
 const READY_MS = 300_000;
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
@@ -50,9 +50,9 @@ const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
 
 export interface RestoreRequest {
   namespace: string;
-  /** Its name in this cluster; absent: the same. */
+  /** Its name in this cluster; by default the same. */
   to?: string;
-  /** Where the backups lie, if not where those of this cluster do. A path is one of the node that is asked. */
+  /** Where the backups are, if not at this cluster's destination. A path is on the node that is asked. */
   place?:
     | { directory: string }
     | { s3: { endpoint: string; bucket: string; prefix: string; region: string }; id: string; secret: string };
@@ -62,7 +62,7 @@ export interface RestoreRequest {
   keys?: string[];
   keepsNew?: boolean;
   keepsVolumes?: boolean;
-  /** In place of a backup: the state before the last restore, or the saved state of this number. */
+  /** Instead of a backup: the state before the last restore, or the saved state of this number. */
   undo?: true | number;
   /** Nothing is restored: the saved states are deleted. */
   forget?: true;
@@ -76,7 +76,7 @@ export interface Planned {
 
 export interface Progress {
   steps: string[];
-  /** Absent: it continues. */
+  /** Absent if it continues. */
   end?: { troubles: string[]; unready: string[]; ms: number };
   /** Why it has ended early. */
   error?: string;
@@ -93,7 +93,7 @@ export interface Restores {
   /** `body`: of the request, as the header describes it. */
   look(body: unknown): Promise<unknown>;
   planOrRun(body: unknown): Promise<unknown>;
-  /** For a rehearsal, which also removes what it has made. */
+  /** For a rehearsal, which also deletes what it has created. */
   open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
 }
 
@@ -112,7 +112,7 @@ export function createRestores(options: {
   parse: (text: string) => unknown;
   targetOf: (request: Pick<WriteRequest, 'settings' | 'credentials'>) => BackupTarget;
   volumes: VolumeWork;
-  /** All that this node knows, in hex. */
+  /** All keys that this node knows, in hex. */
   keys: () => string[];
   clusterId: string;
 }): Restores {
@@ -126,7 +126,7 @@ export function createRestores(options: {
     throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');
   }
 
-  /** The node that reaches the own backups; undefined: any does. */
+  /** The node that can reach this cluster's backups; undefined if any can. */
   async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
     if (directory === undefined) return undefined;
     const writer = node ?? (await readRecord(client)).node;
@@ -148,8 +148,8 @@ export function createRestores(options: {
   }
 
   /**
-   * The newest backup: of the cluster whose key is given, else of this one if there are others in the place.
-   * Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
+   * The newest backup of the cluster whose key is given, or else of this cluster if the destination has several. Faults:
+   * BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
    */
   async function chosen(target: BackupTarget, { backup, keys = [] }: RestoreRequest): Promise<string> {
     if (backup !== undefined) return backup;
@@ -359,7 +359,7 @@ export async function unreadyIn(client: Client, namespace: string): Promise<stri
   const progress = (title: string, ready = 0, wanted = 1): void =>
     void (ready < wanted && unready.push(`${title}: ${ready} of ${wanted} Pods are ready`));
   for (const { metadata, spec, status = {} } of await listed<Deployment>(DEPLOYMENTS)) {
-    // Until its controller has seen a change, the status tells of Pods from before.
+    // Until its controller has seen a change, the status describes the previous Pods.
     const isNew = status.observedGeneration === metadata.generation;
     const ready = isNew ? Math.min(status.availableReplicas ?? 0, status.updatedReplicas ?? 0) : 0;
     progress(`Deployment ${metadata.name}`, ready, spec?.replicas);

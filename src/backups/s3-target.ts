@@ -1,4 +1,7 @@
-/** A bucket as the place for backups. Read next: s3-signature.ts. */
+/**
+ * A bucket as the destination of backups.
+ * Read next: s3-signature.ts.
+ */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -24,7 +27,7 @@ const BUSY_MS_MAX = 30_000;
 const NOT_IMPLEMENTED = 501;
 /** Pages of a list; each has up to 1000 names. A volume of 15 TiB has two million packs. */
 const PAGES_MAX = 2000;
-/** A longer answer is no error. */
+/** A longer response is not an error document. */
 const ERROR_BYTES_MAX = 16 * 1024;
 const NOTHING: Uint8Array = new Uint8Array();
 
@@ -53,7 +56,7 @@ export function s3Target(options: {
   const endpoint = virtualHost ? settings.endpoint.replace('://', `://${bucket}.`) : settings.endpoint;
   const inPath = virtualHost ? '' : `/${bucket}`;
   const place = `${endpoint.replace(/\/$/, '')}${inPath}/${prefix}`;
-  /** A bucket with Object Lock takes nothing without a checksum, and some other servers know none. */
+  /** A bucket with Object Lock requires a checksum, and some other servers do not support one. */
   let isSummed = false;
 
   async function once({ method, name, query = {}, headers = {}, body = NOTHING }: Ask): Promise<HttpFetchResult> {
@@ -68,7 +71,7 @@ export function s3Target(options: {
     });
   }
 
-  /** A request that is repeated does no harm. Faults: BACKUP_S3, and those of `fetch`. */
+  /** All requests are idempotent. Faults: BACKUP_S3, and those of `fetch`. */
   async function ask(what: Ask): Promise<HttpFetchResult> {
     for (let attempt = 1; ; attempt += 1) {
       const answer = await once(what).catch((error: unknown) => {
@@ -120,7 +123,7 @@ export function s3Target(options: {
       await ask({ method: 'POST', name, query: { uploadId }, body });
       return size;
     } catch (error) {
-      // The first failure says more. `sweep` removes the parts later.
+      // The original error is more useful. `sweep` removes the parts later.
       await drop();
       throw error;
     }
@@ -194,7 +197,7 @@ export function s3Target(options: {
     },
     remove,
     async sweep(isOurs) {
-      // Some servers cannot list uploads that have not ended; they remove them by themselves.
+      // Some servers cannot list unfinished uploads; they remove them by themselves.
       const { status } = await once({ method: 'GET', query: { uploads: '' } });
       if (status === NOT_IMPLEMENTED) return;
       const pages = pagesOf(
@@ -214,7 +217,7 @@ export function s3Target(options: {
 
 const textOf = ({ body }: HttpFetchResult): string => new TextDecoder().decode(body);
 
-/** The server may find out what is wrong after it has sent status 200: then its answer is an error all the same. */
+/** The server may detect an error after it has sent status 200; the body is then an error document. */
 function statusOf(answer: HttpFetchResult): number {
   const isError =
     answer.status === 200 &&

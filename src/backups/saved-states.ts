@@ -1,6 +1,6 @@
 /**
- * What a restore in place has replaced, kept for `kontiki restore --undo`. A state lies in Secrets of kube-system, so that it is encrypted
- * and needs no place for backups:
+ * What a restore in place has replaced, kept for `kontiki restore --undo`. A state is stored in Secrets of kube-system, so
+ * that it is encrypted and needs no backup destination:
  *
  *   restore-saved.NAMESPACE.NUMBER        a SavedState, written last
  *   restore-saved.NAMESPACE.NUMBER.PART   the JSON of the objects, in parts
@@ -73,7 +73,7 @@ export async function listSaved(client: Client, namespace: string): Promise<Save
   return states.toSorted((a, b) => a.number - b.number);
 }
 
-/** The state before the last restore that was not undone; undefined: there is none. */
+/** The state before the last restore that was not undone; undefined if there is none. */
 export function lastUndoable(states: readonly SavedState[], namespaceUid: string | undefined): SavedState | undefined {
   const finished = states.filter(({ isFinished }) => isFinished);
   return states.findLast(

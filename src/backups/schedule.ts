@@ -1,8 +1,8 @@
 /**
- * The leader's duty of scheduled backups: it reads the settings, asks one node to write when the time has come, and records what
- * became of it. A failed backup is tried again before the next time of the schedule.
- * Read next: settings.ts, writer.ts (how a node writes one), backup.ts and volumes.ts (the formats), record.ts (what is known of the last
- * one), restores.ts (how a namespace comes back).
+ * Scheduled backups, on the leader: it reads the settings, asks one node to write a backup when one is due, and records the
+ * outcome. A failed backup is retried before the next scheduled time.
+ * Read next: settings.ts, writer.ts (how a node writes one), backup.ts and volumes.ts (the formats), record.ts (the status of
+ * the last one), restores.ts (restoring a namespace).
  */
 import { nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
@@ -49,7 +49,7 @@ const NOT_SCHEDULED: ExpiringProblemKind = {
 
 const LOOK_MS = 15_000;
 const RETRY_MS = 10 * 60_000;
-/** A backup to a slow place takes long; a leader that waits for ever would never try again. */
+/** A backup to a slow destination takes long, but a leader that waited forever would never retry. */
 const WRITE_MS = 6 * 3_600_000;
 const ERROR_LENGTH_MAX = 1000;
 const UNCOVERED_NAMES_MAX = 20;
@@ -75,9 +75,9 @@ export function createBackupSchedule(options: {
   wire: Peers;
   parse: (text: string) => unknown;
   coverage: () => Promise<Coverage>;
-  /** Tells the time of the last good backup, or of the first settings when there is none yet. */
+  /** Reports the time of the last good backup, or of the first settings if there is none yet. */
   reportLast: (atMs: number) => void;
-  /** Tells when the next backup is due while all is well, and 0 otherwise. */
+  /** Reports when the next backup is due, or 0 after a failure. */
   reportNext: (atMs: number) => void;
 }): BackupSchedule {
   const { client, clock, membership, wire, parse, reportLast, reportNext } = options;
@@ -96,7 +96,7 @@ export function createBackupSchedule(options: {
         throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
       const known = record ?? (await readRecord(client));
       const next = change(known);
-      // After a failed write nobody knows what is stored.
+      // After a failed write it is unknown what is stored.
       record = undefined;
       if (!deepEqual(next, known)) await writeRecord(client, next, now);
       if (term === now) record = next;
@@ -139,7 +139,7 @@ export function createBackupSchedule(options: {
     }
   }
 
-  /** `isAsked`: somebody wants a backup of this moment, not the rest of an unfinished one. */
+  /** `isAsked`: a user wants a backup of this moment, not the rest of an unfinished one. */
   async function takeOne(
     text: string,
     known: BackupRecord,
@@ -242,7 +242,7 @@ export function createBackupSchedule(options: {
       let known = await amend(now, (same) => same);
       const set = await wanted();
       if (set === undefined) {
-        // Without a schedule nobody should wait for the next one.
+        // Without a schedule there is no next backup to wait for.
         await amend(now, () => ({}));
         reportProblems({});
         reportNext(0);
@@ -297,7 +297,7 @@ export function createBackupSchedule(options: {
   };
 }
 
-/** The object of all settings is as old as the cluster, but it knows when its fields were set. */
+/** The Settings object is as old as the cluster, but it records when its fields were set. */
 function setMs({ metadata }: KubeObject): number {
   const entries = (metadata?.managedFields ?? []).filter(({ fieldsV1 }) => {
     const { 'f:spec': spec } = (fieldsV1 ?? {}) as { 'f:spec'?: Record<string, object> };
@@ -328,7 +328,7 @@ const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupRecord, n
   (error ?? missing) === undefined &&
   (rehearsedAt === undefined || nowMs - Date.parse(rehearsedAt) >= REHEARSED_MS);
 
-/** New settings are tried at once: their mistakes show while somebody still looks. */
+/** New settings are tried at once, so that mistakes show while the user is still watching. */
 export function isDue(text: string, { triedAt, settings, error, missing, next }: BackupRecord, nowMs: number): boolean {
   if (triedAt === undefined || settings !== text || isPast(next, nowMs)) return true;
   return (error ?? missing) !== undefined && nowMs - Date.parse(triedAt) >= RETRY_MS;

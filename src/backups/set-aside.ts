@@ -24,7 +24,7 @@ export function setAsideOf({ metadata }: PersistentVolume): SetAside | undefined
     const found = JSON.parse(metadata.annotations?.[SET_ASIDE] ?? 'null') as SetAside | null;
     return typeof found?.policy === 'string' ? found : undefined;
   } catch {
-    return undefined; // Somebody has overwritten it: the volume is theirs now.
+    return undefined; // A user has overwritten it, so the volume is no longer ours.
   }
 }
 

@@ -16,7 +16,7 @@ const KEEP_MAX = 10_000;
 const KEEP_DAYS_MAX = 36_500;
 const NAMESPACES_MAX = 1000;
 
-/** The place of a value in a Secret of the namespace kube-system. */
+/** A reference to a value in a Secret of the namespace kube-system. */
 export interface SecretKey {
   secret: string;
   key: string;
@@ -32,7 +32,7 @@ export interface S3Settings {
   virtualHost?: boolean;
   accessKeyId: SecretKey;
   secretAccessKey: SecretKey;
-  /** PEM of the only authority that is trusted; absent: those of the machine. */
+  /** The PEM of the only trusted CA; by default the machine's CAs are trusted. */
   authority?: string;
 }
 
@@ -47,7 +47,7 @@ export interface BackupSettings {
   keepDays?: number;
   /** false: the content of replicated volumes is left out. */
   volumes?: boolean;
-  /** false: no backup is tried out in a namespace of its own; a list: only these namespaces are. */
+  /** false disables rehearsals; a list limits them to these namespaces. */
   rehearse?: boolean | string[];
 }
 

@@ -1,12 +1,12 @@
-/** The places where backups are kept: a directory or a bucket (writer.ts). */
+/** The destinations of backups: a directory or a bucket (writer.ts). */
 import { openBackup, type BackupSource } from './backup.ts';
 import { Fault } from '#src/base/fault.ts';
 
 /** Files of at most some megabytes, in folders. */
 export interface BackupPlace {
-  /** How people find it: a path or an address, without credentials. */
+  /** How users find it: a path or an address, without credentials. */
   readonly place: string;
-  /** Writes a file whole, or not at all. */
+  /** Writes a file atomically. */
   put(name: string, bytes: Uint8Array): Promise<void>;
   /** Faults: BACKUP_ABSENT. */
   open(name: string): Promise<BackupSource>;
@@ -18,8 +18,8 @@ export interface BackupPlace {
 
 export interface BackupTarget extends BackupPlace {
   /**
-   * Writes a backup and reads it back. The name exists only for a whole one. Returns its size in bytes.
-   * Faults: BACKUP_BROKEN when other bytes come back than were written, and those of the place.
+   * Writes a backup and reads it back. The name exists only once it is complete. Returns its size in bytes. Faults:
+   * BACKUP_BROKEN if the bytes read differ from those written, and those of the destination.
    */
   write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number>;
   /** The names of all files here, of whatever kind. */

@@ -1,6 +1,6 @@
 /**
- * Takes replicated volumes into backups, and new ones out of them. To a bucket a server with a copy of the volume carries the bytes; to a
- * directory the node that has it, whose volume process reads the content from the others.
+ * Backs up replicated volumes, and restores them as new ones. For a bucket, a server with a copy of the volume uploads the
+ * data. For a directory, the node that has it does, and its volume process reads the content from the others.
  * Read next: volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots of a volume).
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -40,7 +40,7 @@ const CARRY_MS = 6 * 3_600_000;
 const ID_LENGTH = 8;
 const CUTS_AT_ONCE = 8;
 
-/** Which server carries a volume, and how it reaches the bucket. */
+/** Which server uploads a volume, and how it reaches the bucket. */
 interface CarryRequest extends Task {
   s3: S3Settings;
   credentials: S3Credentials;
@@ -64,7 +64,7 @@ interface TakenSnapshot {
 
 export interface TakenSnapshots {
   volumes: (VolumeView & { snapshot: TakenSnapshot })[];
-  /** These have no cut: their files are read when their turn comes. */
+  /** These have no snapshot: their files are read when their turn comes. */
   directories: Coverage['directories'];
   failed: string[];
   /** Why snapshots of earlier backups still take space. */
@@ -72,9 +72,9 @@ export interface TakenSnapshots {
 }
 
 export interface VolumeWork {
-  /** Keeps the present content of all volumes that a claim uses, at nearly the same moment. */
+  /** Snapshots all volumes that a claim uses, at nearly the same moment. */
   takeSnapshots(): Promise<TakenSnapshots>;
-  /** Continues where an earlier call was broken off. `times`: of the backups that stay. */
+  /** Resumes where an earlier call was interrupted. `times` are those of the backups that are kept. */
   save(to: {
     place: BackupPlace;
     bucket?: { s3: S3Settings; credentials: S3Credentials } | undefined;
@@ -114,7 +114,7 @@ export function createVolumeWork(options: {
     throw new Fault('BACKUP_NO_VOLUMES', `${wire.self} cannot host replicated volumes: name another node`, 'elsewhere');
   }
 
-  /** An upload that was broken off is finished first: then little is left, however slow the way is. */
+  /** An interrupted upload is finished first, so that little is left however slow the link is. */
   async function carry(place: BackupPlace, task: Task): Promise<Saved> {
     const { volume, folder, snapshot, time } = task;
     const names = await place.names(folder);
@@ -147,7 +147,7 @@ export function createVolumeWork(options: {
       known.cut !== snapshot.name &&
       snapshots.some((one) => one.id === known.cut && isReadable(one));
     const older = isUsable ? await readIndex(store, newest!) : undefined;
-    // The list of a volume that is written here and there grows, until it starts over.
+    // The extent list of a volume with scattered writes grows until a full upload resets it.
     const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;
     const isOlder = ({ id }: { id: string }): boolean =>
       (backupSnapshotMs(id) ?? Infinity) < (backupSnapshotMs(snapshot.name) ?? 0);
@@ -158,7 +158,7 @@ export function createVolumeWork(options: {
       about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
       pieces: able().read({ volume, name: snapshot.name, ...(base && { since: base.cut }) }),
     });
-    // The next backup needs only this cut.
+    // The next backup needs only this snapshot.
     if (base !== undefined) await able().drop(volume, base.cut);
     return { usedBytes: index.usedBytes, sentBytes };
   }
@@ -206,7 +206,7 @@ export function createVolumeWork(options: {
   return {
     async takeSnapshots() {
       const views = await options.list();
-      // A volume that was deleted while it was saved would wait for its last snapshot. What fails is tried by the next backup.
+      // A volume that was deleted during its backup waits for its last snapshot. The next backup retries what fails here.
       let trouble: string | undefined;
       for (const { id, claim, snapshots = 0 } of views) {
         if (snapshots === 0 || (claim !== undefined && !isParkedClaim(claim))) continue;
@@ -265,7 +265,7 @@ export function createVolumeWork(options: {
           directory.claim,
           carryFiles({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
         );
-      // What was saved counts, also where nothing can be removed.
+      // The backup counts even if nothing can be removed.
       const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
     },

@@ -1,14 +1,14 @@
 /**
- * The content of replicated volumes in a place for backups. Only what differs since the last backup is written; what older ones have
- * written is shared. All is compressed, and encrypted with a key that only the cluster's key gives.
+ * The content of replicated volumes at a backup destination. Backups are incremental, and share the data of older ones. All
+ * is compressed, and encrypted with a key derived from the cluster key.
  *
  *   kontiki-ID-volumes/VOLUME/TIME.index    of the backup of that time: where each part of the volume is found
  *   kontiki-ID-volumes/VOLUME/CUT-…-N.pack  up to 8 MiB of content
- *   kontiki-ID-volumes/VOLUME/CUT.partial   an index of what an upload that is under way, or was broken off, has written
+ *   kontiki-ID-volumes/VOLUME/CUT.partial   an index of what a running or interrupted upload has written
  *
- * An index is a line of JSON (IndexHeader), then the sealed list of extents: four numbers each, in pages of 4096 bytes. It names all packs
- * that it needs, so that no backup depends on an older index.
- * Read next: volume-work.ts (which node carries the bytes).
+ * An index is a line of JSON (IndexHeader), then the encrypted list of extents: four numbers each, in pages of 4096 bytes. It
+ * names all packs that it needs, so that no backup depends on an older index.
+ * Read next: volume-work.ts (which node uploads the data).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -17,18 +17,21 @@ import type { BackupPlace } from './target.ts';
 
 export const PAGE_BYTES = 4096;
 const PACK_PAGES = 2048;
-/** Beyond this a volume is written whole again: its list would take too much memory. */
+/** Beyond this a volume is uploaded in full again, since its extent list would take too much memory. */
 export const EXTENTS_MAX = 1_000_000;
 const NUMBERS = 4;
 /** In place of a pack: these pages are empty. */
 const EMPTY = 0xffff_ffff;
-/** A pack of which less is needed is replaced, so that old content does not keep its room for ever. */
+/** A pack with a smaller fraction still in use is rewritten, so that old content does not take space forever. */
 const NEEDED_LEAST = 1 / 4;
 /** What one backup replaces at most: half a gigabyte. */
 const REPLACED_MAX = 64;
-/** How far an upload has come is noted when the note is this much smaller than what was written since the last one. */
+/**
+ * An upload's progress is checkpointed when the checkpoint is this many times smaller than the data written since the last
+ * one.
+ */
 const NOTE_PART = 1 / 16;
-/** Packs that no index names are those of an upload that may still continue. */
+/** Packs that no index names may belong to an upload that can still resume. */
 const ABANDONED_MS = 86_400_000;
 const INDEX_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 8 * 1024 * 1024;
@@ -50,17 +53,17 @@ export interface IndexHeader {
   /** The size of the volume, and what of it has content. */
   bytes: number;
   usedBytes: number;
-  /** Names the cluster's key from which the key of this volume is made. */
+  /** Identifies the cluster key from which this volume's key is derived. */
   keyId: string;
   /** The packs that are needed, with the pages that each has. */
   packs: [name: string, pages: number][];
-  /** Of an upload under way: all before this offset is written, as far as it differs from the older cut. */
+  /** For a running upload: everything before this offset that differs from the older snapshot is written. */
   reached?: number;
   since?: string;
 }
 
 export interface VolumeIndex extends IndexHeader {
-  /** Sorted by the first of their numbers: place in the volume, length, pack, place in the pack. */
+  /** Sorted by the first of their numbers: offset in the volume, length, pack, offset in the pack. */
   extents: Uint32Array;
 }
 
@@ -70,7 +73,7 @@ export interface VolumeKey {
   key: string;
 }
 
-/** The key of one volume. A node that carries the bytes learns no other. */
+/** The key of one volume. A node that uploads the data learns no other. */
 export function volumeKey(
   clusterKey: string,
   keyId: string,
@@ -92,7 +95,10 @@ export interface VolumeStore {
   compression?: Compression | undefined;
 }
 
-/** Writes one volume. If it is broken off, another call with the same cut continues. Returns the index, and how many bytes were sent. */
+/**
+ * Uploads one volume. After an interruption, another call with the same snapshot resumes. Returns the index, and how many
+ * bytes were sent.
+ */
 export async function saveVolume(
   store: VolumeStore,
   {
@@ -104,18 +110,18 @@ export async function saveVolume(
   }: {
     /** Of the backup to which it belongs. */
     time: string;
-    /** A text that no other attempt has: nobody may write into the packs of another. */
+    /** Unique for each attempt, so that none writes into another's packs. */
     attempt: string;
     about: About;
-    /** The index of an older cut; absent: all is written. */
+    /** The index of an older snapshot; if absent, everything is written. */
     base?: VolumeIndex | undefined;
-    /** What differs from the older cut, in the order of the volume. */
+    /** What differs from the older snapshot, by offset. */
     pieces: AsyncIterable<Piece>;
   },
 ): Promise<{ index: VolumeIndex; sentBytes: number }> {
   const partial = `${about.cut}.partial`;
   const begun = await readIndex(store, partial).catch(() => undefined);
-  // What was read with another older cut has other gaps.
+  // A diff against another older snapshot has different gaps.
   const isSame = begun?.keyId === store.key.keyId && begun.since === base?.cut;
   const packer = new Packer(store, { about, attempt, since: base?.cut, begun: isSame ? begun : undefined, partial });
   for await (const { offset, bytes } of pieces) await packer.add(offset, bytes);
@@ -128,7 +134,7 @@ export async function saveVolume(
     await packer.flush();
     index = merged(about, store.key.keyId, index, packer.written());
   }
-  // Another leader may have removed them for old ones.
+  // Another leader may have removed them as abandoned.
   const there = new Set(await store.place.names(store.folder));
   const lost = index.packs.find(([name]) => !there.has(`${name}.pack`));
   if (lost !== undefined) {
@@ -153,7 +159,7 @@ class Packer {
   #pages = 0;
   /** Where the next piece would begin. */
   #reached: number;
-  /** All before was written by an upload that was broken off. */
+  /** Everything before this was written by an interrupted upload. */
   readonly #from: number;
   #unnoted = 0;
   sentBytes = 0;
@@ -254,7 +260,7 @@ const headerOf = (about: About, keyId: string, packs: IndexHeader['packs'], used
   usedBytes,
 });
 
-/** Sorted by one of their numbers; what was added later comes behind its equals. */
+/** A stable sort by one of their numbers. */
 function sorted(extents: Uint32Array, by: number): Uint32Array {
   const order = Array.from({ length: extents.length / NUMBERS }, (_, i) => i * NUMBERS);
   order.sort((a, b) => extents[a + by]! - extents[b + by]! || a - b);
@@ -338,10 +344,10 @@ export async function* contentOf(
   }
 }
 
-/** Of the machine; absent: content is written as it is. */
+/** The machine's compression; if absent, content is stored uncompressed. */
 export interface Compression {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
-  /** Faults: an Error, also when there would be more than `bytesMax`. */
+  /** Faults: an Error, even if there would be more than `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
 }
 
@@ -403,7 +409,7 @@ async function writeIndex(store: VolumeStore, name: string, { extents, ...header
   return bytes.length;
 }
 
-/** Faults: BACKUP_BROKEN, and those of the place when there is none. */
+/** Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
 export async function readIndex(store: VolumeStore, name: string): Promise<VolumeIndex> {
   const bytes = await readWhole(store, name);
   const header = headerIn(bytes, `${store.folder}/${name}`);
@@ -430,7 +436,7 @@ function headerIn(bytes: Uint8Array, name: string): IndexHeader {
 
 const INDEX = '.index';
 
-/** The newest index of a volume that is not younger than this backup; undefined: there is none. */
+/** A volume's newest index that is not newer than this backup, if any. */
 export async function indexAt(place: BackupPlace, folder: string, time: string): Promise<string | undefined> {
   return (await place.names(folder))
     .filter((name) => name.endsWith(INDEX) && name <= `${time}${INDEX}`)
@@ -462,7 +468,7 @@ export async function removeOldVolume(
 
 export const backupSnapshotName = (nowMs: number): string => `backup-${nowMs}`;
 
-/** When a cut for backups was made, from its name or that of one of its files. */
+/** When a backup's snapshot was taken, from its name or that of one of its files. */
 export function backupSnapshotMs(name: string): number | undefined {
   const [, ms] = /^backup-(\d+)/.exec(name) ?? [];
   return ms === undefined ? undefined : Number(ms);

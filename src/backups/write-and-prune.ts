@@ -11,7 +11,7 @@ export interface Kept {
   place: string;
   bytes: number;
   takenAtMs: number;
-  /** It lies on the disk of the data, and is lost with it. */
+  /** It is on the same disk as the data, and would be lost with it. */
   isWithData?: boolean;
   /** Why older backups, or leftovers, could not be removed. */
   trouble?: string;
@@ -27,7 +27,7 @@ export function backupName(clusterId: string, atMs: number): string {
   return `kontiki-${clusterId.slice(0, ID_LENGTH)}-${timeText(atMs)}.backup`;
 }
 
-/** The time in the name; undefined: it is no backup of this cluster. */
+/** The time in the name; undefined if it is no backup of this cluster. */
 export function takenAt(clusterId: string, name: string): number | undefined {
   const [, id, ...parts] = /^kontiki-(\w+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/.exec(name) ?? [];
   if (id !== clusterId.slice(0, ID_LENGTH)) return undefined;
@@ -36,7 +36,7 @@ export function takenAt(clusterId: string, name: string): number | undefined {
   return Number.isNaN(atMs) ? undefined : atMs;
 }
 
-/** The names that go, once `newest` is known to be whole. It stays in any case. */
+/** The names to delete once `newest` is known to be complete. That one is always kept. */
 export function surplus(
   names: readonly string[],
   newest: string,
@@ -63,7 +63,7 @@ export async function keepBackup(options: {
 }): Promise<Kept> {
   const { target, settings, clusterId, nowMs, chunks } = options;
   const name = backupName(clusterId, nowMs);
-  // First, since they may take the room that this one needs.
+  // First, since they may take the space that this one needs.
   const swept = await target.sweep((left) => takenAt(clusterId, left) !== undefined).catch(messageOf);
   const bytes = await target.write(name, chunks);
   const removed = await removeOld().catch(messageOf);

@@ -19,7 +19,7 @@ export const WRITE_METHOD = 'backups.write';
 export interface WriteRequest {
   settings: BackupSettings;
   credentials: S3Credentials | undefined;
-  /** The last good backup of this directory lay on another disk than the data. */
+  /** The last good backup in this directory was on another disk than the data. */
   wasApart?: boolean;
   /** The time of a backup, ms, of which only volumes are missing. */
   unfinishedMs?: number;
@@ -32,7 +32,7 @@ export function serveBackups(options: {
   clusterId: string;
   /** Opens a directory of the machine; absent: this node has no machine. */
   openDirectory: ((path: string) => Disk) | undefined;
-  /** On which disk a path lies, and the mount point above it at which nothing is mounted. */
+  /** The disk that a path is on, and any mount point above it at which nothing is mounted. */
   placeOf: ((path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>) | undefined;
   /** A new backup with everything that was acknowledged before. */
   chunks: () => AsyncIterable<Uint8Array>;
@@ -69,9 +69,9 @@ export function serveBackups(options: {
     const { settings, credentials, unfinishedMs } = request;
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
-    // Backups are named by their second. A second one of that name would take the volumes of the first for its own.
+    // Backups are named by the second. Another one with that name would mistake the first one's volumes for its own.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
-    // Objects are saved after the volumes were cut, so that each of these has its claim.
+    // Objects are saved after the volume snapshots, so that each of these has its claim.
     const failed = (error: unknown): TakenSnapshots => ({ volumes: [], directories: [], failed: [messageOf(error)] });
     const taken = settings.volumes === false ? undefined : await volumes?.takeSnapshots().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
