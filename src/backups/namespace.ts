@@ -59,13 +59,13 @@ export interface Change {
 }
 
 /** Kinds that their users rewrite constantly. */
-const MOMENTARY = new Set(['events', 'leases', 'controllerrevisions', 'resourceclaims', 'pods.metrics.k8s.io']);
+const TRANSIENT = new Set(['events', 'leases', 'controllerrevisions', 'resourceclaims', 'pods.metrics.k8s.io']);
 /** What built-in controllers create from their objects. */
 const CONTROLLED = new Set(['pods', 'replicasets', 'jobs', 'endpoints', 'endpointslices']);
 const OWN_SLICES = /^endpointslice(mirroring)?-controller\.k8s\.io$/;
 const AUTHORITY = 'kube-root-ca.crt';
 /** Annotations that describe one instance of the object. */
-const LIFE =
+const INSTANCE_ANNOTATIONS =
   /^(pv\.kubernetes\.io\/|deployment\.kubernetes\.io\/revision$|volume\.(beta\.)?kubernetes\.io\/(storage-provisioner|selected-node)$|endpoints\.kubernetes\.io\/)/;
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ACCOUNT_VOLUME = /^kube-api-access-/;
@@ -164,7 +164,7 @@ export function storedKinds(kinds: readonly Kind[]): Kind[] {
 
 function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<string>): boolean {
   const { name = '', labels = {}, annotations = {} } = object.metadata ?? {};
-  if (MOMENTARY.has(kind.resource) || MOMENTARY.has(`${kind.resource}.${kind.group}`)) return true;
+  if (TRANSIENT.has(kind.resource) || TRANSIENT.has(`${kind.resource}.${kind.group}`)) return true;
   if (kind.resource === 'configmaps' && name === AUTHORITY) return true;
   if (kind.resource === 'endpoints' && withSelector.has(name)) return true;
   if (OWN_SLICES.test(labels['endpointslice.kubernetes.io/managed-by'] ?? '')) return true;
@@ -196,7 +196,7 @@ function cleaned({ kind, object }: Stored, to: string): Item['object'] {
   const { metadata = {}, status: _status, ...rest } = deepCopy(unpaused(object)) as KubeObject & Rest;
   const { name, labels = {}, annotations = {}, namespace: from } = metadata;
   const kept = Object.fromEntries(
-    Object.entries(annotations).filter(([key]) => !LIFE.test(key) && key !== ACCOUNT_UID),
+    Object.entries(annotations).filter(([key]) => !INSTANCE_ANNOTATIONS.test(key) && key !== ACCOUNT_UID),
   );
   const { spec = {} } = rest;
   if (kind.group === '' && kind.resource === 'persistentvolumeclaims') delete spec['volumeName'];

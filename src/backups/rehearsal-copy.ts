@@ -13,7 +13,7 @@ import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts
 export const QUIET_CLASS = 'kontiki-rehearsal';
 
 /** Kinds that are reachable from outside, or that act by themselves. */
-const LOUD = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
+const EXCLUDED_KINDS = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
 /** Any other volume type, including one that Kubernetes adds later, may hold the original's data. */
 const OWN_VOLUMES = new Set([
   ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],
@@ -23,7 +23,7 @@ const OWN_VOLUMES = new Set([
 const MACHINE_CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|DAC_READ_SEARCH|BPF)$/i;
 
 export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: string[] } {
-  const silent = all.filter(({ kind }) => kind.custom === undefined && !LOUD.has(kind.resource));
+  const silent = all.filter(({ kind }) => kind.custom === undefined && !EXCLUDED_KINDS.has(kind.resource));
   const left = silent.filter((item) => !reachesOut(podOf(item))).map(hushed);
   const claims = claimsOf(left);
   return {

@@ -96,7 +96,7 @@ export async function rehearse(
   }
 
   async function tryOut(): Promise<Rehearsal> {
-    const open = await unguardedNode(client, dataplane);
+    const open = await nodeWithoutPolicies(client, dataplane);
     if (open !== undefined)
       return resultOf(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
     await remove();
@@ -127,7 +127,7 @@ export async function rehearse(
 }
 
 /** A node that does not enforce NetworkPolicies, if there is one. */
-async function unguardedNode(client: Client, dataplane: Pick<Dataplane, 'capabilities'>): Promise<string | undefined> {
+async function nodeWithoutPolicies(client: Client, dataplane: Pick<Dataplane, 'capabilities'>): Promise<string | undefined> {
   if ((await dataplane.capabilities()).mode === 'userspace') return 'this node';
   const { items } = await client.list<Node>(NODES, { isLean: true });
   return items.find(({ metadata }) => metadata.annotations?.[SUBNETS] === '')?.metadata.name;

@@ -1,10 +1,10 @@
 /**
- * Restores of one namespace, as an administrator asks for them at /cluster/v1 (docs/operations.md): a plan is shown first, and what it says
- * is done when it is wanted. The node that reaches the backup does the work. The same work tries backups out (rehearsals.ts).
- *   GET  backups        what lies instead of scheduled backups
- *   POST backups        one is written at once, beside those of the schedule
- *   POST restores       {namespace, …}: a plan, with its id; {run: ID}: begins with it
- *   POST restores/look  {id}: how far it is
+ * The API for restoring one namespace, at /cluster/v1 (docs/operations.md): it returns a plan first, and runs it on request. The
+ * node that can reach the backup does the work. Rehearsals use the same code (rehearsals.ts).
+ *   GET  backups        lists the backups at the schedule's destination
+ *   POST backups        writes one at once, in addition to the scheduled ones
+ *   POST restores       {namespace, …}: returns a plan with its id; {run: ID}: starts it
+ *   POST restores/look  {id}: its progress
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from '#src/api/resources.ts';

@@ -190,7 +190,7 @@ export function createBackupSchedule(options: {
   }
 
   /** Takes some minutes, in which the schedule continues. */
-  async function tryOut(text: string, known: BackupRecord, now: number): Promise<void> {
+  async function runRehearsal(text: string, known: BackupRecord, now: number): Promise<void> {
     isRehearsing = true;
     let found: BackupRecord;
     try {
@@ -263,7 +263,7 @@ export function createBackupSchedule(options: {
         const uncovered = await uncoveredBy(set.text);
         known = await amend(now, (before) => ({ ...before, ...uncovered }));
       }
-      if (isRehearsalDue(known, clock.wallMs()) && !isRehearsing) void tryOut(set.text, known, now);
+      if (isRehearsalDue(known, clock.wallMs()) && !isRehearsing) void runRehearsal(set.text, known, now);
       if (term === now) reportProblems(known);
       reportLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
       reportNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);

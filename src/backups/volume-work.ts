@@ -188,7 +188,7 @@ export function createVolumeWork(options: {
   }
 
   /** A server with a copy of the volume, first the one that writes it; else this one. */
-  function carrierOf({ writer = '', copies }: VolumeView): string {
+  function uploaderOf({ writer = '', copies }: VolumeView): string {
     const there = copies.filter(({ state, isThere }) => state === 'whole' && isThere).map(({ node }) => node);
     const status = membership.status();
     const members = [writer, ...there].flatMap((node) => presentMember(status, node) ?? []);
@@ -252,7 +252,7 @@ export function createVolumeWork(options: {
       });
       for (const view of taken.volumes) {
         const task: Task = { volume: view.id, ...placeOf(view.id), time, snapshot: view.snapshot };
-        const carrier = carrierOf(view);
+        const carrier = uploaderOf(view);
         await count(
           view.claim,
           bucket === undefined || carrier === wire.self

@@ -23,14 +23,14 @@ const NUMBERS = 4;
 /** In place of a pack: these pages are empty. */
 const EMPTY = 0xffff_ffff;
 /** A pack with a smaller fraction still in use is rewritten, so that old content does not take space forever. */
-const NEEDED_LEAST = 1 / 4;
+const USED_FRACTION_MIN = 1 / 4;
 /** What one backup replaces at most: half a gigabyte. */
 const REPLACED_MAX = 64;
 /**
  * An upload's progress is checkpointed when the checkpoint is this many times smaller than the data written since the last
  * one.
  */
-const NOTE_PART = 1 / 16;
+const CHECKPOINT_RATIO = 1 / 16;
 /** Packs that no index names may belong to an upload that can still resume. */
 const ABANDONED_MS = 86_400_000;
 const INDEX_BYTES_MAX = 128 * 1024 * 1024;
@@ -234,7 +234,7 @@ class Packer {
         'never',
       );
     this.#unnoted += content.length;
-    if (this.#extents.length * Uint32Array.BYTES_PER_ELEMENT > this.#unnoted * NOTE_PART) return;
+    if (this.#extents.length * Uint32Array.BYTES_PER_ELEMENT > this.#unnoted * CHECKPOINT_RATIO) return;
     this.#unnoted = 0;
     const header = headerOf(this.#about, this.#store.key.keyId, this.#packs, 0);
     const extents = Uint32Array.from(this.#extents);
@@ -322,7 +322,7 @@ function overlay(old: Uint32Array, fresh: Uint32Array, packOf: (pack: number) =>
 function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
   const needed = packs.map(() => 0);
   for (let i = 0; i < extents.length; i += NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
-  const isSparse = (pack: number): boolean => needed[pack]! < packs[pack]![1] * NEEDED_LEAST;
+  const isSparse = (pack: number): boolean => needed[pack]! < packs[pack]![1] * USED_FRACTION_MIN;
   const isOld = (pack: number): boolean => !packs[pack]![0].startsWith(`${cut}-`);
   return [...needed.keys()].filter((pack) => isSparse(pack) && isOld(pack)).slice(0, REPLACED_MAX);
 }

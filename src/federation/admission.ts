@@ -33,7 +33,7 @@ import {
 
 const INVITES_MAX = 100;
 /** Allowed clock skew: a cluster dates its certificates by its own clock, and the others check them by theirs. */
-const CLOCKS_APART_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 const ATTEMPTS_MAX = 20;
 const ATTEMPT_PAUSE_MS = 250;
 /** How many removed members are remembered, to tell them when they reconnect. */
@@ -78,7 +78,7 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
 export async function admit(options: Admitting, request: AdmitRequest): Promise<AdmitAnswer> {
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
-  if (Math.abs(aheadMs) > CLOCKS_APART_MS) {
+  if (Math.abs(aheadMs) > CLOCK_SKEW_MS) {
     const message = `the clock of ${request.cluster} is ${apartText(aheadMs)} that of ${member.federation.self}; synchronize both clocks with NTP, then join again`;
     throw new Fault('FEDERATION_CLOCK', message, 'never');
   }
@@ -149,14 +149,14 @@ function nextMember({ replica }: Member, cluster: ClusterName): string {
 
 async function addLearner({ member, clock }: Admitting, id: string): Promise<void> {
   const { members } = member.replica;
-  await whenQuiet(clock, async () => {
+  await afterPendingChange(clock, async () => {
     const { voters, learners } = members.status();
     if (!voters.includes(id) && !learners.includes(id)) await members.addLearner(id, addressOf(id), `${id} joins`);
   });
 }
 
 /** Only one membership change runs at a time. */
-async function whenQuiet(clock: Clock, change: () => Promise<void>): Promise<void> {
+async function afterPendingChange(clock: Clock, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       await change();
@@ -187,7 +187,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
     await members.transferLeadership();
     throw new Fault('REPLICA_NOT_LEADER', `${cluster} has handed over the federation to be removed`, 'elsewhere');
   }
-  await whenQuiet(clock, async () => {
+  await afterPendingChange(clock, async () => {
     const { voters, learners } = members.status();
     if (voters.includes(record.member) || learners.includes(record.member))
       await members.remove(record.member, `${cluster} is removed`);

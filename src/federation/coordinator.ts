@@ -165,9 +165,9 @@ export class Coordinator {
   #opened(member: Member): () => void {
     const { ports, works } = this.#options;
     const ends = works.map((work) => work(member.federation));
-    member.federation.onAsk('federation/admit', (_from, body) => this.#admitHere(member, parseAdmitRequest(body)));
+    member.federation.onAsk('federation/admit', (_from, body) => this.#admitAsLeader(member, parseAdmitRequest(body)));
     member.federation.onAsk('federation/remove', (_from, body) =>
-      this.#removeHere(member, checkName(body, 'the cluster')),
+      this.#removeAsLeader(member, checkName(body, 'the cluster')),
     );
     const end = startMemberSync({
       member,
@@ -237,14 +237,14 @@ export class Coordinator {
       case 'remove': {
         const cluster = checkName(given['cluster'], 'the cluster');
         if (cluster === this.#member.member?.federation.self) return await this.#leave(given);
-        await this.#byLeader('federation/remove', cluster, (member) => this.#removeHere(member, cluster));
+        await this.#runOnLeader('federation/remove', cluster, (member) => this.#removeAsLeader(member, cluster));
         return { message: `${cluster} was removed from the federation` };
       }
       case 'place':
         return await this.#place(given);
       case 'admit':
-        return await this.#byLeader('federation/admit', body, (member) =>
-          this.#admitHere(member, parseAdmitRequest(body)),
+        return await this.#runOnLeader('federation/admit', body, (member) =>
+          this.#admitAsLeader(member, parseAdmitRequest(body)),
         );
       default:
         throw new Fault('FEDERATION_REQUEST', `there is no task '${what.slice(0, 60)}' for a federation`, 'never');
@@ -305,8 +305,8 @@ export class Coordinator {
       // The others may close the links, with a reason, before the response arrives.
       const removed = Promise.withResolvers<void>();
       this.#leaves = removed.resolve;
-      const asked = this.#byLeader('federation/remove', self.cluster, (member) =>
-        this.#removeHere(member, self.cluster),
+      const asked = this.#runOnLeader('federation/remove', self.cluster, (member) =>
+        this.#removeAsLeader(member, self.cluster),
       );
       try {
         await Promise.race([asked, removed.promise]);
@@ -374,12 +374,12 @@ export class Coordinator {
     throw new Fault('FEDERATION_NOT_RUNNING', why, 'later');
   }
 
-  #admitHere(member: Member, request: AdmitRequest): Promise<unknown> {
+  #admitAsLeader(member: Member, request: AdmitRequest): Promise<unknown> {
     this.#requireLead(member);
     return admit({ ...this.#options.ports, member }, request);
   }
 
-  async #removeHere(member: Member, cluster: string): Promise<null> {
+  async #removeAsLeader(member: Member, cluster: string): Promise<null> {
     this.#requireLead(member);
     await remove({ ...this.#options.ports, member }, cluster);
     return null;
@@ -391,7 +391,7 @@ export class Coordinator {
   }
 
   /** Runs the request on the federation's leader. */
-  #byLeader<T>(path: string, body: unknown, here: (member: Member) => Promise<T>): Promise<unknown> {
+  #runOnLeader<T>(path: string, body: unknown, here: (member: Member) => Promise<T>): Promise<unknown> {
     return this.#again(
       async () => {
         const member = this.#running();

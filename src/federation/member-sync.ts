@@ -24,9 +24,9 @@ const DUTY_WAITS: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** Capacity changes with every Pod; a change below this fraction is not written. */
-const CAPACITY_PART = 1 / 20;
+const CAPACITY_CHANGE_MIN = 1 / 20;
 
 /** What a cluster reports about itself. */
 export type OwnFacts = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
@@ -85,7 +85,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     if (federation.leadingTerm() === undefined) return;
     const { learners, progress } = replica.members.status();
     for (const id of learners)
-      if (progress[id]?.caughtUp === true) await replica.members.promote(id, { deadlineMs: LOOK_MS });
+      if (progress[id]?.caughtUp === true) await replica.members.promote(id, { deadlineMs: POLL_MS });
     if (memberRecords(view).get(membership.cluster)?.isWitness === true) await replica.members.transferLeadership();
   }
 
@@ -100,7 +100,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look, pauseMs: POLL_MS });
   loop.start();
   return () => {
     isStopped = true;
@@ -121,7 +121,7 @@ function isAlike(known: Capacity, next: Capacity | undefined): boolean {
   const whole = known.allocatable;
   const isNear = (a: Room, b: Room): boolean =>
     (['cpuMillis', 'memoryBytes', 'pods'] as const).every(
-      (field) => Math.abs(a[field] - b[field]) <= whole[field] * CAPACITY_PART,
+      (field) => Math.abs(a[field] - b[field]) <= whole[field] * CAPACITY_CHANGE_MIN,
     );
   return isNear(known.allocatable, next.allocatable) && isNear(known.requested, next.requested);
 }

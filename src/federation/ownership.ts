@@ -20,7 +20,7 @@ import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from 
 const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
 const BY_LEADER = [PLACEMENTS, REMOVED];
 /** Limits logging: the same refusal recurs with each retry of the other cluster. */
-const SAY_AGAIN_MS = 60_000;
+const LOG_AGAIN_MS = 60_000;
 
 interface ObjectOwner {
   home?: ClusterName;
@@ -31,12 +31,12 @@ interface ObjectOwner {
  * The fields of an object's record that other clusters may change: their edits, and the ids of those that it contains. In a
  * Secret's record these are encrypted with the content, so the leader cannot check them separately.
  */
-const ASKED = new Set(['edits', 'heard', 'sealed', 'revision']);
+const EDITABLE_FIELDS = new Set(['edits', 'heard', 'sealed', 'revision']);
 
 /** Why a cluster may not make this write; undefined if it may. `view` is the current shared state. */
 export function ownershipViolation(from: ClusterName, transaction: Transaction, view: StoreView): string | undefined {
   const { conditions, operations } = transaction;
-  if (conditions.some((condition) => isOutrun(condition, view))) return undefined;
+  if (conditions.some((condition) => hasConflict(condition, view))) return undefined;
   for (const operation of operations) {
     const why = violationOf(from, operation, view);
     if (why !== undefined) return why;
@@ -48,7 +48,7 @@ export function ownershipViolation(from: ClusterName, transaction: Transaction, 
  * The record has changed since the cluster read it. The store will reject the write as a conflict, and the cluster recomputes
  * it. A refusal would fail the whole batch.
  */
-const isOutrun = (condition: Condition, view: StoreView): boolean =>
+const hasConflict = (condition: Condition, view: StoreView): boolean =>
   condition.type === 'modRevision' &&
   condition.revision <= view.revision &&
   view.get(condition.key)?.modRevision !== condition.revision;
@@ -73,7 +73,7 @@ function violationOf(from: ClusterName, operation: Operation, view: StoreView): 
     return next?.home === undefined || next.home === from
       ? undefined
       : `${key} would get the home ${next.home}, which writes it itself`;
-  return next !== undefined && heldIn(next) === heldIn(known) ? undefined : ofOther(key, known);
+  return next !== undefined && homeFieldsOf(next) === homeFieldsOf(known) ? undefined : ofOther(key, known);
 }
 
 const ofOther = (key: string, { home }: ObjectOwner): string => `${key} is an object of cluster ${home}`;
@@ -88,10 +88,10 @@ function recordOf({ head, tail }: Extract<Operation, { type: 'put' }>): ObjectOw
 }
 
 /** The fields that only the home may write. */
-const heldIn = (record: ObjectOwner): string =>
+const homeFieldsOf = (record: ObjectOwner): string =>
   JSON.stringify(
     Object.entries(record)
-      .filter(([name]) => !ASKED.has(name))
+      .filter(([name]) => !EDITABLE_FIELDS.has(name))
       .toSorted(([a], [b]) => (a < b ? -1 : 1)),
   );
 
@@ -112,7 +112,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
       .map((one) => ownershipViolation(from, one, state))
       .find((one) => one !== undefined);
     if (why === undefined) return;
-    if (nowMs() - (said.get(from) ?? -Infinity) > SAY_AGAIN_MS) {
+    if (nowMs() - (said.get(from) ?? -Infinity) > LOG_AGAIN_MS) {
       said.set(from, nowMs());
       log.warn('refused a write of a cluster to records of another cluster', { cluster: from, why });
     }

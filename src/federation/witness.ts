@@ -22,7 +22,7 @@ const FILE = 'witness.json';
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** What a witness stores besides the log. */
-interface Kept extends SealedAuthority {
+interface StoredWitness extends SealedAuthority {
   version: 1;
   bond: Membership;
   key: string;
@@ -92,7 +92,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   };
 }
 
-async function join({ ports, invitation, as, place, release }: WitnessOptions): Promise<Kept> {
+async function join({ ports, invitation, as, place, release }: WitnessOptions): Promise<StoredWitness> {
   if (invitation === undefined) {
     const message =
       "this data directory holds no witness yet; name an invitation, as 'kontiki federation invite' prints it";
@@ -104,19 +104,19 @@ async function join({ ports, invitation, as, place, release }: WitnessOptions): 
     ...{ protocol: FEDERATION_PROTOCOL, cluster: as, place, release, isWitness: true, addresses: [] },
     ...{ certificatePem: authority.certificatePem, nowMs: ports.clock.wallMs() },
   });
-  const kept: Kept = { version: 1, bond: { ...membership, cluster: as }, key, place, others, ...authority };
+  const kept: StoredWitness = { version: 1, bond: { ...membership, cluster: as }, key, place, others, ...authority };
   await write(ports.disk, kept);
   return kept;
 }
 
-async function read(disk: Disk): Promise<Kept | undefined> {
+async function read(disk: Disk): Promise<StoredWitness | undefined> {
   if (!(await disk.exists(FILE))) return undefined;
   const file = await disk.open(FILE);
   try {
-    return JSON.parse(new TextDecoder().decode(await file.read(0, FILE_BYTES_MAX))) as Kept;
+    return JSON.parse(new TextDecoder().decode(await file.read(0, FILE_BYTES_MAX))) as StoredWitness;
   } finally {
     await file.close();
   }
 }
 
-const write = (disk: Disk, kept: Kept): Promise<void> => writeWhole(disk, FILE, `${JSON.stringify(kept)}\n`);
+const write = (disk: Disk, kept: StoredWitness): Promise<void> => writeWhole(disk, FILE, `${JSON.stringify(kept)}\n`);

@@ -44,12 +44,12 @@ class Content {
   readonly id: number;
   size = 0;
   readonly #pages = new Map<number, Page>();
-  readonly #checkRoom: () => void;
+  readonly #checkSpace: () => void;
 
   /** `checkRoom` throws if there is no space for another page. */
   constructor(id: number, checkRoom: () => void) {
     this.id = id;
-    this.#checkRoom = checkRoom;
+    this.#checkSpace = checkRoom;
   }
 
   get pageCount(): number {
@@ -109,7 +109,7 @@ class Content {
   #page(number: number): Page {
     let page = this.#pages.get(number);
     if (page === undefined) {
-      this.#checkRoom();
+      this.#checkSpace();
       page = { bytes: new Uint8Array(PAGE_BYTES), stored: [], changed: undefined };
       this.#pages.set(number, page);
     }

@@ -16,7 +16,7 @@ const CONNECT_MS = 5000;
 /** Of two clusters, the one with the lower name dials. The other dials too if there is no link after this delay. */
 const YIELD_MS = 1000;
 /** The timeout for a cluster that was asked to dial back. */
-const BACK_MS = 15_000;
+const DIAL_BACK_MS = 15_000;
 
 interface WideTransportOptions {
   transport: Transport;
@@ -35,9 +35,9 @@ export class WideTransport implements Transport {
   readonly #options: WideTransportOptions;
   #accept: Accept | undefined;
   /** When a link from each member was last accepted, in monotonic ms. */
-  readonly #came = new Map<string, number>();
+  readonly #acceptedMs = new Map<string, number>();
   readonly #awaited = new Map<number, { member: string; resolve: (link: Link) => void; timer: Timer }>();
-  #lastBack = 0;
+  #lastDialBack = 0;
 
   constructor(options: WideTransportOptions) {
     this.#options = options;
@@ -64,7 +64,7 @@ export class WideTransport implements Transport {
       return;
     }
     if (back === undefined) {
-      if (kind === 'peer') this.#came.set(member, this.#options.clock.monotonicMs());
+      if (kind === 'peer') this.#acceptedMs.set(member, this.#options.clock.monotonicMs());
       this.#accept(named, kind);
       return;
     }
@@ -100,7 +100,7 @@ export class WideTransport implements Transport {
     if (self < member) return;
     const sinceMs = clock.monotonicMs();
     await pause(clock, YIELD_MS);
-    if ((this.#came.get(member) ?? -Infinity) >= sinceMs)
+    if ((this.#acceptedMs.get(member) ?? -Infinity) >= sinceMs)
       throw new Fault('NETWORK_UNREACHABLE', `${member} has dialed meanwhile`, 'later');
   }
 
@@ -131,13 +131,13 @@ export class WideTransport implements Transport {
 
   #askToDial(member: string): Promise<Link> {
     const { clock, askBack } = this.#options;
-    const back = (this.#lastBack += 1);
+    const back = (this.#lastDialBack += 1);
     return new Promise((resolve, reject) => {
       const fail = (why: string): void => {
         if (this.#awaited.delete(back))
           reject(new Fault('NETWORK_UNREACHABLE', `${member} cannot be dialed, and ${why}`, 'later'));
       };
-      const timer = clock.after(BACK_MS, () => fail('did not dial when it was asked to'));
+      const timer = clock.after(DIAL_BACK_MS, () => fail('did not dial when it was asked to'));
       this.#awaited.set(back, { member, resolve, timer });
       askBack(member, back).catch((error: unknown) => {
         timer.cancel();

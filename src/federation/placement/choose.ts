@@ -86,14 +86,14 @@ export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | s
   const ordered = inOrder(candidates);
   if (ordered.length < byCluster.min) return tooFew('cluster', byCluster.min, ordered.length);
   if (byRegion !== undefined) return spreadByRegion(ordered, { byRegion, byCluster, divided: wanted.divided });
-  return withRoom(ordered, byCluster.max, wanted.divided);
+  return withCapacity(ordered, byCluster.max, wanted.divided);
 }
 
 const tooFew = (field: string, wanted: number, found: number): string =>
   `spreadConstraints ask for at least ${wanted} ${field}s, and ${found} can be used`;
 
 /** The first clusters; if they are too small for all replicas, the last ones are replaced by those with the most capacity. */
-function withRoom(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
+function withCapacity(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
   const chosen = ordered.slice(0, max);
   if (replicas === undefined) return chosen;
   const rest = ordered.slice(chosen.length).toSorted((a, b) => b.room - a.room);
@@ -114,13 +114,13 @@ interface Region {
   score: number;
 }
 
-interface RegionWish {
+interface RegionConstraint {
   byRegion: Groups;
   byCluster: Groups;
   divided: number | undefined;
 }
 
-function spreadByRegion(ordered: Candidate[], wish: RegionWish): Candidate[] | string {
+function spreadByRegion(ordered: Candidate[], wish: RegionConstraint): Candidate[] | string {
   const { byRegion, byCluster } = wish;
   const regions = regionsOf(ordered, wish);
   if (regions.length < byRegion.min) return tooFew('region', byRegion.min, regions.length);
@@ -130,13 +130,13 @@ function spreadByRegion(ordered: Candidate[], wish: RegionWish): Candidate[] | s
   // One cluster of each region first, then the best of the rest.
   const first = chosen.flatMap(({ members }) => members.slice(0, 1));
   const rest = inOrder(chosen.flatMap(({ members }) => members.slice(1)));
-  return [...first, ...withRoom(rest, Math.max(0, byCluster.max - first.length), needed(wish.divided, first))];
+  return [...first, ...withCapacity(rest, Math.max(0, byCluster.max - first.length), needed(wish.divided, first))];
 }
 
 const needed = (replicas: number | undefined, first: Candidate[]): number | undefined =>
   replicas === undefined ? undefined : Math.max(0, replicas - first.reduce((sum, { room }) => sum + room, 0));
 
-function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionWish): Region[] {
+function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionConstraint): Region[] {
   const byName = Map.groupBy(ordered, ({ member }) => member.region ?? '');
   const part = divided === undefined ? 0 : Math.ceil(divided / Math.max(1, byRegion.min));
   return [...byName].map(([name, members]) => {
@@ -148,7 +148,7 @@ function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionWish): Reg
 }
 
 /** The highest-scoring set of regions that has enough clusters; fewer regions if those suffice. */
-function bestRegions(regions: Region[], { byRegion, byCluster }: RegionWish): Region[] | undefined {
+function bestRegions(regions: Region[], { byRegion, byCluster }: RegionConstraint): Region[] | undefined {
   const ordered = regions.toSorted((a, b) => b.score - a.score || (a.name < b.name ? -1 : 1));
   const fits = (some: Region[]): boolean => some.reduce((sum, one) => sum + one.members.length, 0) >= byCluster.min;
   const most = Math.min(byRegion.max, byCluster.max, ordered.length);

@@ -15,7 +15,7 @@ const SWEEP_MS = 10_000;
 /** The send buffer of a slow connection; further datagrams are dropped. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 /** How many datagrams are buffered while their connection is being opened. */
-const FIRST_MAX = 64;
+const BUFFERED_MAX = 64;
 /** A connection that is in use and silent for this long is closed: its machine may have lost power. */
 const SILENT_MS = 5_000;
 const PING_MS = 2_000;
@@ -103,7 +103,7 @@ export class DatagramOutlet {
     const frame = encodeFrame({ flow: client.flow, datagram });
     const { way, waiting } = client.tunnel;
     if (way !== undefined) write(way.socket, frame);
-    else if (waiting.length < FIRST_MAX) waiting.push(frame);
+    else if (waiting.length < BUFFERED_MAX) waiting.push(frame);
   }
 
   #newClient(from: { address: string; port: number }): Client {

@@ -17,7 +17,7 @@ const CONTEXTS_MAX = 100;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
 const KEEP_ALIVE_MS = 60_000;
 
-interface Place {
+interface Candidate {
   address: string;
   authorityPem: string;
   cluster: string;
@@ -44,9 +44,9 @@ export class Dialer {
   async reach(outlet: Outlet, peers: RelayTable['peers']): Promise<Way | undefined> {
     const { service, servicePort, protocol } = outlet;
     const head: Head = { service, port: servicePort, ...(protocol && { protocol }) };
-    const places = this.#places(outlet, peers);
+    const places = this.#candidates(outlet, peers);
     /** Those that have not answered yet. */
-    const open = new Set<Place>();
+    const open = new Set<Candidate>();
     return await new Promise((resolve) => {
       let isOver = false;
       let slow: NodeJS.Timeout | undefined;
@@ -76,15 +76,15 @@ export class Dialer {
   }
 
   /** One node of each cluster, then the next one of each; last those that did not answer a moment ago. */
-  #places({ clusters }: Outlet, peers: RelayTable['peers']): Place[] {
+  #candidates({ clusters }: Outlet, peers: RelayTable['peers']): Candidate[] {
     this.#turn += 1;
     const turn = this.#turn;
-    const found = inTurn(clusters, turn).flatMap((cluster) => {
+    const found = roundRobin(clusters, turn).flatMap((cluster) => {
       const { authorityPem = '', addresses = [] } = peers[cluster] ?? {};
-      const ordered = inTurn(addresses, Math.floor(turn / clusters.length));
+      const ordered = roundRobin(addresses, Math.floor(turn / clusters.length));
       return ordered.map((address, rank) => ({ address, authorityPem, cluster, rank }));
     });
-    const order = (one: Place & { rank: number }): number =>
+    const order = (one: Candidate & { rank: number }): number =>
       one.rank + (this.#avoided.has(one.address) ? found.length : 0);
     return found.toSorted((a, b) => order(a) - order(b));
   }
@@ -114,7 +114,7 @@ export class Dialer {
   }
 
   /** `isWanted` is false if another attempt won; the Service must not get a needless connection. */
-  async #dial({ address, authorityPem }: Place, head: Head, isWanted: () => boolean): Promise<TLSSocket | undefined> {
+  async #dial({ address, authorityPem }: Candidate, head: Head, isWanted: () => boolean): Promise<TLSSocket | undefined> {
     const colon = address.lastIndexOf(':');
     const known = `${address} ${authorityPem}`;
     const session = this.#sessions.get(known);
@@ -154,7 +154,7 @@ export class Dialer {
   }
 }
 
-const inTurn = <T>(some: readonly T[], turn: number): T[] => {
+const roundRobin = <T>(some: readonly T[], turn: number): T[] => {
   const first = turn % Math.max(1, some.length);
   return [...some.slice(first), ...some.slice(0, first)];
 };

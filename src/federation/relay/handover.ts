@@ -9,11 +9,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
 import type { Relay } from './relay.ts';
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** The time for which a relay waits for the next start of its node. */
-const ALONE_MS_MAX = 60_000;
+const ORPHANED_MS_MAX = 60_000;
 /** Connections that are still open after this are closed with the relay. */
-const LAST_MS_MAX = 24 * 3_600_000;
+const DRAIN_MS_MAX = 24 * 3_600_000;
 
 function holder(): string | undefined {
   try {
@@ -33,14 +33,14 @@ export async function succeed(): Promise<Succession> {
   const self = randomUUID();
   const isFirst = holder() === undefined;
   writeFileSync(HOLDER_FILE, self, { mode: 0o600 });
-  if (!isFirst) await sleep(2 * LOOK_MS);
+  if (!isFirst) await sleep(2 * POLL_MS);
   return {
     async outlive(relay) {
-      const endMs = performance.now() + ALONE_MS_MAX;
-      while (holder() === self && performance.now() < endMs) await sleep(LOOK_MS);
+      const endMs = performance.now() + ORPHANED_MS_MAX;
+      while (holder() === self && performance.now() < endMs) await sleep(POLL_MS);
       relay.close();
-      const lastMs = performance.now() + LAST_MS_MAX;
-      while (relay.connections > 0 && holder() !== undefined && performance.now() < lastMs) await sleep(LOOK_MS);
+      const lastMs = performance.now() + DRAIN_MS_MAX;
+      while (relay.connections > 0 && holder() !== undefined && performance.now() < lastMs) await sleep(POLL_MS);
     },
   };
 }

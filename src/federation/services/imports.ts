@@ -51,7 +51,7 @@ export interface Imported {
 export function planImport(input: ImportInput): Imported {
   const { self, namespace, name, merged, own, relays } = input;
   const near = merged.ports.filter((port) => merged.behind.get(portKey(port))?.includes(self) === true);
-  const nearest = own === undefined ? [] : nearSlices(input, own, near);
+  const nearest = own === undefined ? [] : localSlices(input, own, near);
   if (merged.type === 'Headless')
     return { service: serviceOf(input, {}), outlets: [], slices: [...nearest, ...endpointSlices(input)] };
   const numbers = outletNumbers(input);
@@ -65,7 +65,7 @@ export function planImport(input: ImportInput): Imported {
       { port: number, ...protocol, service: merged.asked ?? `${namespace}/${name}`, servicePort: port.port, clusters },
     ];
   });
-  return { service: serviceOf(input, numbers), outlets, slices: [...nearest, ...farSlices(input, outlets, relays)] };
+  return { service: serviceOf(input, numbers), outlets, slices: [...nearest, ...relaySlices(input, outlets, relays)] };
 }
 
 /** A port keeps its outlet for as long as it exists, since Pods may have open connections. */
@@ -137,7 +137,7 @@ const sliceOf = (
 });
 
 /** The ready endpoints of this cluster's own Service, under the names of the merged ports. */
-function nearSlices(
+function localSlices(
   input: ImportInput,
   { service, slices }: NonNullable<ImportInput['own']>,
   near: ImportedPort[],
@@ -165,7 +165,7 @@ function nearSlices(
 }
 
 /** The relays of all nodes; each node prefers its own. */
-function farSlices(input: ImportInput, outlets: Outlet[], relays: readonly RelayPlace[]): EndpointSlice[] {
+function relaySlices(input: ImportInput, outlets: Outlet[], relays: readonly RelayPlace[]): EndpointSlice[] {
   if (outlets.length === 0 || relays.length === 0) return [];
   const nameOf = namesOf(input.merged.ports);
   const ports = outlets.flatMap(({ port, servicePort, protocol = 'TCP' }) => {

@@ -89,7 +89,7 @@ class ServiceRounds {
   /** The ports of the nodes that lead to other clusters, each with the export that has it. */
   readonly #outlets = new Map<number, ServiceKey>();
   /** The endpoints of headless Services in other clusters, in this round. */
-  readonly #far = new Map<ServiceKey, RemoteEndpoint[]>();
+  readonly #remoteEndpoints = new Map<ServiceKey, RemoteEndpoint[]>();
   /** This round's EndpointSlices, by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
@@ -145,7 +145,7 @@ class ServiceRounds {
       if (!this.#isReady) return;
       const exports = await this.#accepted(view, this.#exports(view));
       const merged = new Map([...exports].map(([key, some]) => [key, this.#reachable(mergeExports(some))]));
-      await this.#judge(merged, term);
+      await this.#updateConditions(merged, term);
       await this.#import(view, this.#withEndpoints(merged, exports), term);
     } else await this.#keep(undefined);
     if (!(await writes.send())) this.#pace.changed();
@@ -289,7 +289,7 @@ class ServiceRounds {
   }
 
   /** The conditions of the ServiceExports of this cluster. */
-  async #judge(merged: Map<ServiceKey, MergedExport>, term: number): Promise<void> {
+  async #updateConditions(merged: Map<ServiceKey, MergedExport>, term: number): Promise<void> {
     const services = this.#services();
     const resource = this.#local.resourceOf(EXPORT_TYPE);
     for (const one of this.#local.of<Export>(EXPORT_TYPE)) {
@@ -322,12 +322,12 @@ class ServiceRounds {
     exports: Map<ServiceKey, Map<ClusterName, ExportRecord>>,
   ): Map<ServiceKey, MergedExport> {
     const all = new Map(merged);
-    this.#far.clear();
+    this.#remoteEndpoints.clear();
     for (const [key, one] of merged) {
       if (one.type !== 'Headless') continue;
       const [namespace = '', name = ''] = key.split('/');
       const far = remoteEndpoints(name, this.#federation.self, exports.get(key) ?? new Map());
-      this.#far.set(key, far);
+      this.#remoteEndpoints.set(key, far);
       for (const endpoint of far)
         all.set(`${namespace}/${endpoint.name}`, endpointExport(endpoint, one, `${key}/${endpoint.host}`));
     }
@@ -335,9 +335,9 @@ class ServiceRounds {
   }
 
   /** With their local addresses. Endpoints in unreachable clusters keep theirs, but are used only if there are no others. */
-  #farAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
+  #remoteAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
-    const all = (this.#far.get(key) ?? []).flatMap((endpoint) => {
+    const all = (this.#remoteEndpoints.get(key) ?? []).flatMap((endpoint) => {
       const ip = addressIn(services.get(`${namespace}/${importedName(endpoint.name)}`));
       return ip === undefined ? [] : [{ ...endpoint, ip }];
     });
@@ -351,14 +351,14 @@ class ServiceRounds {
     const namespaces = new Set(this.#local.of('v1/Namespace').map(({ metadata }) => metadata?.name));
     const relays = this.#relays();
     const table: RelayTable = { peers: this.#peers(view), outlets: [], exported: this.#exported(merged, services) };
-    this.#noteOutlets(services, merged);
+    this.#recordOutlets(services, merged);
     const imports = new Set(this.#local.of(IMPORT_TYPE).map(keyOf));
     for (const [key, one] of merged) {
       const [namespace = '', name = ''] = key.split('/');
       if (!namespaces.has(namespace)) continue;
       const own = one.clusters.includes(this.#federation.self) ? services.get(key) : undefined;
       const derived = services.get(`${namespace}/${importedName(name)}`);
-      const far = this.#farAddresses(key, services);
+      const far = this.#remoteAddresses(key, services);
       const isTaken = (port: number): boolean => (this.#outlets.get(port) ?? key) !== key;
       const input = { self: this.#federation.self, namespace, name, merged: one, derived, relays, isTaken, far };
       await this.#errors.apart('import', key, async () => {
@@ -395,7 +395,7 @@ class ServiceRounds {
   }
 
   /** Outlets that this process has just assigned are not in its cache yet. */
-  #noteOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
+  #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);
     for (const service of services.values()) {
       const key = `${service.metadata.namespace}/${derivedFrom(service)}`;

@@ -84,7 +84,7 @@ export interface Refusal {
   isWaiting?: true;
 }
 
-interface Judging {
+interface Authorization {
   client: Client;
   federation: Federation;
   local: LocalObjects;
@@ -96,13 +96,13 @@ export class Acceptance {
   readonly #local: LocalObjects;
   readonly #objects = new Steady<KubeObject[]>(sameItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
-  readonly #judged = new Remembered<Promise<Refusal | undefined>>();
+  readonly #authorized = new Remembered<Promise<Refusal | undefined>>();
   /** Clusters that have not answered in this round. */
   readonly #silent = new Set<ClusterName>();
   /** Cached authorization results, until this cluster's roles change. */
-  readonly #answers = new Map<string, Promise<boolean>>();
+  readonly #decisions = new Map<string, Promise<boolean>>();
 
-  constructor({ client, federation, local }: Judging) {
+  constructor({ client, federation, local }: Authorization) {
     this.#client = client;
     this.#federation = federation;
     this.#local = local;
@@ -113,10 +113,10 @@ export class Acceptance {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
     const isCopy = stored?.metadata?.labels?.[HOME_LABEL];
-    const verdict = this.#judged.of(key, [rights, record, copy, isCopy], () => this.#judge(sent, rights));
+    const verdict = this.#authorized.of(key, [rights, record, copy, isCopy], () => this.#authorize(sent, rights));
     const why = await verdict;
     // A home that did not answer is asked again.
-    if (why !== undefined) this.#judged.forget(key);
+    if (why !== undefined) this.#authorized.forget(key);
     return why;
   }
 
@@ -141,11 +141,11 @@ export class Acceptance {
 
   /** Called at the end of a round with what is still propagated. */
   keep(keys: { has(key: string): boolean }): void {
-    this.#judged.keep(keys);
+    this.#authorized.keep(keys);
     this.#silent.clear();
   }
 
-  async #judge({ key, record, base, copy, stored }: Sent, rights: Rights): Promise<Refusal | undefined> {
+  async #authorize({ key, record, base, copy, stored }: Sent, rights: Rights): Promise<Refusal | undefined> {
     const { home } = record;
     const { self } = this.#federation;
     const what = `${copy.kind} ${copy.metadata?.name}`;
@@ -245,7 +245,7 @@ export class Acceptance {
     const of = this.#objects.of(JUDGED_BY.flatMap((type) => this.#local.of(type)));
     if (this.#rights?.of !== of) {
       this.#rights = { of, rights: rightsIn(of) };
-      this.#answers.clear();
+      this.#decisions.clear();
     }
     return this.#rights.rights;
   }
@@ -271,13 +271,13 @@ export class Acceptance {
   #isAllowed({ why: _reported, ...resourceAttributes }: Need, { user, groups }: Sender): Promise<boolean> {
     const spec = { user, groups, resourceAttributes };
     const key = JSON.stringify(spec);
-    let answer = this.#answers.get(key);
+    let answer = this.#decisions.get(key);
     if (answer === undefined) {
       answer = this.#client
         .create(REVIEWS, { spec } as KubeObject)
         .then((review) => (review as SubjectAccessReview).status?.allowed === true);
-      this.#answers.set(key, answer);
-      answer.catch(() => this.#answers.delete(key));
+      this.#decisions.set(key, answer);
+      answer.catch(() => this.#decisions.delete(key));
     }
     return answer;
   }

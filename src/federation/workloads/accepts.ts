@@ -41,7 +41,7 @@ const BEYOND = new Map([
 ]);
 
 /** The arguments of `accept` and `refuse`. */
-interface Asked {
+interface GrantRequest {
   /** A resource as kubectl names it, one of `BEYOND`, or: all, users, new-namespaces. If absent, a namespace is shared. */
   what?: string;
   namespace?: string;
@@ -59,9 +59,9 @@ export interface Accepted {
 
 const bad = (message: string): Fault => new Fault('FEDERATION_REQUEST', message, 'never');
 
-function parse({ client }: LocalWriter, body: unknown, federation: Federation): Asked {
+function parse({ client }: LocalWriter, body: unknown, federation: Federation): GrantRequest {
   const given = (body ?? {}) as Record<string, unknown>;
-  const asked: Asked = {};
+  const asked: GrantRequest = {};
   for (const field of ['what', 'namespace', 'from', 'name'] as const) {
     const value = given[field];
     if (value === undefined) continue;
@@ -89,7 +89,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   const place = namespace === undefined ? '' : ` in the namespace ${namespace}`;
   if (what === undefined && namespace === undefined) {
     if (from === undefined) throw bad('a resource, --namespace or --from must be given');
-    await knowAgain(writer, federation, from);
+    await acceptNewCertificate(writer, federation, from);
     return { message: `cluster ${from} may do here what it could before it joined again` };
   }
   if (what === 'new-namespaces') {
@@ -143,7 +143,7 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
 }
 
 /** A cluster that rejoined has a new certificate, and only the administrator can confirm that it is the same cluster. */
-async function knowAgain({ client, term }: LocalWriter, federation: Federation, cluster: string): Promise<void> {
+async function acceptNewCertificate({ client, term }: LocalWriter, federation: Federation, cluster: string): Promise<void> {
   const certificate = certificateFor(federation, cluster);
   await trustAgain({ client, term }, cluster, authorOf(cluster, certificate));
   for (const resource of [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS]) {
@@ -186,10 +186,10 @@ export async function accepts({ client }: LocalWriter, { name }: Federation): Pr
   );
 }
 
-const bindingName = ({ what = 'workloads', name, from }: Asked): string =>
+const bindingName = ({ what = 'workloads', name, from }: GrantRequest): string =>
   `${PREFIX}${[what.replaceAll('/', ':'), name, from && `from-${from}`].filter((one) => one !== undefined).join(':')}`;
 
-function subjectsOf({ what, from }: Asked, federation: Federation): Subject[] {
+function subjectsOf({ what, from }: GrantRequest, federation: Federation): Subject[] {
   const { name } = federation;
   const isUsers = what === 'users';
   const subject = (kind: 'User' | 'Group', called: string): Subject =>
@@ -206,7 +206,7 @@ interface Role extends KubeObject {
 }
 
 /** `description`: what it stands for. */
-function roleFor({ client }: LocalWriter, asked: Asked): { role: Role; description: string } {
+function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; description: string } {
   const { what, name, from } = asked;
   const role = (called: string, rules?: object[]): Role => ({
     ...{ apiVersion: `${RBAC}/v1`, kind: 'ClusterRole', metadata: { name: called } },

@@ -32,7 +32,7 @@ function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObj
 
 /** The copy in a cluster that is not the object's home. */
 export function copyFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
-  const form = withoutEnd(formFor(record, placement, member));
+  const form = withoutTtl(formFor(record, placement, member));
   // The sender may run another release or be compromised, so this cluster sets the federation's metadata and the owners
   // itself.
   const { metadata = {} } = asSent(form);
@@ -64,14 +64,14 @@ export function hereFor(
   { isFinished = false }: { isFinished?: boolean } = {},
 ): object {
   const form = formFor(record, placement, member);
-  return (differenceOf(record.object, isFinished ? form : withoutEnd(form)) ?? {}) as object;
+  return (differenceOf(record.object, isFinished ? form : withoutTtl(form)) ?? {}) as object;
 }
 
 /**
  * Drops the TTL. A Job is deleted at home, with all copies, some time after it has finished everywhere. A copy that was
  * deleted earlier would be recreated and run again.
  */
-function withoutEnd(form: KubeObject): KubeObject {
+function withoutTtl(form: KubeObject): KubeObject {
   const { kind, spec = {} } = form as KubeObject & { spec?: { ttlSecondsAfterFinished?: number } };
   if (kind !== 'Job' || spec.ttlSecondsAfterFinished === undefined) return form;
   const { ttlSecondsAfterFinished: _end, ...rest } = spec;

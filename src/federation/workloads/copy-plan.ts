@@ -75,7 +75,7 @@ export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan
   }
   for (const [key, object] of input.objects) {
     if (edits.has(key) || input.unproven?.has(key) === true) continue;
-    if (isSilenced(object, input.records.get(key), input.author)) continue;
+    if (isWaitingForKey(object, input.records.get(key), input.author)) continue;
     const step = leftOver(key, object, input);
     if (step !== undefined) steps.push(step);
   }
@@ -172,7 +172,7 @@ const withheld = (home: ClusterName, self: ClusterName): string =>
   `cluster ${home} does not give this Secret to cluster ${self}; if the policy names ${self}, and ${self} has joined again, 'kontiki federation accept --from ${self}' in ${home} allows it`;
 
 /** Kinds that hold no data; deleting them revokes what they grant. */
-const GIVES_RIGHTS = new Set([
+const GRANTS_PERMISSIONS = new Set([
   'RoleBinding',
   'ClusterRoleBinding',
   'MutatingWebhookConfiguration',
@@ -196,7 +196,7 @@ function unaccepted(
   // Nothing has to be written, so nobody has to confirm it.
   const isAsWanted = object.metadata.annotations?.[FORM_ANNOTATION] === formOf(record, placement, input).form;
   if (isWaiting === true && isAsWanted) return share;
-  if (isWaiting !== true && GIVES_RIGHTS.has(object.kind ?? ''))
+  if (isWaiting !== true && GRANTS_PERMISSIONS.has(object.kind ?? ''))
     return { step: { type: 'delete', key, copy: object }, share: refused };
   return { share: { ...refused, ...share.share, applied: false } };
 }
@@ -357,7 +357,7 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Cop
 }
 
 /** A Secret was changed here, and this cluster cannot report that until it gets the key. */
-const isSilenced = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
+const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
   record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
 
 /** What a copy still has to report before it is deleted. It stays until the others know. */

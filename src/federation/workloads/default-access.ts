@@ -153,7 +153,7 @@ export async function openNamespace(
     bindingOf('RoleBinding', visitorsGroupOf(name), VISITORS, visitors),
   ]) {
     const options = { namespace, term, fieldManager: FEDERATION_MANAGER };
-    await unlessThere(client.create(ROLE_BINDINGS, binding, options));
+    await ignoreExisting(client.create(ROLE_BINDINGS, binding, options));
     const { subjects } = binding as RoleBinding;
     if (homes === undefined)
       await client.patch(ROLE_BINDINGS, binding.metadata?.name ?? '', { type: 'merge', body: { subjects } }, options);
@@ -167,10 +167,10 @@ export async function closeNamespace(
   federation: string,
 ): Promise<void> {
   for (const name of [groupOf(federation), visitorsGroupOf(federation)])
-    await unlessGone(client.delete(ROLE_BINDINGS, name, { namespace, term }));
+    await ignoreNotFound(client.delete(ROLE_BINDINGS, name, { namespace, term }));
 }
 
-async function unlessGone(deleted: Promise<unknown>): Promise<void> {
+async function ignoreNotFound(deleted: Promise<unknown>): Promise<void> {
   try {
     await deleted;
   } catch (error) {
@@ -178,7 +178,7 @@ async function unlessGone(deleted: Promise<unknown>): Promise<void> {
   }
 }
 
-async function unlessThere(created: Promise<unknown>): Promise<void> {
+async function ignoreExisting(created: Promise<unknown>): Promise<void> {
   try {
     await created;
   } catch (error) {
@@ -198,7 +198,7 @@ export async function openAtFirst(
   const { client, term } = writer;
   const { name, self } = federation;
   const marker = groupOf(name);
-  await unlessGone(client.delete(CLUSTER_ROLE_BINDINGS, FORMER_BINDING, { term }));
+  await ignoreNotFound(client.delete(CLUSTER_ROLE_BINDINGS, FORMER_BINDING, { term }));
   try {
     await client.get(CLUSTER_ROLE_BINDINGS, marker);
     return [];
@@ -221,15 +221,15 @@ export async function openAtFirst(
   const imported = await client.list(SERVICES, { labelSelector: SERVICE_LABEL, isLean: true });
   for (const namespace of new Set(imported.items.map(({ metadata }) => metadata?.namespace ?? ''))) {
     const binding = bindingOf('RoleBinding', `${marker}:imports`, IMPORTS, [group(marker)]);
-    if (!used.has(namespace)) await unlessThere(client.create(ROLE_BINDINGS, binding, { namespace, term }));
+    if (!used.has(namespace)) await ignoreExisting(client.create(ROLE_BINDINGS, binding, { namespace, term }));
   }
   // Users of other clusters are not in this cluster's authenticated group.
   const discovery = bindingOf('ClusterRoleBinding', visitorsGroupOf(name), 'system:discovery', [
     group(anyVisitorOf(name)),
   ]);
-  await unlessThere(client.create(CLUSTER_ROLE_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }));
   const everybody = bindingOf('ClusterRoleBinding', CLUSTER_NAMES, CLUSTER_NAMES, [group('system:authenticated')]);
-  await unlessThere(client.create(CLUSTER_ROLE_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }));
   // The last write marks the setup as complete.
   await beginNamespaces(writer, name, true);
   return opened;
@@ -244,7 +244,7 @@ export async function beginNamespaces(
   const subjects = isAccepted ? [group(newNamespacesGroupOf(federation))] : [];
   const body = bindingOf('ClusterRoleBinding', groupOf(federation), WORKLOADS, subjects) as ClusterRoleBinding;
   const { name = '' } = body.metadata;
-  await unlessThere(client.create(CLUSTER_ROLE_BINDINGS, body, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, body, { term, fieldManager: FEDERATION_MANAGER }));
   const patch = { type: 'merge', body: { subjects: body.subjects } } as const;
   await client.patch(CLUSTER_ROLE_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
 }

@@ -29,7 +29,7 @@ import { EarlierKeys } from './secret-keys.ts';
 import { Signatures, type Statement } from './signatures.ts';
 
 /** Records that are opened at the same time. Some of them wait for another cluster. */
-const LOT_RECORDS = 8;
+const BATCH_RECORDS = 8;
 
 /** A record that is treated as absent, except that nothing is deleted because of it. */
 export interface Unproven {
@@ -76,7 +76,7 @@ export class Envelope {
   readonly #earlier = new EarlierKeys();
   readonly #exchange: KeyExchange;
   /** Records with a verified author, still encrypted and with all edits. */
-  readonly #proven = new WeakMap<StoredRecord, ObjectRecord>();
+  readonly #verified = new WeakMap<StoredRecord, ObjectRecord>();
   /** Results that can no longer change. */
   readonly #final = new WeakMap<StoredRecord, Reading>();
   readonly #readings = new WeakMap<ObjectRecord, Reading>();
@@ -142,8 +142,8 @@ export class Envelope {
     this.#exchange.keep(state.records);
     const found = new Map<ObjectKey, Reading | string>();
     const due = [...state.records].filter(([, stored]) => !this.#final.has(stored));
-    for (let at = 0; at < due.length; at += LOT_RECORDS) {
-      const lot = due.slice(at, at + LOT_RECORDS).map(async ([key, stored]) => {
+    for (let at = 0; at < due.length; at += BATCH_RECORDS) {
+      const lot = due.slice(at, at + BATCH_RECORDS).map(async ([key, stored]) => {
         // Other clusters can write anything.
         found.set(key, await this.#read(key, stored, state).catch((error: unknown) => messageOf(error)));
       });
@@ -166,7 +166,7 @@ export class Envelope {
 
   /** Returns a string with the reason if the record is rejected. */
   async #read(objectKey: ObjectKey, stored: StoredRecord, state: Stored): Promise<Reading | string> {
-    const proven = this.#proven.get(stored) ?? (await this.#prove(objectKey, stored));
+    const proven = this.#verified.get(stored) ?? (await this.#verify(objectKey, stored));
     if (typeof proven === 'string') return proven;
     const audience = audienceIn(stored);
     let whole = proven;
@@ -175,12 +175,12 @@ export class Envelope {
       const placement = state.placements.get(objectKey);
       key = await this.#exchange.keyFor(objectKey, stored, {
         isPlacedHere: placement !== undefined && isHere(placement, this.#federation.self),
-        fits: (one) => this.#unseal(objectKey, stored, one) !== undefined,
+        fits: (one) => this.#decrypt(objectKey, stored, one) !== undefined,
       });
-      whole = (key && this.#unseal(objectKey, stored, key)) ?? proven;
+      whole = (key && this.#decrypt(objectKey, stored, key)) ?? proven;
     }
     const { edits: all, ...rest } = whole;
-    const { edits, ...verdict } = await this.#judgeEdits(objectKey, whole, { audience, members: state.members });
+    const { edits, ...verdict } = await this.#verifyEdits(objectKey, whole, { audience, members: state.members });
     const isComplete = edits.length === (all?.length ?? 0);
     const record = isComplete ? whole : { ...rest, ...(edits.length > 0 && { edits }) };
     const reading = { stored, record, whole, audience, ...verdict, ...(key && { key }) };
@@ -189,7 +189,7 @@ export class Envelope {
     return reading;
   }
 
-  async #prove(key: ObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
+  async #verify(key: ObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
     const { signature, sites, access, isWithheld: _local, ...record } = stored;
     const { home, sealed } = record;
     if (!isWellFormed(stored)) return 'it is damaged';
@@ -206,7 +206,7 @@ export class Envelope {
             ...{ ...outside, object: shellOf(record.object) },
             ...(this.#exchange.isWithheld(stored) && { isWithheld: true }),
           };
-    this.#proven.set(stored, proven);
+    this.#verified.set(stored, proven);
     return proven;
   }
 
@@ -222,9 +222,9 @@ export class Envelope {
   }
 
   /** Undefined: the key does not fit, or the content is not what the home has signed. The home then writes it again. */
-  #unseal(objectKey: ObjectKey, stored: StoredRecord, key: SecretKey): ObjectRecord | undefined {
+  #decrypt(objectKey: ObjectKey, stored: StoredRecord, key: SecretKey): ObjectRecord | undefined {
     try {
-      const record = this.#secrets.open(objectKey, this.#proven.get(stored)!, key);
+      const record = this.#secrets.open(objectKey, this.#verified.get(stored)!, key);
       const isIntact = stored.access === undefined || this.#secrets.digestOf(record, key) === stored.access.digest;
       return isIntact && isWellFormed(record) ? record : undefined;
     } catch {
@@ -232,7 +232,7 @@ export class Envelope {
     }
   }
 
-  async #judgeEdits(
+  async #verifyEdits(
     key: ObjectKey,
     record: ObjectRecord,
     { audience, members }: { audience: Audience | undefined; members: readonly Member[] },

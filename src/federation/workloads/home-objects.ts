@@ -124,7 +124,7 @@ export class Publisher {
       const isStale = origin === undefined || origin.rejected.length > 0 || !deepEqual(origin.audience, audience);
       if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
       await errors.apart('record', key, async () => {
-        const next = behind === undefined ? record : await this.#takeOver(writer, behind);
+        const next = behind === undefined ? record : await this.#applyEdits(writer, behind);
         // The object has just changed. The next round sees it.
         if (next === undefined) return this.#context.again();
         writes.put(OBJECTS + key, await envelope.close(key, next, audience));
@@ -147,7 +147,7 @@ export class Publisher {
    * Applies the edits of its copies to the object, and returns its record; undefined after a write conflict. An edit that is
    * invalid for the object at home is invalid for its copies too.
    */
-  async #takeOver(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
+  async #applyEdits(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
     let { object } = one;
     const refused: object[] = [];
     for (const edit of one.edits) {

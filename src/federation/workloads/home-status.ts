@@ -33,7 +33,7 @@ export class HomeStatus {
       const placement = shared.placements.get(key);
       const object = objects.get(key);
       if (record.home !== federation.self || placement === undefined || object === undefined) continue;
-      if (placement.shares[federation.self] === undefined && isOver(object, this.#context.options.clock.wallMs())) {
+      if (placement.shares[federation.self] === undefined && isTtlExpired(object, this.#context.options.clock.wallMs())) {
         await errors.apart('end', key, () => this.#remove(writer, key, object));
         continue;
       }
@@ -102,7 +102,7 @@ interface Finished extends KubeObject {
 }
 
 /** Whether a Job's TTL has expired in all clusters. If part of it runs at home, the controller there deletes it. */
-function isOver({ kind, spec, status }: Finished, nowMs: number): boolean {
+function isTtlExpired({ kind, spec, status }: Finished, nowMs: number): boolean {
   const seconds = spec?.ttlSecondsAfterFinished;
   if (kind !== 'Job' || seconds === undefined) return false;
   const end = status?.conditions?.find((one) => ['Complete', 'Failed'].includes(one.type) && one.status === 'True');

@@ -32,7 +32,7 @@ export class Pace {
     this.#options = options;
     const { clock, log, what } = options;
     this.#loop = createLoop({
-      ...{ clock, look: () => this.#look(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
+      ...{ clock, look: () => this.#poll(), pauseMs: ROUND_MS, retryMs: RETRY_ROUND_MS },
       failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
       log,
       problem: {
@@ -55,7 +55,7 @@ export class Pace {
     this.#loop.stop();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { clock, revision, round } = this.#options;
     const nowMs = clock.monotonicMs();
     const now = revision();

@@ -166,25 +166,25 @@ export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectK
 
 /** Memoizes results by object key. A round recomputes one only if an input has changed. */
 export class Remembered<T> {
-  readonly #known = new Map<string, { inputs: readonly unknown[]; result: T }>();
+  readonly #cache = new Map<string, { inputs: readonly unknown[]; result: T }>();
 
   /** `inputs` are compared by identity: records and objects are never changed, only replaced. */
   of(key: string, inputs: readonly unknown[], make: () => T): T {
-    const known = this.#known.get(key);
+    const known = this.#cache.get(key);
     if (known?.inputs.length === inputs.length && known.inputs.every((one, i) => one === inputs[i]))
       return known.result;
     const result = make();
-    this.#known.set(key, { inputs, result });
+    this.#cache.set(key, { inputs, result });
     return result;
   }
 
   forget(key: string): void {
-    this.#known.delete(key);
+    this.#cache.delete(key);
   }
 
   /** Forgets all keys but these. */
   keep(keys: { has(key: string): boolean }): void {
-    for (const key of this.#known.keys()) if (!keys.has(key)) this.#known.delete(key);
+    for (const key of this.#cache.keys()) if (!keys.has(key)) this.#cache.delete(key);
   }
 }
 

@@ -50,7 +50,7 @@ export function beyond(object: KubeObject, namespace: string, here: Surroundings
     void needs.push({ verb: 'create', group: '', resource, subresource, namespace, name, why });
   const template = podTemplateOf(object);
   if (template?.spec !== undefined) {
-    const dangers = dangersOf(template as Pod);
+    const dangers = hostAccessOf(template as Pod);
     if (dangers.length > 0) add('pods', 'privileged', `its Pods have host access (${dangers.join(', ')})`);
     const { serviceAccountName: account = 'default' } = template.spec;
     if (here.hasRights({ namespace, name: account }))
@@ -77,7 +77,7 @@ const CRITICAL = /^system-(cluster|node)-critical$/u;
  * The features that give a Pod more access to its machine than containers have: what the baseline Pod Security Standard
  * forbids, and placement on the control plane.
  */
-function dangersOf(pod: Pod): string[] {
+function hostAccessOf(pod: Pod): string[] {
   const { nodeName, priorityClassName = '', tolerations = [] } = pod.spec ?? {};
   return [
     ...violationsOf('baseline', Number.POSITIVE_INFINITY, pod).map(({ reason }) => reason),

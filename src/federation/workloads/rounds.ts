@@ -236,7 +236,7 @@ export class Rounds {
     writes: SharedWrites,
   ): Promise<void> {
     const { self } = this.#federation;
-    await this.#judge(shared);
+    await this.#authorize(shared);
     const planned = await this.#planCopies(shared, awaiting);
     /** Why a copy could not be written. */
     const refused = new Map<ObjectKey, string>();
@@ -326,7 +326,7 @@ export class Rounds {
   }
 
   /** Authorizes everything that other clusters want here before applying any of it, including existing copies. */
-  async #judge({ records: bases, current: records, placements, members }: Shared): Promise<void> {
+  async #authorize({ records: bases, current: records, placements, members }: Shared): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
     const slices = slicesOf(this.#context);

@@ -15,7 +15,7 @@ export class SharedWrites {
   readonly #revision: number;
   readonly #transactions: Transaction[] = [];
   /** A record was written while the change to it was being computed. */
-  #isOutrun = false;
+  #hasConflict = false;
 
   /** Create it before reading the records from which the changes are computed. The view follows the state. */
   constructor(federation: Federation, view: StoreView) {
@@ -34,9 +34,9 @@ export class SharedWrites {
 
   #add(key: string, conditions: Condition[], operation: Operation): void {
     const value = this.#view.get(key);
-    const isNewer = value === undefined ? this.#wasThere(key) : value.modRevision > this.#revision;
+    const isNewer = value === undefined ? this.#existed(key) : value.modRevision > this.#revision;
     if (isNewer) {
-      this.#isOutrun = true;
+      this.#hasConflict = true;
       return;
     }
     const unchanged: Condition =
@@ -44,7 +44,7 @@ export class SharedWrites {
     this.#transactions.push({ conditions: [...conditions, unchanged], operations: [operation] });
   }
 
-  #wasThere(key: string): boolean {
+  #existed(key: string): boolean {
     if (this.#view.revision === this.#revision) return false;
     try {
       return this.#view.getAt(key, this.#revision) !== undefined;
@@ -56,7 +56,7 @@ export class SharedWrites {
 
   /** Returns true if everything was written. Faults: those of the proposer; one oversized record does not block the others. */
   async send(): Promise<boolean> {
-    let isWhole = !this.#isOutrun;
+    let isWhole = !this.#hasConflict;
     let tooLarge: unknown;
     for (const batch of batchesOf(this.#transactions)) {
       try {

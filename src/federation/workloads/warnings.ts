@@ -9,13 +9,13 @@ import type { Client } from '#src/client/client.ts';
 import type { ObjectKey, ShareWarning } from './records.ts';
 
 /** How often the Events of an unhealthy copy are read. */
-const LOOK_MS = 10_000;
+const CHECK_MS = 10_000;
 /** The most copies that are checked in one round; the others wait for the next. */
-const LOOKS_MAX = 10;
+const CHECKS_MAX = 10;
 /** The newest ones of a copy. */
 const WARNINGS_MAX = 3;
 
-interface Look {
+interface Check {
   atMs: number;
   warnings: ShareWarning[];
 }
@@ -25,7 +25,7 @@ type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
 export class Warnings {
   readonly #client: Client;
   readonly #clock: Clock;
-  readonly #looks = new Map<ObjectKey, Look>();
+  readonly #checks = new Map<ObjectKey, Check>();
 
   constructor({ client, clock }: { client: Client; clock: Clock }) {
     this.#client = client;
@@ -35,12 +35,12 @@ export class Warnings {
   /** `copies` are those that are unhealthy now. Returns the warnings of each that has any. */
   async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
     const nowMs = this.#clock.monotonicMs();
-    for (const key of this.#looks.keys()) if (!copies.has(key)) this.#looks.delete(key);
-    const due = [...copies].filter(([key]) => nowMs - (this.#looks.get(key)?.atMs ?? -Infinity) >= LOOK_MS);
-    for (const [key, copy] of due.slice(0, LOOKS_MAX)) {
-      this.#looks.set(key, { atMs: nowMs, warnings: await this.#warningsOf(copy) });
+    for (const key of this.#checks.keys()) if (!copies.has(key)) this.#checks.delete(key);
+    const due = [...copies].filter(([key]) => nowMs - (this.#checks.get(key)?.atMs ?? -Infinity) >= CHECK_MS);
+    for (const [key, copy] of due.slice(0, CHECKS_MAX)) {
+      this.#checks.set(key, { atMs: nowMs, warnings: await this.#warningsOf(copy) });
     }
-    return new Map([...this.#looks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])));
+    return new Map([...this.#checks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])));
   }
 
   async #warningsOf({ metadata = {}, spec }: Selecting): Promise<ShareWarning[]> {

@@ -58,7 +58,7 @@ async function refuseAgent(process: VolumesProcess, agent: string, asked: Conten
     throw new Fault('VOLUME_RIGHTS', 'an agent may not ask for the content of this volume', 'never');
 }
 
-async function* passOn(
+async function* forward(
   process: VolumesProcess,
   node: string,
   asked: ContentQuestion,
@@ -83,8 +83,8 @@ export async function snapshot(
 async function* make(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
   const { volume, name } = asked.make!;
   const { writer } = await process.newest(volume);
-  if (writer !== undefined && writer !== process.node) return yield* passOn(process, writer, asked);
-  return await process.lend(volume, (served) => makeHere(process, served, name));
+  if (writer !== undefined && writer !== process.node) return yield* forward(process, writer, asked);
+  return await process.lend(volume, (served) => takeLocally(process, served, name));
 }
 
 export const lostSnapshot = (volume: string, name: string): Fault =>
@@ -97,7 +97,7 @@ export const lostSnapshot = (volume: string, name: string): Fault =>
 const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshot | undefined =>
   snapshots.find(({ id }) => id === name);
 
-async function makeHere(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshot> {
+async function takeLocally(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshot> {
   const { id } = served;
   const others = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter((one) => one.id !== name);
   // Copies delete snapshots that no record names, so the name is recorded first.
@@ -151,7 +151,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
   for (const node of wanted.nodes.filter((one) => one !== process.node)) {
     let hasBegun = false;
     try {
-      for await (const piece of passOn(process, node, asked)) {
+      for await (const piece of forward(process, node, asked)) {
         hasBegun = true;
         yield piece;
       }

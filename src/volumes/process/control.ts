@@ -63,7 +63,7 @@ export class Control {
   #server: Server | undefined;
   #socket: Socket | undefined;
   readonly #waiting = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
-  #nextAsk = 1;
+  #nextRequest = 1;
 
   constructor(take: (message: FromNode) => void) {
     this.#take = take;
@@ -96,7 +96,7 @@ export class Control {
     const socket = this.#socket;
     if (socket === undefined)
       throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
-    const ask = this.#nextAsk++;
+    const ask = this.#nextRequest++;
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(
       () => late.reject(new Fault('VOLUME_NODE_AWAY', `the node did not answer within ${ANSWER_MS / 1000} s`, 'later')),
@@ -119,7 +119,7 @@ export class Control {
 
   #accept(socket: Socket): void {
     this.#socket?.destroy();
-    this.#giveUp();
+    this.#failPending();
     this.#socket = socket;
     let text = '';
     socket.setEncoding('utf8');
@@ -127,7 +127,7 @@ export class Control {
     socket.on('close', () => {
       if (this.#socket !== socket) return;
       this.#socket = undefined;
-      this.#giveUp();
+      this.#failPending();
     });
     socket.on('data', (chunk: string) => {
       text += chunk;
@@ -139,7 +139,7 @@ export class Control {
   }
 
   /** Requests are answered only on the connection that they were sent on. */
-  #giveUp(): void {
+  #failPending(): void {
     for (const { reject } of this.#waiting.values())
       reject(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }

@@ -49,9 +49,9 @@ const SHORT_SYNC_MS = 0.5;
 const SHORT_SYNC_BYTES = 256 * 1024;
 const SYNCS = 8;
 
-const PLACE_BYTES = 4096;
-const PLACE_HEAD = 16;
-const MARKS_AT = 2 * PLACE_BYTES;
+const SLOT_BYTES = 4096;
+const SLOT_HEAD = 16;
+const MARKS_AT = 2 * SLOT_BYTES;
 const MARK_BYTES = 8;
 
 /** Buffers of finished reads, for reuse. A new buffer for each read keeps V8's garbage collector busy. */
@@ -59,7 +59,7 @@ const spare: ArrayBufferLike[] = [];
 const SPARE_BYTES_MAX = REGION_BYTES;
 let spareBytes = 0;
 /** The buffers that may be reused; other responses are slices of data from a link. */
-const ofReads = new WeakSet<ArrayBufferLike>();
+const readBuffers = new WeakSet<ArrayBufferLike>();
 
 function memoryFor(length: number): Buffer {
   const index = spare.findLastIndex(({ byteLength }) => byteLength >= length);
@@ -69,13 +69,13 @@ function memoryFor(length: number): Buffer {
     return Buffer.from(known as ArrayBuffer, 0, length);
   }
   const made = Buffer.allocUnsafeSlow(length);
-  ofReads.add(made.buffer);
+  readBuffers.add(made.buffer);
   return made;
 }
 
 /** Returns the buffer of a finished read to the pool. */
 export function reuse({ buffer }: Uint8Array): void {
-  if (!ofReads.has(buffer)) return;
+  if (!readBuffers.has(buffer)) return;
   spare.push(buffer);
   spareBytes += buffer.byteLength;
   while (spareBytes > SPARE_BYTES_MAX) spareBytes -= spare.shift()!.byteLength;
@@ -276,12 +276,12 @@ export class CopyFiles<Head extends object = object> {
   note(head: Head, marks: readonly (readonly [region: number, mark: number])[], finished: Finished): void {
     const sequence = ++this.#sequence;
     const text = Buffer.from(JSON.stringify(head));
-    const place = Buffer.alloc(PLACE_HEAD + text.length);
+    const place = Buffer.alloc(SLOT_HEAD + text.length);
     place.writeDoubleLE(sequence, 0);
     place.writeUInt32LE(text.length, 8);
     place.writeUInt32LE(crc32(text, sequence), 12);
-    text.copy(place, PLACE_HEAD);
-    const parts: [at: number, bytes: Buffer][] = [[(sequence % 2) * PLACE_BYTES, place], ...runsOf(marks)];
+    text.copy(place, SLOT_HEAD);
+    const parts: [at: number, bytes: Buffer][] = [[(sequence % 2) * SLOT_BYTES, place], ...runsOf(marks)];
     let left = parts.length;
     let error: DiskError | undefined;
     const written: Finished = (result) => {
@@ -370,10 +370,10 @@ async function contentOf(folder: string): Promise<Buffer | undefined> {
 
 function storedIn<Head>(content: Buffer, folder: string): Stored<Head> | undefined {
   let newest: { head: Head; sequence: number } | undefined;
-  for (const at of [0, PLACE_BYTES]) {
+  for (const at of [0, SLOT_BYTES]) {
     const [sequence, length] = [content.readDoubleLE(at), content.readUInt32LE(at + 8)];
-    const text = content.subarray(at + PLACE_HEAD, at + PLACE_HEAD + length);
-    if (sequence === 0 || length > PLACE_BYTES || crc32(text, sequence) !== content.readUInt32LE(at + 12)) continue;
+    const text = content.subarray(at + SLOT_HEAD, at + SLOT_HEAD + length);
+    if (sequence === 0 || length > SLOT_BYTES || crc32(text, sequence) !== content.readUInt32LE(at + 12)) continue;
     if (sequence > (newest?.sequence ?? 0)) newest = { head: JSON.parse(text.toString()) as Head, sequence };
   }
   const marks = new Float64Array(Math.floor((content.length - MARKS_AT) / MARK_BYTES));

@@ -24,10 +24,10 @@ export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
 const VERSION = '1.0.0';
 /** The StorageClass parameter for the number of copies. */
 const COPIES = 'copies';
-const [COPIES_USUAL, COPIES_MAX] = [2, 3];
+const [COPIES_DEFAULT, COPIES_MAX] = [2, 3];
 /** Enough for a file system and its journal. */
 const BYTES_MIN = 16 * REGION_BYTES;
-const BYTES_USUAL = 1024 * REGION_BYTES;
+const BYTES_DEFAULT = 1024 * REGION_BYTES;
 const PUBLISH_READONLY = 'ro';
 
 /** csi.v1.VolumeCapability.AccessMode.Mode: on several nodes at once. */
@@ -77,11 +77,11 @@ const refuse = (message: string): never => {
   throw new Fault('VOLUME_ARGUMENT', message, 'never');
 };
 
-const isForMany = (capability: Capability | null): boolean => MULTI_NODE.includes(capability?.accessMode?.mode ?? 0);
+const isMultiNode = (capability: Capability | null): boolean => MULTI_NODE.includes(capability?.accessMode?.mode ?? 0);
 
 /** '': a block device. */
 function typeOf(capability: Capability | null): string {
-  const isShared = isForMany(capability);
+  const isShared = isMultiNode(capability);
   if (capability?.block) {
     if (isShared) refuse('a volume for several nodes has files: volumeMode Filesystem, not Block');
     return '';
@@ -95,7 +95,7 @@ function typeOf(capability: Capability | null): string {
 /** Existing volumes keep the options that their class once had; only new ones are refused. */
 function checkOptions(capability: Capability): void {
   const unknown = capability.mount?.mountFlags.find((option) => !MOUNT_OPTIONS.includes(option));
-  if (unknown !== undefined && isForMany(capability))
+  if (unknown !== undefined && isMultiNode(capability))
     refuse(
       `the mount option '${unknown}' of the class is not one of those for several nodes: ${MOUNT_OPTIONS.join(', ')}`,
     );
@@ -104,7 +104,7 @@ function checkOptions(capability: Capability): void {
 function copiesOf(parameters: Record<string, string>): number {
   for (const name of Object.keys(parameters))
     if (name !== COPIES) refuse(`the parameter '${name}' of the class is not known; there is '${COPIES}'`);
-  const copies = Number(parameters[COPIES] ?? COPIES_USUAL);
+  const copies = Number(parameters[COPIES] ?? COPIES_DEFAULT);
   if (!Number.isInteger(copies) || copies < 1 || copies > COPIES_MAX)
     refuse(`the parameter ${COPIES} is '${parameters[COPIES]}'; it must be a number from 1 to ${COPIES_MAX}`);
   return copies;
@@ -114,7 +114,7 @@ function copiesOf(parameters: Record<string, string>): number {
 function bytesOf(range: Request['capacityRange'], least = 0): number {
   if (range?.requiredBytes && range.requiredBytes < least)
     refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
-  const wanted = Math.max(range?.requiredBytes || least || BYTES_USUAL, BYTES_MIN);
+  const wanted = Math.max(range?.requiredBytes || least || BYTES_DEFAULT, BYTES_MIN);
   const bytes = Math.ceil(wanted / REGION_BYTES) * REGION_BYTES;
   const limit = range?.limitBytes ?? 0;
   if (limit > 0 && bytes > limit)
@@ -192,7 +192,7 @@ const methods = (volumes: VolumesProcess): Record<string, Record<string, (reques
       }
       const node = accessibilityRequirements?.preferred[0]?.segments[TOPOLOGY_KEY];
       const copies = copiesOf(parameters);
-      const shared = volumeCapabilities.some(isForMany);
+      const shared = volumeCapabilities.some(isMultiNode);
       const source = await sourceOf(volumes, request);
       const bytes = bytesOf(capacityRange, source?.bytes);
       if (bytes < XFS_BYTES_MIN && source === undefined && volumeCapabilities.some((one) => typeOf(one) === 'xfs'))

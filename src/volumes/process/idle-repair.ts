@@ -8,14 +8,14 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ServedVolume } from './served-volume.ts';
 
 /** The polling interval while a volume lacks a copy. Otherwise nothing is polled. */
-const LOOK_MS = 5000;
+const CHECK_MS = 5000;
 /** The node with the first in-sync copy starts. Each next one starts this many polls later, if none has. */
-const LOOKS_EACH = 3;
+const POLLS_PER_RANK = 3;
 /** The polls between two attempts, if a copy did not get in sync. */
-const LOOKS_AFTER = 120;
+const POLLS_BETWEEN_ATTEMPTS = 120;
 const POLL_MS = 250;
 /** An attempt is abandoned if the copies make no progress for this long. */
-const STILL_MS = 30_000;
+const STALL_MS = 30_000;
 
 export interface IdleRepairOptions {
   node: () => string;
@@ -32,10 +32,10 @@ const lacksCopy = ({ writer, source, copies }: VolumeRecord): boolean =>
 export class IdleRepair {
   readonly #options: IdleRepairOptions;
   /** How often each volume was seen to lack a copy; below 0 after an attempt. */
-  #looks = new Map<string, number>();
-  #isLooking = false;
+  #polls = new Map<string, number>();
+  #isPolling = false;
   /** One volume at a time. */
-  #isAtWork = false;
+  #isRepairing = false;
 
   constructor(options: IdleRepairOptions) {
     this.#options = options;
@@ -43,44 +43,44 @@ export class IdleRepair {
 
   /** A record has changed. */
   learn(record: VolumeRecord): void {
-    if (this.#isLooking || !lacksCopy(record)) return;
-    this.#isLooking = true;
-    setTimeout(() => this.#look(), LOOK_MS).unref();
+    if (this.#isPolling || !lacksCopy(record)) return;
+    this.#isPolling = true;
+    setTimeout(() => this.#poll(), CHECK_MS).unref();
   }
 
-  #look(): void {
-    this.#isLooking = false;
-    const before = this.#looks;
-    this.#looks = new Map();
+  #poll(): void {
+    this.#isPolling = false;
+    const before = this.#polls;
+    this.#polls = new Map();
     for (const record of this.#options.records.values()) {
       if (!lacksCopy(record)) continue;
       this.learn(record);
       const looks = (before.get(record.id) ?? -1) + 1;
-      this.#looks.set(record.id, looks);
+      this.#polls.set(record.id, looks);
       const whole = record.copies.filter(({ state }) => state === 'whole');
       const place = whole.findIndex(({ node }) => node === this.#options.node());
-      if (this.#isAtWork || place === -1 || looks < place * LOOKS_EACH) continue;
-      this.#looks.set(record.id, -LOOKS_AFTER);
+      if (this.#isRepairing || place === -1 || looks < place * POLLS_PER_RANK) continue;
+      this.#polls.set(record.id, -POLLS_BETWEEN_ATTEMPTS);
       void this.#repair(record.id);
     }
   }
 
   async #repair(id: string): Promise<void> {
     const { lend, log } = this.#options;
-    this.#isAtWork = true;
+    this.#isRepairing = true;
     try {
-      await lend(id, (volume) => this.#untilWhole(volume));
+      await lend(id, (volume) => this.#untilInSync(volume));
     } catch (error) {
       log(`the copies of ${id}, which is not in use, could not be resynced: ${messageOf(error)}`);
     } finally {
-      this.#isAtWork = false;
+      this.#isRepairing = false;
     }
   }
 
-  async #untilWhole(volume: ServedVolume): Promise<void> {
+  async #untilInSync(volume: ServedVolume): Promise<void> {
     const { records, isWanted } = this.#options;
     let [missing, changedMs] = ['', performance.now()];
-    while (!isWanted(volume.id) && !volume.hasEnded && performance.now() - changedMs < STILL_MS) {
+    while (!isWanted(volume.id) && !volume.hasEnded && performance.now() - changedMs < STALL_MS) {
       if (records.get(volume.id)?.copies.every(({ state }) => state === 'whole') === true) return;
       const now = JSON.stringify(volume.missing);
       if (now !== missing) [missing, changedMs] = [now, performance.now()];

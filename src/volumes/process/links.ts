@@ -128,7 +128,7 @@ export class Links {
     if (address === undefined || this.#certificates === undefined)
       throw new Fault('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
     const socket = connect({
-      ...wayTo(node, address, this.#certificates),
+      ...senderTo(node, address, this.#certificates),
       ALPNProtocols: [PIECES],
       timeout: CONNECT_MS,
     });
@@ -239,7 +239,7 @@ export class Links {
   }
 
   #connect(node: string, address: string, certificates: Certificates): void {
-    const socket = connect({ ...wayTo(node, address, certificates), ALPNProtocols: [MESSAGES] });
+    const socket = connect({ ...senderTo(node, address, certificates), ALPNProtocols: [MESSAGES] });
     const link: Outgoing = { socket, isOpen: false, send: createSender(socket) };
     this.#outgoing.set(node, link);
     const late = setTimeout(() => socket.destroy(), CONNECT_MS);
@@ -271,7 +271,7 @@ export class Links {
   }
 }
 
-function wayTo(node: string, address: string, certificates: Certificates): ConnectionOptions {
+function senderTo(node: string, address: string, certificates: Certificates): ConnectionOptions {
   const at = address.lastIndexOf(':');
   return {
     ...certificates,

@@ -9,13 +9,13 @@ import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
 
 /** Changes when the machine boots, after which unsynced data may be gone. */
-const lifeOfMachine = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+const bootId = (): string => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 
 type Answer = (message: FromCopy) => void;
 type Result = Parameters<Copy['finished']>[1];
 
 /** How many regions one scrub step examines until it finds one to read. Of those with checksums it reads only a fraction. */
-const LOOKS = 256;
+const SCRUB_REGIONS = 256;
 const CHECK_EVERY = 64;
 
 export class LocalCopy {
@@ -23,7 +23,7 @@ export class LocalCopy {
   readonly snapshots: SnapshotFiles;
   readonly #copy: Copy;
   /** The newest link to each writer. */
-  readonly #ways = new Map<string, Answer>();
+  readonly #writerLinks = new Map<string, Answer>();
   readonly #sums: BlockSums;
   #nextCheck = 0;
   #checks = 1;
@@ -43,7 +43,7 @@ export class LocalCopy {
     this.#copy = new Copy({
       ...(stored && { stored }),
       regions: Math.ceil(bytes / REGION_BYTES),
-      life: lifeOfMachine(),
+      life: bootId(),
       nowMs: performance.now(),
     });
   }
@@ -62,7 +62,7 @@ export class LocalCopy {
   }
 
   receive(from: string, message: ToCopy, answer: Answer): void {
-    this.#ways.set(from, answer);
+    this.#writerLinks.set(from, answer);
     this.#copy.receive(from, message, performance.now());
     this.#pump();
   }
@@ -96,7 +96,7 @@ export class LocalCopy {
    */
   check(): boolean {
     const { marks } = this.#copy;
-    for (let count = 0; count < LOOKS && count < marks.length; count += 1) {
+    for (let count = 0; count < SCRUB_REGIONS && count < marks.length; count += 1) {
       const region = this.#nextCheck;
       this.#nextCheck = (region + 1) % marks.length;
       if (!this.#copy.isSettled(region)) continue;
@@ -148,7 +148,7 @@ export class LocalCopy {
           );
         }
       }
-      for (const { to, message } of messages) this.#ways.get(to)?.(message);
+      for (const { to, message } of messages) this.#writerLinks.get(to)?.(message);
     }
     this.#isPumping = false;
   }

@@ -63,7 +63,7 @@ export class OwnCopies {
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
   /** Serializes opening, closing and moving the files of each volume. */
-  readonly #inTurn = createSequences();
+  readonly #serialized = createSequences();
   /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
   /** Since when no record has named each copy. */
@@ -105,7 +105,7 @@ export class OwnCopies {
   async #compareEach(attempt: (id: string, work: Promise<unknown>) => Promise<unknown>): Promise<void> {
     const stored = [...(await namesIn(this.#folder)), ...(await this.#setAside.list()).keys()];
     for (const id of new Set([...stored, ...this.#compared.keys()])) {
-      if (this.#isNamed(this.#on.recordOf(id))) await this.#settle(id);
+      if (this.#isNamed(this.#on.recordOf(id))) await this.#reconcile(id);
       if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
       else if (!this.#unnamedMs.has(id)) this.#unnamedMs.set(id, performance.now());
       else if (performance.now() - this.#unnamedMs.get(id)! >= FORGOTTEN_MS) await attempt(id, this.#forget(id));
@@ -131,12 +131,12 @@ export class OwnCopies {
     this.#isClosed = true;
     clearTimeout(this.#comparing);
     clearTimeout(this.#checking);
-    for (const id of [...this.#held.keys()]) await this.#inTurn(id, () => this.#close(id));
+    for (const id of [...this.#held.keys()]) await this.#serialized(id, () => this.#close(id));
   }
 
   /** Also one that is being opened. */
   async of(id: string): Promise<LocalCopy | undefined> {
-    return await this.#inTurn(id, async () => await Promise.resolve(this.open.get(id)));
+    return await this.#serialized(id, async () => await Promise.resolve(this.open.get(id)));
   }
 
   learn(record: VolumeRecord, node: string): void {
@@ -144,9 +144,9 @@ export class OwnCopies {
     this.#node = node;
     const held = this.#held.get(id);
     if (held !== undefined && (this.#isUncompared(record, held) || held.epoch !== lineage?.epoch)) this.open.delete(id);
-    if (this.#compared.get(id)?.revision !== record.revision && this.#isNamed(record)) void this.#settle(id);
+    if (this.#compared.get(id)?.revision !== record.revision && this.#isNamed(record)) void this.#reconcile(id);
     for (const { name } of discarded.filter((one) => one.node === node))
-      void this.#inTurn(id, () => this.#setAside.discard(id, name)).then(
+      void this.#serialized(id, () => this.#setAside.discard(id, name)).then(
         () => this.#on.changed(),
         (error: unknown) => this.#on.log(`a copy of ${id} is not discarded: ${messageOf(error)}`),
       );
@@ -164,8 +164,8 @@ export class OwnCopies {
   }
 
   /** Reconciles the copy with the newest record. Never rejects. */
-  async #settle(id: string): Promise<void> {
-    await this.#inTurn(id, async () => {
+  async #reconcile(id: string): Promise<void> {
+    await this.#serialized(id, async () => {
       const record = this.#on.recordOf(id);
       if (this.#isClosed || !this.#isNamed(record)) return;
       const { revision = 0 } = record;
@@ -188,7 +188,7 @@ export class OwnCopies {
       await this.#moveAside(id, 'another one was chosen');
       await this.#setAside.takeBack(id, from);
     }
-    let held = await this.#hold(record);
+    let held = await this.#openFiles(record);
     if (this.#isUncompared(record, held)) return;
     const isOther = (held.label?.volume ?? id) !== id;
     if (isOther || (!this.open.has(id) && !isKnown(await this.#factsOf(held), record, this.#node))) {
@@ -196,7 +196,7 @@ export class OwnCopies {
         id,
         isOther ? `it is of ${held.label!.volume}` : 'it has writes that the cluster does not know',
       );
-      held = await this.#hold(record);
+      held = await this.#openFiles(record);
     }
     const label = labelOf(record);
     const isGone = (await held.copy.files.measure()).isGone;
@@ -215,7 +215,7 @@ export class OwnCopies {
   }
 
   /** Opens the files, creating them if they are missing. */
-  async #hold(record: VolumeRecord): Promise<Held> {
+  async #openFiles(record: VolumeRecord): Promise<Held> {
     const { id, bytes, copies } = record;
     const hasOther = copies.some(({ node, state, isEmpty }) => node !== this.#node && state === 'whole' && !isEmpty);
     const known = this.#held.get(id);
@@ -263,7 +263,7 @@ export class OwnCopies {
   async #forget(id: string): Promise<void> {
     const record = await this.#on.newest(id);
     const cluster = this.#on.cluster();
-    await this.#inTurn(id, async () => {
+    await this.#serialized(id, async () => {
       if (this.#isClosed || this.#isNamed(this.#on.recordOf(id))) return;
       await this.#close(id);
       this.#compared.delete(id);
@@ -293,7 +293,7 @@ export class OwnCopies {
   async states(): Promise<Record<string, CopyState>> {
     const states: Record<string, CopyState> = {};
     for (const id of new Set([...(await readdir(this.#folder).catch(() => [])), ...this.#compared.keys()]))
-      states[id] = await this.#inTurn(id, () => this.#stateOf(id));
+      states[id] = await this.#serialized(id, () => this.#stateOf(id));
     for (const [id, removed] of await this.#removed.usedBytes()) states[id] = { ...states[id], removed };
     for (const [id, setAside] of await this.#setAside.list()) states[id] = { ...states[id], setAside };
     return states;

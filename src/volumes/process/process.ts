@@ -72,13 +72,13 @@ export class VolumesProcess {
   readonly #copies: OwnCopies;
   readonly #writers: Writers;
   /** Serializes the calls for each volume. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #queues = new Map<string, Promise<unknown>>();
   /** The number of calls for each volume, including the running one. */
   readonly #calls = new Map<string, number>();
   readonly #idleRepair: IdleRepair;
   readonly #snapshotRepair: SnapshotRepair;
   readonly #problems = new ProcessProblems();
-  #isGivingWay = false;
+  #isHandingOver = false;
   /** Callers that wait for the next records. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: Shares;
@@ -113,7 +113,7 @@ export class VolumesProcess {
       unstage: (id, path) => this.#writers.unstage(id, path),
       unbind: (id, path) => this.#writers.unbind(id, path),
       seal: (id, path) => this.#writers.seal(id, path),
-      inTurn: (id, work) => this.#inTurn(`${id}/files`, work),
+      inTurn: (id, work) => this.#serialized(`${id}/files`, work),
       isWriter: (id) => this.#writers.served.get(id)?.volume.hasEnded === false,
       wantLinks: () => this.#wantLinks(),
       isLinked: (name) => this.#links.isOpen(name),
@@ -138,7 +138,7 @@ export class VolumesProcess {
     this.#idleRepair = new IdleRepair({
       node,
       records: this.#records,
-      isWanted: (id) => this.#isGivingWay || this.#calls.get(id)! > 1,
+      isWanted: (id) => this.#isHandingOver || this.#calls.get(id)! > 1,
       lend: (id, work) => this.lend(id, work),
       log,
     });
@@ -189,7 +189,7 @@ export class VolumesProcess {
       ask: (question) => this.ask(question),
       change: (id, to) => this.change(id, to),
       release: (id, name) => this.release(id, name),
-      inTurn: (id, work) => this.#inTurn(id, work),
+      inTurn: (id, work) => this.#serialized(id, work),
       wantLinks: () => this.#wantLinks(),
       changed: () => this.#reportState(),
       busy: () => this.#reportState(BUSY_STATE_MS),
@@ -253,12 +253,12 @@ export class VolumesProcess {
   }
 
   /** Hands all volumes to a new program. Resolves when it has them. */
-  async #succeed(program: readonly string[]): Promise<void> {
+  async #handOver(program: readonly string[]): Promise<void> {
     // First finishes adopting the previous process's volumes, and all running calls.
     await this.#started.promise;
-    this.#isGivingWay = true;
-    await Promise.all(this.#turns.values());
-    this.#isGivingWay = false;
+    this.#isHandingOver = true;
+    await Promise.all(this.#queues.values());
+    this.#isHandingOver = false;
     const held: Inherited[] = [
       ...[...this.#writers.served.values()].flatMap(({ volume, device: loop }) =>
         loop === undefined || volume.hasEnded
@@ -337,20 +337,20 @@ export class VolumesProcess {
   /** Mounts a volume's file system, formatting a new volume first. */
   async stage(wanted: Omit<StagedVolume, 'published'>): Promise<void> {
     if ((await this.record(wanted.id)).shared === true)
-      await this.#inTurn(`${wanted.id}/files`, () => this.#shares.stage(wanted));
+      await this.#serialized(`${wanted.id}/files`, () => this.#shares.stage(wanted));
     else await this.#writers.stage(wanted);
   }
 
   async publish(id: string, path: string, isReadOnly: boolean): Promise<void> {
     if (this.#shares.has(id)) {
-      await this.#inTurn(`${id}/files`, () => this.#shares.publish(id, path, isReadOnly));
+      await this.#serialized(`${id}/files`, () => this.#shares.publish(id, path, isReadOnly));
       this.#problems.ended('mountPoints', path);
     } else await this.#writers.publish(id, path, isReadOnly);
   }
 
   async unpublish(id: string, path: string): Promise<void> {
     if (this.#shares.has(id)) {
-      await this.#inTurn(`${id}/files`, () => this.#shares.unpublish(id, path));
+      await this.#serialized(`${id}/files`, () => this.#shares.unpublish(id, path));
     } else await this.#writers.unpublish(id, path);
   }
 
@@ -362,7 +362,7 @@ export class VolumesProcess {
 
   async unstage(id: string, path: string): Promise<void> {
     // The home continues while others use the files.
-    if (this.#shares.has(id)) await this.#inTurn(`${id}/files`, () => this.#shares.unstage(id, path));
+    if (this.#shares.has(id)) await this.#serialized(`${id}/files`, () => this.#shares.unstage(id, path));
     else await this.#writers.unstage(id, path);
   }
 
@@ -376,7 +376,7 @@ export class VolumesProcess {
   }
 
   async expand(id: string, bytes: number): Promise<number> {
-    return await this.#inTurn(id, async () => {
+    return await this.#serialized(id, async () => {
       const until = performance.now() + SERVE_MS;
       // Its home may be elsewhere, where it grows as soon as the record does.
       if (this.#shares.has(id)) await this.ask({ record: id });
@@ -419,11 +419,11 @@ export class VolumesProcess {
     this.#links.wanted = nodes;
   }
 
-  async #inTurn<T>(id: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#turns.get(id) ?? Promise.resolve();
+  async #serialized<T>(id: string, work: () => Promise<T>): Promise<T> {
+    const before = this.#queues.get(id) ?? Promise.resolve();
     const turn = before.then(work, work);
     const settled = turn.catch(() => undefined);
-    this.#turns.set(id, settled);
+    this.#queues.set(id, settled);
     this.#calls.set(id, (this.#calls.get(id) ?? 0) + 1);
     try {
       return await turn;
@@ -431,7 +431,7 @@ export class VolumesProcess {
       const left = this.#calls.get(id)! - 1;
       if (left > 0) this.#calls.set(id, left);
       else this.#calls.delete(id);
-      if (this.#turns.get(id) === settled) this.#turns.delete(id);
+      if (this.#queues.get(id) === settled) this.#queues.delete(id);
     }
   }
 
@@ -443,7 +443,7 @@ export class VolumesProcess {
       await statfs(this.#folder);
       this.#control.sendToNode({ problems: this.#problems.report });
     }
-    if (succeed !== undefined) await this.#succeed(succeed.program);
+    if (succeed !== undefined) await this.#handOver(succeed.program);
     // A volume may have come since the node decided that.
     if (end === true && this.#copies.open.size + this.#writers.served.size === 0) {
       await this.#endCsi();

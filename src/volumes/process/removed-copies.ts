@@ -10,7 +10,7 @@ import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts'
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** If less than this fraction of the disk is free, the oldest ones are deleted earlier. */
-const FREE_LEAST = 0.1;
+const FREE_FRACTION_MIN = 0.1;
 /** A marker file in the folder of a recreated copy: the removed copy is outdated. */
 const OUTDATED = 'outdated';
 
@@ -74,14 +74,14 @@ export class RemovedCopies {
   }
 
   /** Deletes copies removed a day ago, and the oldest ones while the disk is nearly full. Returns true if there were any. */
-  async clean(nowMs: number, freePart = (): Promise<number> => freePartOf(this.#removed)): Promise<boolean> {
+  async clean(nowMs: number, freePart = (): Promise<number> => freeFractionOf(this.#removed)): Promise<boolean> {
     const ids = await namesIn(this.#removed);
     const aside = await Promise.all(
       ids.map(async (id) => ({ id, atMs: (await unlessMissing(stat(join(this.#removed, id))))?.mtimeMs ?? nowMs })),
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
-      if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_LEAST) continue;
+      if (nowMs - atMs < KEPT_MS && (await freePart()) >= FREE_FRACTION_MIN) continue;
       await deleteCopy(join(this.#removed, id));
       hasDeleted = true;
     }
@@ -89,7 +89,7 @@ export class RemovedCopies {
   }
 }
 
-async function freePartOf(folder: string): Promise<number> {
+async function freeFractionOf(folder: string): Promise<number> {
   const { bavail, blocks } = await statfs(folder);
   return bavail / blocks;
 }

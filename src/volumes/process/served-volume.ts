@@ -25,7 +25,7 @@ export interface ServedOptions {
 }
 
 /** Well below the kernel's hung-task timeout. */
-const LET_GO_MS = 20_000;
+const RELEASE_MS = 20_000;
 
 export class ServedVolume {
   readonly id: string;
@@ -34,7 +34,7 @@ export class ServedVolume {
   readonly #options: ServedOptions;
   #isPumping = false;
   #isPaused = false;
-  #isLettingGo = false;
+  #isReleasing = false;
   #isEndReported = false;
   #hasFailed = false;
   /** Requests of this process itself have odd numbers, those of the kernel even ones. */
@@ -156,7 +156,7 @@ export class ServedVolume {
    * continues.
    */
   async letGo(): Promise<void> {
-    this.#isLettingGo = true;
+    this.#isReleasing = true;
     this.file.pause();
     await this.#reached(() => this.file.waiting === 0);
     this.closeWriter();
@@ -164,10 +164,10 @@ export class ServedVolume {
   }
 
   async #reached(isSo: () => boolean): Promise<void> {
-    const until = performance.now() + LET_GO_MS;
+    const until = performance.now() + RELEASE_MS;
     while (!isSo()) {
       if (performance.now() > until) {
-        this.#isLettingGo = false;
+        this.#isReleasing = false;
         this.file.resume();
         throw new Fault('VOLUME_BUSY', `the volume ${this.id} does not become idle`, 'later');
       }
@@ -191,7 +191,7 @@ export class ServedVolume {
     }
     this.#isPumping = false;
     const { isFull } = this.#writer;
-    if (isFull !== this.#isPaused && !this.#isLettingGo) {
+    if (isFull !== this.#isPaused && !this.#isReleasing) {
       this.#isPaused = isFull;
       if (isFull) this.file.pause();
       else this.file.resume();

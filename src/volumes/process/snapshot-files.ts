@@ -21,7 +21,7 @@ import { differences, readRegion, writeParts } from './regions.ts';
 
 const HEAD_BYTES = 4096;
 /** Regions in memory while they are copied. */
-const KEPT_AT_ONCE = 4;
+const SAVED_AT_ONCE = 4;
 
 /** What a copy is told of a new snapshot. */
 export interface SnapshotAbout {
@@ -56,7 +56,7 @@ export class SnapshotFiles {
   readonly received: ReceivedSnapshots;
   readonly #folder: string;
   readonly #files: CopyFiles;
-  readonly #isRight: SnapshotFilesOptions['isRight'];
+  readonly #isIntact: SnapshotFilesOptions['isRight'];
   readonly #chain: SnapshotChain<StoredSnapshot>;
   readonly #log: (message: string) => void;
   /** Snapshots are removed one at a time. */
@@ -70,7 +70,7 @@ export class SnapshotFiles {
     this.received = received;
     this.#folder = folder;
     this.#files = files;
-    this.#isRight = isRight;
+    this.#isIntact = isRight;
     this.#chain = chain;
     this.#log = log;
   }
@@ -135,7 +135,7 @@ export class SnapshotFiles {
         for (let region = left.pop(); region !== undefined; region = left.pop())
           await this.#keep(region, newest).catch((error: unknown) => failures.set(region!, error));
       };
-      await Promise.all(Array.from({ length: KEPT_AT_ONCE }, keepSome));
+      await Promise.all(Array.from({ length: SAVED_AT_ONCE }, keepSome));
       await newest.data.datasync().catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
       for (const [region, error] of failures) await this.#lose(region, messageOf(error));
     }
@@ -177,7 +177,7 @@ export class SnapshotFiles {
     return await new Promise((resolve, reject) => {
       const at = region * REGION_BYTES;
       this.#files.read(at, REGION_BYTES, ({ data, error }) => {
-        if (data !== undefined && this.#isRight(at, data, this.#chain.marks))
+        if (data !== undefined && this.#isIntact(at, data, this.#chain.marks))
           resolve(Buffer.from(data.buffer, data.byteOffset, data.byteLength));
         else reject(new Fault('VOLUME_DAMAGED', `a region of the copy is ${error ?? 'damaged'}`, 'elsewhere'));
       });

@@ -197,7 +197,7 @@ export class Writers {
     for (const { id, path, type, flags } of this.mounts.all) {
       const served = this.served.get(id);
       if (served?.device === undefined || !served.volume.hasFailed || type === '' || flags.includes('ro')) continue;
-      if (!(await takesWrites(path))) this.#giveUp(served.volume, 'its file system refuses writes');
+      if (!(await takesWrites(path))) this.#unmountFailed(served.volume, 'its file system refuses writes');
     }
   }
 
@@ -205,7 +205,7 @@ export class Writers {
    * Unmounts a volume that no longer works. The kubelet notices that, stops the containers, and asks for the volume again if it is still
    * attached to this node (src/kubelet/pod/mount-watch.ts).
    */
-  #giveUp(volume: ServedVolume, why: string): void {
+  #unmountFailed(volume: ServedVolume, why: string): void {
     const { id } = volume;
     this.#host.log(`${id} can no longer be written here: ${why}`);
     this.#host.shares.diskEnded(id);
@@ -332,7 +332,7 @@ export class Writers {
           .catch((error: unknown) => this.#host.log(`${id}: ${messageOf(error)}`));
       },
       ended: (reason) => {
-        if (reason !== 'closed') this.#giveUp(volume, reason);
+        if (reason !== 'closed') this.#unmountFailed(volume, reason);
       },
     });
     this.served.set(id, { volume });

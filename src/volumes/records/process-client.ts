@@ -44,12 +44,12 @@ const PING_MS = 5000;
 /** Counted, not timed: a node that was paused itself has not read the responses. */
 const UNANSWERED_MAX = 3;
 /** The polling interval for `mark`, which is very cheap. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 /**
  * The same while the cluster has no volumes. Most nodes wake each second anyway; twice as often would raise an idle node's
  * CPU use.
  */
-const UNUSED_LOOK_MS = 1000;
+const UNUSED_POLL_MS = 1000;
 /** FUSE may become available later. Each attempt starts a process, so they back off. */
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 900_000;
@@ -163,7 +163,7 @@ export function createProcessClient(options: {
     if (message.log !== undefined) log.warn(message.log);
     if (message.port === undefined) return;
     portTimer?.cancel();
-    giveWay(message.program);
+    requestHandover(message.program);
     setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
       log.debug('the others do not know the process yet', { error: messageOf(error) });
       link?.close();
@@ -172,7 +172,7 @@ export function createProcessClient(options: {
   }
 
   /** The process may run an older release than this upgraded node. Its volumes keep working during the handover. */
-  function giveWay(running: string | undefined): void {
+  function requestHandover(running: string | undefined): void {
     const { id, command } = options.process.program;
     isOwnRelease = running === id;
     if (running === id || replaced.has(running)) return;
@@ -237,7 +237,7 @@ export function createProcessClient(options: {
 
   async function look(): Promise<number | void> {
     const mark = cluster.mark();
-    const restMs = clock.shared?.(UNUSED_LOOK_MS) ?? UNUSED_LOOK_MS;
+    const restMs = clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
     if (mark === undefined) return restMs;
     if (mark !== UNUSED) {
       unusedSinceMs = undefined;
@@ -255,7 +255,7 @@ export function createProcessClient(options: {
   }
 
   const loop = createLoop({
-    ...{ clock, look, pauseMs: LOOK_MS },
+    ...{ clock, look, pauseMs: POLL_MS },
     failed: (error) => log.debug('failed to list the volumes', { error: messageOf(error) }),
     log,
     problem: {

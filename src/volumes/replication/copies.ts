@@ -9,7 +9,7 @@ const STUCK_MS = 10_000;
 /** The retry delay for a copy whose disk returned an error. */
 const RETRY_MS = 15_000;
 /** The heartbeat intervals while the volume is in use, and while it is idle. Several fit into a lease (LEASE_MS). */
-const [BEAT_MS, IDLE_BEAT_MS] = [1000, 4000];
+const [HEARTBEAT_MS, IDLE_HEARTBEAT_MS] = [1000, 4000];
 
 type Welcome = Extract<FromCopy, { type: 'welcome' }>;
 
@@ -138,7 +138,7 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
 export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
   core.silent = 0;
-  const beatMs = core.operations.size + core.held.length > 0 || core.isDirty ? BEAT_MS : IDLE_BEAT_MS;
+  const beatMs = core.operations.size + core.held.length > 0 || core.isDirty ? HEARTBEAT_MS : IDLE_HEARTBEAT_MS;
   for (const peer of core.peers.values()) {
     if (stoodStill && peer.silentSinceMs !== undefined) peer.silentSinceMs = nowMs;
     if (nowMs - (peer.silentSinceMs ?? nowMs) >= SILENT_MS || (stuck & peer.bit) !== 0) core.silent |= peer.bit;

@@ -49,7 +49,7 @@ type SessionMessage = Exclude<ToCopy, { type: 'hello' | 'beat' }>;
 type Noted = Extract<ToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
 
 export class Copy {
-  readonly #life: string;
+  readonly #bootId: string;
   readonly #safe: Safeguards;
   #head: CopyHead;
   #marks: Float64Array;
@@ -85,7 +85,7 @@ export class Copy {
     safeguards?: Safeguards;
   }) {
     const { stored, regions, life, nowMs } = options;
-    this.#life = life;
+    this.#bootId = life;
     this.#safe = options.safeguards ?? SAFEGUARDS;
     this.#head = stored?.head ?? { generation: 0, even: 0, life, writers: [] };
     this.#marks = new Float64Array(Math.max(regions, stored?.marks.length ?? 0));
@@ -104,7 +104,7 @@ export class Copy {
     }
     if (message.type === 'hello') {
       if (message.generation === generation && message.session <= this.#session) return;
-      this.#greet(from, message, nowMs);
+      this.#acceptWriter(from, message, nowMs);
       return;
     }
     if (!this.#isCurrent(message)) return;
@@ -222,7 +222,7 @@ export class Copy {
    * From now on older writers are refused. The response waits for their last writes, which could otherwise land after newer
    * ones.
    */
-  #greet(from: string, message: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
+  #acceptWriter(from: string, message: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
     for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
     this.#head = { ...this.#head, generation, writers: [...new Set([...this.#leases.keys(), from])] };
@@ -265,7 +265,7 @@ export class Copy {
       if (message.type === 'even') {
         if (message.data !== undefined) snapshot = { mark: message.even + 1, about: message.data };
         this.#keepHot(message, marks);
-        this.#head = { ...this.#head, even: message.even, life: this.#life };
+        this.#head = { ...this.#head, even: message.even, life: this.#bootId };
         this.#lost = false;
       } else if (message.type === 'bye') {
         this.#leases.delete(this.#writer);
@@ -281,7 +281,7 @@ export class Copy {
           marks.set(region, Math.max(message.mark, marks.get(region) ?? 0, this.#marks[region]!));
           if (isSmall && this.#marks[region] === 0) fresh.add(region);
         }
-      } else if (!this.#lost) this.#head = { ...this.#head, life: this.#life };
+      } else if (!this.#lost) this.#head = { ...this.#head, life: this.#bootId };
     }
     this.#isNoting = true;
     const changed = [...marks];

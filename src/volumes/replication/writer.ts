@@ -33,7 +33,7 @@ export const BYTES_MAX = 16 * REGION_BYTES;
  */
 export const PATIENCE_MS = 60_000;
 /** The retry delay for an unanswered change of the record. */
-const ASK_MS = 2000;
+const RETRY_MS = 2000;
 
 export class Writer<R extends WriterRecord = WriterRecord> {
   readonly #core: Core;
@@ -199,7 +199,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     const stoodStill = nowMs - this.#tickedMs > 4 * TICK_MS;
     this.#tickedMs = nowMs;
     tickCopies(core, stoodStill, nowMs);
-    if (core.state === 'serving' && this.#isOutOfPatience(nowMs)) {
+    if (core.state === 'serving' && this.#hasTimedOut(nowMs)) {
       end(core, core.closing === 'bye' ? 'closed' : 'unreachable');
       return;
     }
@@ -216,7 +216,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       core.isDue = false;
       stepMark(core, nowMs);
       this.#takeover.step(nowMs);
-      this.#wish(nowMs);
+      this.#requestRecordChange(nowMs);
       fill(core, nowMs);
       this.#discard(nowMs);
       this.#finish(nowMs);
@@ -242,20 +242,20 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   }
 
   /** Requests a change of the record that lists which copies are in sync. */
-  #wish(nowMs: number): void {
+  #requestRecordChange(nowMs: number): void {
     const core = this.#core;
     const wished = core.state === 'ended' ? undefined : desiredCopies(core);
     if (wished === undefined) return;
     const { revision, ...record } = core.record;
     const text = JSON.stringify(wished.copies);
     const last = this.#asked;
-    if (last?.revision === revision && last?.copies === text && nowMs - last.atMs < ASK_MS) return;
+    if (last?.revision === revision && last?.copies === text && nowMs - last.atMs < RETRY_MS) return;
     this.#asked = { revision, copies: text, atMs: nowMs };
     for (const peer of wished.joined) peer.joining = 'asked';
     core.out.change = { revision: revision ?? 0, to: { ...record, copies: wished.copies } };
   }
 
-  #isOutOfPatience(nowMs: number): boolean {
+  #hasTimedOut(nowMs: number): boolean {
     const { closing, markedMs, operations, held, unleased } = this.#core;
     if (closing === 'bye') return nowMs - markedMs >= SILENT_MS;
     const isOld = ({ request, type, isAnswered, askedMs }: Operation): boolean =>

@@ -8,7 +8,7 @@ const [FILES_MAX, NAMES_MAX, CONTENT_BYTES_MAX] = [100_000, 200_000, 32 * 1024 *
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
 /** The most and the fewest files that are prefetched at once. */
-const [BRING_MAX, BRING_MIN] = [64, 4];
+const [PREFETCH_MAX, PREFETCH_MIN] = [64, 4];
 /** How many names are examined for one prefetch. */
 const STEPS_MAX = 1000;
 /** After this many prefetch misses in a row, the program is taken to read in another order. */
@@ -287,9 +287,9 @@ export class Cache {
       folder.order += 1;
       [folder.rest, folder.misses, folder.unread] = [undefined, 0, 0];
     }
-    const wanted = Math.min(BRING_MAX, folder.reads * 2);
+    const wanted = Math.min(PREFETCH_MAX, folder.reads * 2);
     const order = ORDERS[folder.order];
-    if (wanted < BRING_MIN || folder.isAsked || folder.unread > wanted / 4 || order === undefined) return undefined;
+    if (wanted < PREFETCH_MIN || folder.isAsked || folder.unread > wanted / 4 || order === undefined) return undefined;
     const found: bigint[] = [];
     folder.rest ??= after(node, order(folder.names));
     for (let step = 0; step < STEPS_MAX && found.length < wanted; step += 1) {

@@ -20,7 +20,7 @@ const NAMES_BYTES = 64 * 1024;
 /** The content of a smaller file comes with the answer to OPEN. */
 const SMALL_BYTES_MAX = 128 * 1024;
 /** The size limit of one prefetch. */
-const BROUGHT_BYTES_MAX = 1024 * 1024;
+const PREFETCH_BYTES_MAX = 1024 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
 const [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH, AT_REMOVEDIR] = [0x100, 0x1000, 0x200];
 const STATX_ALL = 0xfff;
@@ -47,7 +47,7 @@ const SET = {
 const [UTIME_NOW, UTIME_OMIT] = [0x3fffffffn, 0x3ffffffen];
 const UNCHANGED = 0xffffffff;
 /** Flags that ask to clear S_ISUID and S_ISGID: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
-const [WRITE_KILLS_MARKS, OPEN_KILLS_MARKS] = [4, 1];
+const [WRITE_KILL_SUIDGID, OPEN_KILL_SUIDGID] = [4, 1];
 const EMPTY = Buffer.from('\0');
 
 interface OpenNode {
@@ -61,7 +61,7 @@ const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   return [bytes.subarray(from, end), end];
 };
 /** Refuses ACLs, which the kernels that check permissions do not see here. */
-function refuseLists(name: Buffer): void {
+function refuseAcls(name: Buffer): void {
   if (name.toString('latin1').startsWith('system.posix_acl')) throw new FileError(ERRNO.EOPNOTSUPP);
 }
 const pathOf = (descriptor: number): Buffer => Buffer.from(`/proc/self/fd/${descriptor}\0`);
@@ -176,7 +176,7 @@ export class Files {
       case OP.WRITE:
         return this.#write(request);
       case OP.STATFS:
-        return this.#room();
+        return this.#freeSpace();
       case OP.FSYNC:
       case OP.FSYNCDIR:
         return this.#sync(node, body);
@@ -186,7 +186,7 @@ export class Files {
       case OP.READDIRPLUS:
         return this.#list(node, body, operation === OP.READDIRPLUS);
       case OP.BRING:
-        return this.#bring(nodesIn(body));
+        return this.#prefetch(nodesIn(body));
       default:
         return this.#rare(request);
     }
@@ -197,7 +197,7 @@ export class Files {
     switch (operation) {
       case OP.SETXATTR: {
         const [name, next] = textTo(body, 8);
-        refuseLists(name);
+        refuseAcls(name);
         const size = body.readUInt32LE(0);
         const value = size === 0 ? EMPTY : body.subarray(next, next + size);
         return this.#withNode(node, (at) => {
@@ -207,7 +207,7 @@ export class Files {
       }
       case OP.GETXATTR:
       case OP.LISTXATTR:
-        if (operation === OP.GETXATTR) refuseLists(textTo(body, 8)[0]);
+        if (operation === OP.GETXATTR) refuseAcls(textTo(body, 8)[0]);
         return this.#withNode(node, (at) => {
           const size = body.readUInt32LE(0);
           const value = Buffer.alloc(Math.max(8, size));
@@ -373,7 +373,7 @@ export class Files {
         if (!(error instanceof FileError) || error.errno !== ERRNO.EEXIST || (flags & O.EXCL) !== 0) throw error;
         isNew = false;
       }
-    if (isNew) this.#giveTo(uid, gid, folder, name);
+    if (isNew) this.#setOwner(uid, gid, folder, name);
     const entry = this.#entry(folder, name);
     if (operation !== OP.CREATE) return entry;
     // ext4 flushes a file that was truncated to zero when it is closed, and would do so for each new file.
@@ -382,7 +382,7 @@ export class Files {
   }
 
   /** A folder with S_ISGID has already set the group. */
-  #giveTo(uid: number, gid: number, folder: number, name: Buffer): void {
+  #setOwner(uid: number, gid: number, folder: number, name: Buffer): void {
     const libc = this.#libc;
     libc.statx(folder, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
     const keepsGroup = (this.#status.readUInt16LE(28) & S_ISGID) !== 0;
@@ -400,7 +400,7 @@ export class Files {
     const path = pathOf(at);
     if ((valid & SET.SIZE) !== 0) {
       libc.truncate(path, body.readBigInt64LE(16));
-      if ((valid & SET.KILL_MARKS) !== 0) this.#dropMarks(at);
+      if ((valid & SET.KILL_MARKS) !== 0) this.#clearSetId(at);
     }
     if ((valid & (SET.UID | SET.GID)) !== 0) {
       const [uid, gid] = [SET.UID, SET.GID].map((flag, index) =>
@@ -430,7 +430,7 @@ export class Files {
     const { descriptor } = this.#open.get(node)!;
     if ((flags & O.TRUNC) !== 0) {
       this.#libc.truncate(pathOf(descriptor), 0n);
-      if ((openFlags & OPEN_KILLS_MARKS) !== 0) this.#dropMarks(descriptor);
+      if ((openFlags & OPEN_KILL_SUIDGID) !== 0) this.#clearSetId(descriptor);
     }
     return Buffer.concat([Buffer.alloc(16), this.#attributesAnswer(descriptor).subarray(16)]);
   }
@@ -449,11 +449,11 @@ export class Files {
   }
 
   /** Prefetches small files: for each its number (u64), length (u64), attributes and content. Other files are skipped. */
-  #bring(nodes: readonly bigint[]): Buffer {
+  #prefetch(nodes: readonly bigint[]): Buffer {
     const found: { node: bigint; head: Buffer; size: number }[] = [];
     let bytes = 0;
     for (const node of nodes) {
-      if (bytes > BROUGHT_BYTES_MAX) break;
+      if (bytes > PREFETCH_BYTES_MAX) break;
       try {
         const head = Buffer.concat([Buffer.alloc(16), this.attributes(node)]);
         const size = Number(head.readBigUInt64LE(16 + 8));
@@ -484,7 +484,7 @@ export class Files {
     return Buffer.concat(parts);
   }
 
-  #dropMarks(at: number): void {
+  #clearSetId(at: number): void {
     this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
     const mode = this.#status.readUInt16LE(28);
     const marks = (mode & S_ISUID) | ((mode & S_IXGRP) === 0 ? 0 : mode & S_ISGID);
@@ -507,7 +507,7 @@ export class Files {
         libc.statx(file, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
         at = this.#status.readBigInt64LE(40);
       }
-      if ((marks & WRITE_KILLS_MARKS) !== 0) this.#dropMarks(file);
+      if ((marks & WRITE_KILL_SUIDGID) !== 0) this.#clearSetId(file);
       answer.writeUInt32LE(libc.pwrite(file, body.subarray(40, 40 + size), BigInt(size), at), 0);
       return answer;
     });
@@ -542,7 +542,7 @@ export class Files {
     return EMPTY.subarray(1);
   }
 
-  #room(): Buffer {
+  #freeSpace(): Buffer {
     const room = statfsSync(`/proc/self/fd/${this.#root}`, { bigint: true });
     const answer = Buffer.alloc(80);
     [room.blocks, room.bfree, room.bavail, room.files, room.ffree].forEach((value, index) =>

@@ -47,7 +47,7 @@ export const GRACE_MS = 10_000;
 const ANSWERS_MAX = 512;
 const LOCKS_MAX = 100_000;
 /** Delays disk errors: one may mean that another node is the home now, so machines should learn that first and retry there. */
-const DOUBT_MS = 3000;
+const ERROR_DELAY_MS = 3000;
 
 export interface HomeFiles {
   answer(request: Request): Buffer | Promise<Buffer>;
@@ -155,7 +155,7 @@ export class Home {
         return;
       }
       case FRAME.TRUST:
-        this.#trust(client, content, nowMs);
+        this.#renewLeases(client, content, nowMs);
         return;
       case FRAME.OPENED: {
         const session = this.#sessions.get(client);
@@ -185,10 +185,10 @@ export class Home {
     for (const [client, { silentSinceMs }] of this.#sessions)
       if (silentSinceMs !== undefined && nowMs - silentSinceMs > SESSION_MS) this.#forget(client);
     this.#leases.tick(nowMs);
-    while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= DOUBT_MS) this.#failed.shift()!.answer();
+    while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS) this.#failed.shift()!.answer();
     if (nowMs < this.#graceUntilMs) return;
     this.#awaited.clear();
-    this.#goOn();
+    this.#endGrace();
     for (const ask of this.#delayed.splice(0)) ask();
   }
 
@@ -229,7 +229,7 @@ export class Home {
   }
 
   /** All machines are back, or their grace period is over. */
-  #goOn(): void {
+  #endGrace(): void {
     if (this.#awaited.size === 0) for (const ask of this.#held.splice(0)) ask();
   }
 
@@ -248,10 +248,10 @@ export class Home {
    * Lets the machine use its cache, and acknowledge this many bytes of writes locally. The volume has space for twice the sum
    * over all machines.
    */
-  #trust(client: string, content: Buffer, nowMs: number): void {
+  #renewLeases(client: string, content: Buffer, nowMs: number): void {
     if (this.#sessions.get(client)?.remembers !== true) return;
     // Its earlier writes arrived before this.
-    if (this.#awaited.delete(client)) this.#goOn();
+    if (this.#awaited.delete(client)) this.#endGrace();
     this.#leases.asked(client, nowMs);
     const answer = Buffer.alloc(16);
     content.copy(answer, 0, 0, 8);

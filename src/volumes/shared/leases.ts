@@ -28,7 +28,7 @@ interface Waiting {
 
 export class Leases {
   /** The machines with a lease on each file. Files with a single machine share its list. */
-  readonly #knowing = new Map<bigint, readonly string[]>();
+  readonly #holders = new Map<bigint, readonly string[]>();
   readonly #alone = new Map<bigint, string>();
   /** In order of last write. */
   readonly #writers = new Map<bigint, string>();
@@ -38,10 +38,10 @@ export class Leases {
    * Files that changed recently while others had leases. Only the machine that changed them gets a lease, or none ('') if
    * there are several.
    */
-  readonly #restless = new Map<bigint, string>();
+  readonly #contended = new Map<bigint, string>();
   readonly #single = new Map<string, readonly string[]>();
   /** When each machine last renewed its leases. */
-  readonly #askedMs = new Map<string, number>();
+  readonly #renewedMs = new Map<string, number>();
   #waiting: Waiting[] = [];
   readonly #recall: (client: string, nodes: bigint[]) => void;
 
@@ -53,31 +53,31 @@ export class Leases {
   begin(client: string, nowMs: number): void {
     this.forget(client);
     this.#single.set(client, [client]);
-    this.#askedMs.set(client, nowMs);
+    this.#renewedMs.set(client, nowMs);
   }
 
   asked(client: string, nowMs: number): void {
-    if (!this.#askedMs.has(client)) this.begin(client, nowMs);
-    this.#askedMs.set(client, nowMs);
+    if (!this.#renewedMs.has(client)) this.begin(client, nowMs);
+    this.#renewedMs.set(client, nowMs);
   }
 
   /** False if no lease is granted, so the response about these files must not be cached. */
   grant(client: string, nodes: readonly bigint[]): boolean {
     const single = this.#single.get(client);
     if (single === undefined || nodes.some((node) => this.#wanted.has(node))) return false;
-    if (this.#restless.size > 0 && nodes.some((node) => (this.#restless.get(node) ?? client) !== client)) return false;
+    if (this.#contended.size > 0 && nodes.some((node) => (this.#contended.get(node) ?? client) !== client)) return false;
     for (const node of nodes) {
-      const known = this.#knowing.get(node);
-      if (known === undefined) this.#knowing.set(node, single);
-      else if (!known.includes(client)) this.#knowing.set(node, [...known, client]);
+      const known = this.#holders.get(node);
+      if (known === undefined) this.#holders.set(node, single);
+      else if (!known.includes(client)) this.#holders.set(node, [...known, client]);
     }
-    if (this.#knowing.size > LEASES_MAX) this.#shrink();
+    if (this.#holders.size > LEASES_MAX) this.#shrink();
     return true;
   }
 
   /** Whether this machine, which has the file open, is alone with it from now on. `grant` comes first. */
   leaveAlone(client: string, node: bigint): boolean {
-    if (this.#wanted.has(node) || this.#knowing.get(node) !== this.#single.get(client)) return false;
+    if (this.#wanted.has(node) || this.#holders.get(node) !== this.#single.get(client)) return false;
     this.#alone.set(node, client);
     this.#writers.delete(node);
     return true;
@@ -117,7 +117,7 @@ export class Leases {
       if (nodes === undefined) left.set(other, new Set([node]));
       else nodes.add(node);
     };
-    for (const node of changed) for (const other of this.#knowing.get(node) ?? []) add(other, node);
+    for (const node of changed) for (const other of this.#holders.get(node) ?? []) add(other, node);
     if (this.#alone.size > 0) for (const node of read) add(this.#alone.get(node) ?? client, node);
     if (left.size === 0) return false;
     const nodes = [...new Set([...left.values()].flatMap((some) => [...some]))];
@@ -125,7 +125,7 @@ export class Leases {
     this.#waiting.push({ nodes, left, go });
     for (const node of changed)
       if (this.#wanted.has(node))
-        this.#restless.set(node, (this.#restless.get(node) ?? client) === client ? client : '');
+        this.#contended.set(node, (this.#contended.get(node) ?? client) === client ? client : '');
     for (const [other, some] of left) this.#recall(other, [...some]);
     return true;
   }
@@ -133,31 +133,31 @@ export class Leases {
   /** This machine has given up its leases on these files. */
   confirmed(client: string, nodes: readonly bigint[]): void {
     for (const node of nodes) this.#drop(client, node);
-    this.#goOn(client, nodes);
+    this.#resume(client, nodes);
   }
 
   /** This machine is gone, or starts over. */
   forget(client: string): void {
     this.#single.delete(client);
-    this.#askedMs.delete(client);
-    for (const [node, known] of this.#knowing) if (known.includes(client)) this.#drop(client, node);
-    this.#goOn(client);
+    this.#renewedMs.delete(client);
+    for (const [node, known] of this.#holders) if (known.includes(client)) this.#drop(client, node);
+    this.#resume(client);
   }
 
   /** Called every second. The leases of a machine that has stopped renewing them expire. */
   tick(nowMs: number): void {
-    this.#restless.clear();
-    for (const [client, askedMs] of this.#askedMs) if (nowMs - askedMs > SILENT_MS) this.forget(client);
+    this.#contended.clear();
+    for (const [client, askedMs] of this.#renewedMs) if (nowMs - askedMs > SILENT_MS) this.forget(client);
   }
 
   #drop(client: string, node: bigint): void {
     this.closed(client, node);
-    const left = this.#knowing.get(node)?.filter((other) => other !== client) ?? [];
-    if (left.length === 0) this.#knowing.delete(node);
-    else this.#knowing.set(node, left.length === 1 ? (this.#single.get(left[0]!) ?? left) : left);
+    const left = this.#holders.get(node)?.filter((other) => other !== client) ?? [];
+    if (left.length === 0) this.#holders.delete(node);
+    else this.#holders.set(node, left.length === 1 ? (this.#single.get(left[0]!) ?? left) : left);
   }
 
-  #goOn(client: string, nodes?: readonly bigint[]): void {
+  #resume(client: string, nodes?: readonly bigint[]): void {
     const ready: Waiting[] = [];
     this.#waiting = this.#waiting.filter((waiting) => {
       const some = waiting.left.get(client);
@@ -179,7 +179,7 @@ export class Leases {
   }
 
   #shrink(): void {
-    const oldest = [...this.#knowing.keys().take(RECALLED_AT_ONCE)].filter((node) => !this.#wanted.has(node));
+    const oldest = [...this.#holders.keys().take(RECALLED_AT_ONCE)].filter((node) => !this.#wanted.has(node));
     if (oldest.length > 0) this.waits('', oldest, [], () => undefined);
   }
 }

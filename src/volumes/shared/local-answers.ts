@@ -104,7 +104,7 @@ export class LocalAnswers {
 
   #open(node: bigint, body: Buffer): Buffer | undefined {
     if ((body.readUInt32LE(0) & (O.ACCMODE | O.TRUNC)) !== 0) return undefined;
-    this.#bring(node);
+    this.#prefetch(node);
     const attributes = this.memory.attributes(node);
     if (attributes === undefined) return undefined;
     const version = versionIn(attributes);
@@ -118,7 +118,7 @@ export class LocalAnswers {
   }
 
   /** A program that reads some files of a folder is likely to read the others. */
-  #bring(node: bigint): void {
+  #prefetch(node: bigint): void {
     const next = this.memory.opened(node, (other, about) => this.#versions.get(other) === versionIn(about));
     if (next !== undefined) this.#options.bring(next.parent, bytesOf(next.found));
   }

@@ -32,8 +32,8 @@ export const wholeFile = (owner: Pick<Lock, 'client' | 'owner' | 'file' | 'kind'
 });
 
 const isSameOwner = (a: Lock, b: Lock): boolean => a.owner === b.owner && a.client === b.client;
-const meet = (a: Lock, b: Lock): boolean => a.start <= b.end && b.start <= a.end;
-const personOf = ({ client, owner }: Lock): string => `${client} ${owner}`;
+const overlap = (a: Lock, b: Lock): boolean => a.start <= b.end && b.start <= a.end;
+const ownerKeyOf = ({ client, owner }: Lock): string => `${client} ${owner}`;
 
 export class LockTable {
   /** Those that are held, by file. */
@@ -68,7 +68,7 @@ export class LockTable {
           lock.kind === wish.kind &&
           !isSameOwner(lock, wish) &&
           (lock.isExclusive || wish.isExclusive) &&
-          meet(lock, wish),
+          overlap(lock, wish),
       );
   }
 
@@ -86,7 +86,7 @@ export class LockTable {
     if (this.take(wish)) return 'taken';
     // flock(2): the held lock is released before waiting for the new one.
     if (wish.kind === 'flock') this.free(wish);
-    if (wish.kind === 'fcntl' && this.#waitsFor(wish, personOf(wish))) return 'deadlock';
+    if (wish.kind === 'fcntl' && this.#waitsFor(wish, ownerKeyOf(wish))) return 'deadlock';
     const waiting = this.#waiting.get(wish.file);
     if (waiting === undefined) this.#waiting.set(wish.file, [{ ticket, wish }]);
     else waiting.push({ ticket, wish });
@@ -167,10 +167,10 @@ export class LockTable {
   #waitsFor(wish: Lock, person: string, seen = new Set<string>()): boolean {
     const holders = (this.#held.get(wish.file) ?? []).filter(
       (lock) =>
-        lock.kind === 'fcntl' && !isSameOwner(lock, wish) && (lock.isExclusive || wish.isExclusive) && meet(lock, wish),
+        lock.kind === 'fcntl' && !isSameOwner(lock, wish) && (lock.isExclusive || wish.isExclusive) && overlap(lock, wish),
     );
     return holders.some((holder) => {
-      const name = personOf(holder);
+      const name = ownerKeyOf(holder);
       if (name === person) return true;
       if (seen.has(name)) return false;
       seen.add(name);
@@ -178,7 +178,7 @@ export class LockTable {
         .flat()
         .some(
           (other) =>
-            other.wish.kind === 'fcntl' && personOf(other.wish) === name && this.#waitsFor(other.wish, person, seen),
+            other.wish.kind === 'fcntl' && ownerKeyOf(other.wish) === name && this.#waitsFor(other.wish, person, seen),
         );
     });
   }

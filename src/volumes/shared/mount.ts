@@ -82,7 +82,7 @@ export interface MountState {
 
 export class SharedMount {
   readonly #kernel: Kernel;
-  #isLettingGo = false;
+  #isReleasing = false;
   #session = randomUUID() as string;
   readonly #pending = new Map<bigint, Pending>();
   #pendingBytes = 0;
@@ -95,7 +95,7 @@ export class SharedMount {
   /** Files that the home has delegated to this machine; writes to them are acknowledged locally. */
   readonly #alone = new Set<bigint>();
   /** The bytes that may be written locally; the volume has space for them whatever others write. */
-  #roomBytes = 0;
+  #writableBytes = 0;
   /** Machines that a next home waits for. */
   #others: readonly string[] = [];
   /** Files that were made here lately, and have no capabilities yet. */
@@ -111,7 +111,7 @@ export class SharedMount {
   /** False: a home of an earlier release, which syncs only single files, or one that failed to sync all. */
   #syncsAll = true;
   #mounted: string | undefined;
-  #homelessSinceMs: number | undefined = performance.now();
+  #disconnectedSinceMs: number | undefined = performance.now();
 
   /** `descriptor` is mounted already. `ended`: it was unmounted. */
   constructor(descriptor: number, ended: () => void, before?: MountState) {
@@ -150,12 +150,12 @@ export class SharedMount {
 
   /** Stops reading requests from the kernel. */
   pause(): void {
-    this.#isLettingGo = true;
+    this.#isReleasing = true;
     this.#pace();
   }
 
   resume(): void {
-    this.#isLettingGo = false;
+    this.#isReleasing = false;
     this.#pace();
   }
 
@@ -174,7 +174,7 @@ export class SharedMount {
   close(): void {
     // Nobody is left to ask for it later.
     if (this.#isWelcome && this.#unsynced.all.length > 0) this.#syncAll();
-    this.#say(frame(FRAME.BYE));
+    this.#sendFrame(frame(FRAME.BYE));
     this.#kernel.close();
   }
 
@@ -182,7 +182,7 @@ export class SharedMount {
 
   /** Called when a link to the home opens, or is replaced. */
   connect(send: (frame: Buffer) => void): void {
-    this.#distrust();
+    this.#dropLeases();
     this.#isWelcome = false;
     this.#send = send;
     const hello = this.#hello();
@@ -191,10 +191,10 @@ export class SharedMount {
   }
 
   disconnect(nowMs: number): void {
-    this.#distrust();
+    this.#dropLeases();
     this.#send = undefined;
     this.#isWelcome = false;
-    this.#homelessSinceMs ??= nowMs;
+    this.#disconnectedSinceMs ??= nowMs;
   }
 
   receive(bytes: Buffer, nowMs: number): void {
@@ -215,15 +215,15 @@ export class SharedMount {
         this.#recalled(nodesIn(content));
         return;
       case FRAME.TRUST:
-        if (!this.#isTrusting) this.#distrust();
+        if (!this.#isTrusting) this.#dropLeases();
         this.#trustedUntilMs = content.readDoubleLE(0) + TRUST_MS;
-        this.#roomBytes = content.readDoubleLE(8);
+        this.#writableBytes = content.readDoubleLE(8);
         return;
       case FRAME.OTHERS:
         this.#others = JSON.parse(content.toString()) as string[];
         return;
       case FRAME.WAIT:
-        if (this.#homelessSinceMs !== undefined) this.#homelessSinceMs = nowMs;
+        if (this.#disconnectedSinceMs !== undefined) this.#disconnectedSinceMs = nowMs;
         for (const pending of this.#pending.values()) pending.sinceMs = nowMs;
         return;
       default:
@@ -231,19 +231,19 @@ export class SharedMount {
   }
 
   /** In the order of the calls. */
-  #say(bytes: Buffer, mayWait = false): void {
+  #sendFrame(bytes: Buffer, mayWait = false): void {
     if (mayWait && this.#isTrusting && this.#delayedBytes + bytes.length < DELAYED_BYTES_MAX) {
       this.#delayed.push(bytes);
       this.#delayedBytes += bytes.length;
-      this.#delay ??= setTimeout(() => this.#sayDelayed(), DELAY_MS);
+      this.#delay ??= setTimeout(() => this.#sendDelayed(), DELAY_MS);
     } else if (this.#delayed.length === 0) this.#send?.(bytes);
     else {
       this.#delayed.push(bytes);
-      this.#sayDelayed();
+      this.#sendDelayed();
     }
   }
 
-  #sayDelayed(): void {
+  #sendDelayed(): void {
     clearTimeout(this.#delay);
     this.#delay = undefined;
     const frames = this.#delayed;
@@ -254,22 +254,22 @@ export class SharedMount {
   /** Every second. */
   tick(nowMs: number): void {
     this.#unsynced.nowMs = nowMs;
-    if (!this.#isTrusting) this.#distrust();
+    if (!this.#isTrusting) this.#dropLeases();
     // The home was not told about these while the cache was trusted.
     if (!this.#isTrusting && this.#isWelcome) this.#announceOpen();
-    if (this.#isWelcome) this.#askTrust();
+    if (this.#isWelcome) this.#renewLeases();
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
     const isLate =
-      this.#homelessSinceMs === undefined
+      this.#disconnectedSinceMs === undefined
         ? ({ operation, sinceMs }: Pending) => operation !== OP.SETLKW && nowMs - sinceMs > ANSWER_MS
-        : () => nowMs - this.#homelessSinceMs! > HOME_MS;
+        : () => nowMs - this.#disconnectedSinceMs! > HOME_MS;
     for (const [unique, pending] of this.#pending) if (isLate(pending)) this.#fail(unique, ERRNO.EIO);
   }
 
-  #askTrust(): void {
+  #renewLeases(): void {
     const content = Buffer.alloc(8);
     content.writeDoubleLE(performance.now(), 0);
-    this.#say(frame(FRAME.TRUST, content));
+    this.#sendFrame(frame(FRAME.TRUST, content));
   }
 
   get #isTrusting(): boolean {
@@ -277,8 +277,8 @@ export class SharedMount {
   }
 
   /** No more recalls will come, so the cache cannot be trusted. */
-  #distrust(): void {
-    this.#sayDelayed();
+  #dropLeases(): void {
+    this.#sendDelayed();
     this.#trustedUntilMs = 0;
     this.#known.memory.clear();
     this.#alone.clear();
@@ -286,7 +286,7 @@ export class SharedMount {
 
   #announceOpen(nodes?: readonly bigint[]): void {
     const open = this.#held.takeQuiet(nodes);
-    if (open.length > 0) this.#say(frame(FRAME.OPENED, open));
+    if (open.length > 0) this.#sendFrame(frame(FRAME.OPENED, open));
   }
 
   /** Another machine wants to change these files. Local writes are sent before the confirmation. */
@@ -299,7 +299,7 @@ export class SharedMount {
       this.#alone.delete(node);
       this.#kernel.forget(node);
     }
-    this.#say(frame(FRAME.RECALLED, bytesOf(nodes)));
+    this.#sendFrame(frame(FRAME.RECALLED, bytesOf(nodes)));
   }
 
   #hello(): Hello {
@@ -314,11 +314,11 @@ export class SharedMount {
     this.#mounted = mounted;
     this.#isWelcome = true;
     this.#syncsAll = true;
-    this.#homelessSinceMs = undefined;
+    this.#disconnectedSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
     for (const { bytes } of this.#pending.values()) this.#send?.(frame(FRAME.REQUEST, bytes));
     // Sent after them, so that the home knows that it has them all.
-    this.#askTrust();
+    this.#renewLeases();
   }
 
   // ── requests ────────────────────────────────────────────────────────────────────────────────
@@ -370,7 +370,7 @@ export class SharedMount {
           return;
         }
     }
-    const isHomeless = this.#homelessSinceMs !== undefined && performance.now() - this.#homelessSinceMs > HOME_MS;
+    const isHomeless = this.#disconnectedSinceMs !== undefined && performance.now() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
@@ -385,7 +385,7 @@ export class SharedMount {
     if (this.#mayWrite(request)) copy.writeUInt32LE(1, IN_HEAD + EARLY_AT);
     const pending = this.#keep(copy);
     if (pending.isAnswered) this.#kernel.answer(unique, 0, operation === OP.WRITE ? writtenAll(request) : undefined);
-    if (this.#isWelcome) this.#say(frame(FRAME.REQUEST, copy), pending.isAnswered);
+    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, copy), pending.isAnswered);
   }
 
   /** Asks something of its own. */
@@ -396,7 +396,7 @@ export class SharedMount {
     bytes.writeBigUInt64LE((this.#nextOwn += 2n), 8);
     bytes.writeBigUInt64LE(node, 16);
     this.#keep(bytes);
-    if (this.#isWelcome) this.#say(frame(FRAME.REQUEST, bytes));
+    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, bytes));
   }
 
   /** Programs that close a file without syncing it rely on this. */
@@ -435,7 +435,7 @@ export class SharedMount {
 
   #pace(): void {
     this.#kernel.isPaused =
-      this.#isLettingGo ||
+      this.#isReleasing ||
       this.#pending.size - this.#lockWaits >= REQUESTS_MAX ||
       this.#pendingBytes >= REQUEST_BYTES_MAX ||
       this.#unsynced.mustWait;
@@ -461,7 +461,7 @@ export class SharedMount {
   /** Only a request that waits for a lock can be interrupted; all others are answered soon. */
   #interrupt(bytes: Buffer, unique: bigint): void {
     if (this.#pending.get(unique)?.operation !== OP.SETLKW) return;
-    if (this.#isWelcome) this.#say(frame(FRAME.REQUEST, Buffer.from(bytes)));
+    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, Buffer.from(bytes)));
     else this.#fail(unique, ERRNO.EINTR);
   }
 
@@ -478,8 +478,8 @@ export class SharedMount {
     if (operation !== OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
     const size = body.readUInt32LE(16);
     // An append could be applied twice if the home's process died in between.
-    if ((body.readUInt32LE(32) & (O.APPEND | O.DSYNC)) !== 0 || size > this.#roomBytes) return false;
-    this.#roomBytes -= size;
+    if ((body.readUInt32LE(32) & (O.APPEND | O.DSYNC)) !== 0 || size > this.#writableBytes) return false;
+    this.#writableBytes -= size;
     return true;
   }
 

@@ -12,7 +12,7 @@ const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
 export class OpenState {
   readonly #open = new Map<bigint, number>();
   /** Those that the home has not been told about. */
-  readonly #quiet = new Map<bigint, number>();
+  readonly #unreported = new Map<bigint, number>();
   readonly #locks = new LockTable(() => undefined);
   /** By file and owner of fcntl locks: the handle of the open file through which it took the last one. */
   readonly #lockers = new Map<bigint, Map<string, bigint>>();
@@ -22,7 +22,7 @@ export class OpenState {
   constructor(before?: Hello) {
     if (before === undefined) return;
     for (const { node, count } of before.open) this.#open.set(BigInt(node), count);
-    for (const { node, count } of before.quiet ?? []) this.#quiet.set(BigInt(node), count);
+    for (const { node, count } of before.quiet ?? []) this.#unreported.set(BigInt(node), count);
     for (const { node, end, ...lock } of before.locks)
       this.#locks.take({ ...lock, client: '', file: BigInt(node), end: end ?? END });
     for (const { node, owner, handle } of before.lockers ?? []) this.#noteLocker(BigInt(node), owner, BigInt(handle));
@@ -37,7 +37,7 @@ export class OpenState {
     const lockers = [...this.#lockers].flatMap(([node, owners]) =>
       [...owners].map(([owner, handle]) => ({ node: String(node), owner, handle: String(handle) })),
     );
-    return { open: listOf(this.#open), quiet: listOf(this.#quiet), locks, lockers };
+    return { open: listOf(this.#open), quiet: listOf(this.#unreported), locks, lockers };
   }
 
   // ── files ───────────────────────────────────────────────────────────────────────────────────
@@ -45,16 +45,16 @@ export class OpenState {
   /** `isQuiet`: the home was not asked. */
   opened(node: bigint, isQuiet: boolean): void {
     this.#open.set(node, (this.#open.get(node) ?? 0) + 1);
-    if (isQuiet) this.#quiet.set(node, (this.#quiet.get(node) ?? 0) + 1);
+    if (isQuiet) this.#unreported.set(node, (this.#unreported.get(node) ?? 0) + 1);
   }
 
   /** On RELEASE. Returns true if the home need not be told. */
   closed({ node, body }: Request): boolean {
     this.#locks.free(wholeFile({ client: '', owner: ownerIn(body), file: node, kind: 'flock' }));
-    const [count, quiet] = [this.#open.get(node) ?? 0, this.#quiet.get(node) ?? 0];
+    const [count, quiet] = [this.#open.get(node) ?? 0, this.#unreported.get(node) ?? 0];
     const isQuiet = quiet > 0 && ((body.readUInt32LE(8) & O.ACCMODE) === 0 || quiet >= count);
-    if (quiet > 1 && isQuiet) this.#quiet.set(node, quiet - 1);
-    else if (isQuiet) this.#quiet.delete(node);
+    if (quiet > 1 && isQuiet) this.#unreported.set(node, quiet - 1);
+    else if (isQuiet) this.#unreported.delete(node);
     if (count > 1) this.#open.set(node, count - 1);
     else {
       this.#open.delete(node);
@@ -65,16 +65,16 @@ export class OpenState {
 
   /** The home knows that a program here has it open. */
   isOpenThere(node: bigint): boolean {
-    return (this.#open.get(node) ?? 0) > (this.#quiet.get(node) ?? 0);
+    return (this.#open.get(node) ?? 0) > (this.#unreported.get(node) ?? 0);
   }
 
   /** The opens of these files, or of all, that the home does not know yet. They count as reported afterwards. */
-  takeQuiet(nodes: readonly bigint[] = [...this.#quiet.keys()]): OpenFile[] {
+  takeQuiet(nodes: readonly bigint[] = [...this.#unreported.keys()]): OpenFile[] {
     const files = new Map<bigint, number>();
     for (const node of nodes) {
-      const count = this.#quiet.get(node);
+      const count = this.#unreported.get(node);
       if (count !== undefined) files.set(node, count);
-      this.#quiet.delete(node);
+      this.#unreported.delete(node);
     }
     return listOf(files);
   }

@@ -30,7 +30,7 @@ const TICK_MS = 1000;
 /** A home that is silent for this long is considered dead. */
 const SILENT_MS = 5000;
 /** The time between two attempts to reach the home. */
-const SEEK_MS = 200;
+const RECONNECT_MS = 200;
 /**
  * A disconnected home may come back. After this time other nodes ask the cluster to replace it; a node without a copy waits
  * longer.
@@ -41,7 +41,7 @@ const STAGE_MS = 90_000;
 const START_MS = 20_000;
 const READ_AHEAD_KB = 1024;
 /** The time for pending requests before another process takes over. */
-const LET_GO_MS = 5000;
+const RELEASE_MS = 5000;
 /** The whole process has 4 s to end its volumes. */
 const STOP_MS = 1000;
 
@@ -200,7 +200,7 @@ export class Shares {
   async unstage(id: string, path: string): Promise<void> {
     const used = this.#used.get(id);
     await device.unmount(path, ...(used === undefined ? ['-l'] : []));
-    if (used !== undefined) await settled([used], LET_GO_MS);
+    if (used !== undefined) await settled([used], RELEASE_MS);
     used?.mount.close();
     this.#used.delete(id);
     await this.#mounts.delete(id);
@@ -242,7 +242,7 @@ export class Shares {
   async letGo(held: readonly Held[]): Promise<void> {
     this.#isStopped = true;
     for (const { mount } of this.#used.values()) mount.pause();
-    await settled([...this.#used.values()], LET_GO_MS);
+    await settled([...this.#used.values()], RELEASE_MS);
     for (const [id, home] of this.#homes) {
       const running = await home.catch(() => undefined);
       if (running === undefined) continue;
@@ -299,7 +299,7 @@ export class Shares {
     };
     this.#used.set(id, used);
     this.#ticking ??= setInterval(() => this.#tick(), TICK_MS);
-    void this.#seek(used);
+    void this.#findHome(used);
     return used;
   }
 
@@ -320,7 +320,7 @@ export class Shares {
 
   #lose(used: Used): void {
     used.mount.disconnect(performance.now());
-    void this.#seek(used);
+    void this.#findHome(used);
   }
 
   /** From the home of a volume. */
@@ -346,23 +346,23 @@ export class Shares {
     used.mount.connect((bytes) => this.#sendHome(used, bytes));
   }
 
-  async #seek(used: Used): Promise<void> {
+  async #findHome(used: Used): Promise<void> {
     if (used.isSeeking) return;
     used.isSeeking = true;
     const sinceMs = performance.now();
     while (!used.mount.hasHome && !used.hasEnded && !this.#isStopped && this.#used.get(used.id) === used) {
       try {
-        await this.#look(used, sinceMs);
+        await this.#check(used, sinceMs);
       } catch (error) {
         // The caller is told that the volume has no home: another node was faster, or the cluster does not answer.
         if (performance.now() - sinceMs > STAGE_MS) this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
       }
-      await sleep(SEEK_MS);
+      await sleep(RECONNECT_MS);
     }
     used.isSeeking = false;
   }
 
-  async #look(used: Used, sinceMs: number): Promise<void> {
+  async #check(used: Used, sinceMs: number): Promise<void> {
     const { node } = this.#host;
     const record = await this.#host.newest(used.id);
     const { writer } = record;
@@ -586,7 +586,7 @@ async function finish(running: RunningHome): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   child.once('exit', () => resolve());
   writeTo(running.channel, '', Buffer.of(FINISH));
-  await Promise.race([promise, sleep(LET_GO_MS, undefined, { ref: false })]);
+  await Promise.race([promise, sleep(RELEASE_MS, undefined, { ref: false })]);
 }
 
 async function endOf({ child }: RunningHome): Promise<void> {

@@ -19,7 +19,7 @@ export class Unsynced {
   /** The request that syncs all. */
   #whole: { request: bigint; sinceMs: number } | undefined;
   /** The disk has other work until then. */
-  #restsUntilMs = 0;
+  #pausedUntilMs = 0;
   /** Errors of writes that were acknowledged locally, or lost with their home. */
   readonly #lost = new Map<bigint, number>();
 
@@ -47,7 +47,7 @@ export class Unsynced {
   /** Whether some are old enough to sync. After a slow sync, the disk is left alone for as long as that took. */
   get isDue(): boolean {
     const [sinceMs = Infinity] = this.#files.values();
-    return this.#whole === undefined && this.nowMs >= Math.max(sinceMs + AGE_MS, this.#restsUntilMs);
+    return this.#whole === undefined && this.nowMs >= Math.max(sinceMs + AGE_MS, this.#pausedUntilMs);
   }
 
   get mustWait(): boolean {
@@ -73,7 +73,7 @@ export class Unsynced {
     const files = this.#syncing.get(request);
     this.#syncing.delete(request);
     if (this.#whole?.request === request) {
-      this.#restsUntilMs = 2 * this.nowMs - this.#whole.sinceMs;
+      this.#pausedUntilMs = 2 * this.nowMs - this.#whole.sinceMs;
       this.#whole = undefined;
     }
     if (files !== undefined && !isSynced) for (const node of files) this.changed(node);
