@@ -137,8 +137,8 @@ test('every mistake that can be planted is explained', (t) => {
 });
 
 test('the manual has at most 35,000 words to read', (t) => {
-  // Table borders are not words. docs/reference/ is for look-up: programs write it, or reference.test.ts checks it.
+  // Counted as `wc -w` does. docs/reference/ is for look-up: programs write it, or reference.test.ts checks it.
   const toRead = ['README.md', ...docs.filter((page) => !page.startsWith('docs/reference/'))];
-  const words = toRead.flatMap((page) => read(page).match(/\S*[\p{L}\p{N}]\S*/gu) ?? []).length;
+  const words = toRead.flatMap((page) => read(page).match(/\S+/g) ?? []).length;
   t.true(words <= 35_000, `it has ${words}`);
 });
