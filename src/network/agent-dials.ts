@@ -7,7 +7,7 @@ import type { EndpointSlice } from '#src/api/objects/service.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import { directionsOf, selects } from './policy-rules.ts';
 
-/** Returns why the connection is refused; undefined: it is not. */
+/** Returns why the connection is refused; undefined if it is not. */
 export type RefusalOfDial = (place: { namespace: string; pod: string; port: number }) => string | undefined;
 
 /** It reads the copies that the proxy and the Pod network keep current. `hasPolicies`: this node enforces NetworkPolicies. */

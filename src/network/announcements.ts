@@ -1,5 +1,5 @@
 /**
- * Which addresses of load balancers a machine answers for. Pure: every machine comes to the same result from the same objects,
+ * Which load balancer addresses a machine answers for. Pure: every machine computes the same result from the same objects,
  * and when one fails its addresses spread over the others.
  */
 import { type AddressRange, isInPool } from '#src/api/address-pool.ts';

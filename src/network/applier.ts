@@ -1,6 +1,6 @@
 /**
- * Brings one part of the data plane to what is wanted: changes of a short time become one application, a failure is tried
- * again, and without a change it is applied now and then in case somebody undid it.
+ * Reconciles one part of the data plane: changes are debounced, a failure is retried, and the state is reapplied periodically
+ * in case another program undid it.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -10,7 +10,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** Changes within this time become one application. */
 const COALESCE_MS = 5;
-/** After an application, changes wait so many times the work that the thread did meanwhile, up to `restMsMax`. */
+/** After an apply, changes wait this many times as long as the thread was busy meanwhile, up to `restMsMax`. */
 const BUSY_RESTS = 8;
 /** Doubled with each failure, up to the longest. */
 const RETRY_MS = 1000;
@@ -24,10 +24,6 @@ export interface Applier {
   stop(): void;
 }
 
-/**
- * Brings one part of the data plane to what is wanted: changes of a short time become one application, a failure is tried
- * again, and without a change it is applied now and then in case somebody undid it.
- */
 export function createApplier(options: {
   clock: Clock;
   log: Log;

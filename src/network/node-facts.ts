@@ -10,7 +10,7 @@ import type { HostNode } from './service-rules.ts';
 export const SUBNETS = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const MACHINE = 'kontiki/machine-address';
-/** A condition of nodes that answer nobody, long before they count as not ready. */
+/** A condition of unreachable nodes, set long before they count as not ready. */
 export const UNANSWERED = 'KontikiUnanswered';
 
 /** Returns true if other nodes may rely on this node now. */
@@ -71,9 +71,7 @@ export function wireguardPortOf({ metadata }: Node): number | undefined {
 
 const subnetsOf = ({ metadata }: Node): string[] | undefined => metadata.annotations?.[SUBNETS]?.split(',');
 
-/**
- * Returns true if the machine of a node has the address by itself: each subnet is written with the machine's own address in it.
- */
+/** Whether the address is a node's own: each subnet is written with the machine's address in it. */
 export function isOwnAddress(ip: string, node: Node): boolean {
   const isReached = node.status?.addresses?.some(({ address }) => address === ip) === true;
   return isReached || subnetsOf(node)?.some((subnet) => subnet.split('/')[0] === ip) === true;

@@ -1,8 +1,10 @@
 /**
- * Enforces what Pods may receive and send: it makes NetworkPolicies rules of the data plane, on each node for its own Pods.
- * Owns: `given`, the addresses that this node gave to Pods, which the API learns of later; the order of rules before packets.
+ * Enforces NetworkPolicies: each node turns them into data plane rules for its own Pods.
+ * Owns: `given`, the addresses that this node gave to Pods, which the API learns later; installing rules before the first
+ * packet.
  * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
- * Read next: policy-rules.ts (the pure part), routes.ts (the way to other machines), explain-flow.ts (what decides about one flow).
+ * Read next: policy-rules.ts (the pure part), routes.ts (routes to other machines), explain-flow.ts (which policy decides a
+ * flow).
  */
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -30,12 +32,7 @@ export interface PodNetwork {
   guarded(dataplane: Dataplane): Dataplane;
 }
 
-/**
- * Enforces what Pods may receive and send: it makes NetworkPolicies rules of the data plane, on each node for its own Pods.
- * Owns: `given`, the addresses that this node gave to Pods, which the API learns of later; the order of rules before packets.
- * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
- * Read next: proxy.ts (the way to other machines), explain-flow.ts (what decides about one flow).
- */
+/** Creates the enforcer of one node. */
 export function createPodNetwork(options: {
   cache: NodeCache;
   clock: Clock;
@@ -142,7 +139,7 @@ function rulesFor(
   return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
 }
 
-/** Waits until the cache has the Pod: the kubelet that connects it may have heard of it a moment earlier. */
+/** Waits until the cache has the Pod: the kubelet that connects it may have seen it a moment earlier. */
 async function seen(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
   if (pods.byIndex('uid', podUid).length > 0) return;
   const { promise: done, resolve } = Promise.withResolvers<void>();
@@ -168,7 +165,7 @@ async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>):
   }
 }
 
-/** The fields of a Pod that policies look at, as text. */
+/** The fields of a Pod that policies depend on, as text. */
 function factsOf(pod: NetworkPod): string {
   return JSON.stringify([pod.metadata.labels, pod.status?.podIP, hasEnded(pod), pod.spec?.nodeName]);
 }

@@ -70,7 +70,7 @@ export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodP
     .toSorted((a, b) => (a.ip < b.ip ? -1 : 1));
 }
 
-/** Returns the same list for the same rules. Pods of one policy then share it, and the driver looks at it once. */
+/** Returns the same list for the same rules. Pods of one policy then share it, and the driver processes it once. */
 function shared(parts: readonly (readonly PolicyRule[])[]): readonly PolicyRule[] {
   const [only] = parts;
   return parts.length === 1 && only ? only : parts.flat();

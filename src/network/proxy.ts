@@ -46,7 +46,7 @@ const ROUTE_CHECK_MS = 2000;
 const REST_MS_PER_ROUTE = 20;
 /** Three times within the life of an announced address. */
 const ANNOUNCE_MS = 3000;
-/** How often a node looks whether it has to leave such addresses to others. */
+/** How often a node checks whether it must release such addresses to others. */
 const CUT_OFF_CHECK_MS = 1000;
 
 interface ProxyOptions {
@@ -64,7 +64,7 @@ interface ProxyOptions {
    * Returns true if this node is cut off from the cluster, whose other nodes then answer for such addresses; absent: it never is.
    */
   isCutOff?: (() => boolean) | undefined;
-  /** The node's; absent: it has one of its own. */
+  /** The node's cache; if absent, it creates its own. */
   cache?: NodeCache;
   metrics?: Metrics;
   /** Called when this node has applied a change of the rules. */
@@ -78,7 +78,7 @@ export interface Proxy {
   start(): void;
   /** Returns true once this node has read the Services and, if it writes the rules of its host, has tried to. */
   hasBegun(): boolean;
-  /** Traffic has failed: looks now whether the rules are still in place. */
+  /** Called when traffic has failed: checks at once whether the rules are still in place. */
   repair(): void;
   stop(): Promise<void>;
 }
@@ -194,7 +194,7 @@ function factsOf(node: Node): unknown[] {
   return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), blocksTraffic(node)];
 }
 
-/** Returns a function that tells the part if the text differs from the last one. */
+/** Returns a function that notifies the part if the text differs from the last one. */
 function whenOther(textOf: () => string, part: Pick<Applier, 'changed'>): () => void {
   let before = '';
   return () => {

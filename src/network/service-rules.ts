@@ -155,7 +155,7 @@ function choose(candidates: Candidate[]): ServiceEndpoint[] {
   return (ready.length > 0 ? ready : candidates).map(({ endpoint }) => endpoint);
 }
 
-/** The endpoints that keep the clients that they have, as a connection of TCP does by itself. */
+/** The endpoints that keep their existing clients, as they would with TCP connections. */
 function keptBy(candidates: readonly Candidate[], chosen: readonly ServiceEndpoint[]): ServiceEndpoint[] {
   const others = new Set(chosen);
   return candidates.flatMap(({ endpoint }) => (others.has(endpoint) ? [] : [endpoint]));
@@ -272,7 +272,7 @@ export interface Rules {
   steps: (...facts: Facts) => Generator<undefined, ServicePort[]>;
 }
 
-/** Differences that are looked at one by one. */
+/** Up to this many differences are processed one by one. */
 const FEW = 100;
 
 /** Places where two lists differ; undefined: in more than a few, or in their length. */
@@ -301,7 +301,7 @@ export function createRules(): Rules {
   let known = new Map<string, Known>();
   let before: { services: readonly Service[]; slices: Slices; host: string } = { services: [], slices: [], host: '' };
 
-  /** Returns true if the changes were so few and small that nothing else had to be looked at. */
+  /** Returns true if the changes were small enough that nothing else had to be recomputed. */
   function update(services: readonly Service[], slices: Slices, host: readonly HostNode[]): boolean {
     const places = placesOfChange(before.services, services);
     const slicePlaces = placesOfChange(before.slices, slices);

@@ -50,7 +50,7 @@ interface Target {
   ports: { name: string; protocol: string; port: number }[];
 }
 
-/** Undefined: this cluster knows nothing of the name; a resolver outside of it may. */
+/** Undefined if this cluster knows nothing of the name; a resolver outside of it may. */
 export function answer(question: Question, view: DnsView): Reply | undefined {
   const name = question.name.toLowerCase().replace(/\.$/, '');
   if (name === view.zone || name.endsWith(`.${view.zone}`)) return ofZone({ ...question, name }, view);
@@ -61,8 +61,8 @@ export function answer(question: Question, view: DnsView): Reply | undefined {
 }
 
 /**
- * Services of several clusters (KEP-1645). Each has a Service of its own, by whose name it is found. No resolver outside is asked for this
- * zone: it would learn names of this cluster, and could answer with addresses of its own.
+ * Services across clusters (KEP-1645). Each is found by the name of its derived Service. This zone is never forwarded: an
+ * outside resolver would learn this cluster's names, and could answer with its own addresses.
  */
 function ofClusterset(question: Question, view: DnsView): Reply {
   return ofZone(question, {
@@ -152,7 +152,7 @@ function addressRecords(name: string, ips: readonly string[]): Answer[] {
   );
 }
 
-/** Labels from the zone outwards. Undefined: there is no such name; empty: it is above others, or has nothing itself. */
+/** Labels from the zone outwards. Undefined if there is no such name; empty: it is above others, or has nothing itself. */
 function recordsAt(path: readonly string[], name: string, view: DnsView): Answer[] | undefined {
   const [kind, namespace, first, ...rest] = path;
   if (kind === undefined) return [authorityOf(view), { ...record('NS', name), data: `ns.dns.${view.zone}` }];

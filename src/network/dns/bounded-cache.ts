@@ -3,10 +3,6 @@
  * dropped with all entries that were not read since. So reading an entry that is in use moves nothing.
  */
 
-/**
- * Results of look-ups, for as long as they hold. They are kept in two generations: when the younger one is full, the older one is
- * dropped with all entries that were not read since. So reading an entry that is in use moves nothing.
- */
 export interface BoundedCache<T, K = string> {
   get(key: K): T | undefined;
   set(key: K, value: T): void;

@@ -1,9 +1,10 @@
 /**
- * The DNS of the cluster, on every node: it answers at the address of the Service kube-dns from the node's own cache, so
- * that no name needs another machine. A kube-dns with a selector or endpoints is somebody else's server: then this one rests.
- * Owns: the moments at which the servers are looked after.
+ * The cluster DNS, on every node: it answers at the address of the Service kube-dns from the node's own cache, so that no
+ * lookup needs another machine. It stays off if kube-dns has a selector or endpoints, which means that another server is
+ * installed.
+ * Owns: when the servers are reconciled.
  * Imports: std, ports, api, the node's cache.
- * Read next: respond.ts (packet to packet), answer.ts (which names there are), forward.ts (all others), respond.ts.
+ * Read next: respond.ts (packet to packet), answer.ts (cluster names), forward.ts (all others).
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -23,7 +24,7 @@ import { type DnsInformers, podIndices, serviceIndices, sliceIndices, viewOf } f
 
 const RETRY_MS = 5000;
 const COALESCE_MS = 20;
-/** Pods do not wait longer to be told where to ask. */
+/** The longest time that Pods wait for their resolver's address. */
 const LOOK_MS = 5000;
 
 export interface Dns {
@@ -36,7 +37,7 @@ export interface Dns {
    * life.
    */
   isReachable(): boolean;
-  /** The address that Pods of this node ask in place of kube-dns; undefined: they ask kube-dns. */
+  /** The address that Pods of this node ask in place of kube-dns; undefined if they ask kube-dns. */
   ownAddress(): string | undefined;
   /**
    * Resolves soon, when this node has looked for other clusters once. A Pod that got its resolver earlier would keep it for life.

@@ -23,7 +23,7 @@ const LOOP: ExpiringProblemKind = {
 
 /** Together within the 5 s after which clients ask again. */
 const ATTEMPTS_MAX = 3;
-/** A resolver that did not answer comes last for so long. */
+/** A resolver that did not answer is tried last for this long. */
 const AVOID_MS = 10_000;
 const IN_FLIGHT_MAX = 1000;
 const CACHED_MAX = 10_000;
@@ -171,7 +171,7 @@ function readReply(message: Uint8Array, ageSeconds: number): Reply {
   };
 }
 
-/** RFC 2308 §5: how long nothing stays nothing is told by the zone's own record. */
+/** RFC 2308 §5: the zone's SOA record gives the TTL of a negative answer. */
 function secondsToKeep({ code, answers, authorities }: Reply, asked: string): number {
   // An alias to a name without such records is none.
   const isNegative = code !== CODE.NOERROR || !answers.some(({ type }) => type === asked || asked === 'ANY');
@@ -183,7 +183,7 @@ function secondsToKeep({ code, answers, authorities }: Reply, asked: string): nu
 }
 
 const ATTEMPT_MS = 1500;
-/** A resolver that has said that it knows no EDNS may be replaced by one that does. */
+/** How long a resolver is assumed not to support EDNS; it may be replaced by one that does. */
 const PLAIN_MS = 60 * 60_000;
 /** Packets get lost, so silence proves less than an error, and is remembered for a shorter time. */
 const PLAIN_AFTER_SILENCE_MS = 5 * 60_000;

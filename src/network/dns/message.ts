@@ -34,14 +34,14 @@ export type Junk = { refuse: number; id: number; questionBytes: Uint8Array } | u
 
 export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | { junk: Junk } {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
-  // Answers to answers would go back and forth for ever.
+  // Answers to answers would go back and forth forever.
   if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) return { junk: undefined };
   const [id, flags] = [bytes.readUInt16BE(0), bytes.readUInt16BE(2)];
   const refuse = (code: number, questionBytes: Uint8Array = new Uint8Array()): { junk: Junk } => ({
     junk: { refuse: code, id, questionBytes },
   });
   if (((flags >> 11) & 15) !== 0) return refuse(CODE.NOTIMP);
-  // Looked at first: a packet may promise thousands of records, and be long to read.
+  // Checked first: a packet may claim thousands of records, and be slow to parse.
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((at) => bytes.readUInt16BE(at));
   const isPlain = questions === 1 && answers === 0 && authorities === 0 && (additionals ?? 0) <= ADDITIONALS_MAX;
   const end = isPlain ? questionEnd(bytes) : undefined;

@@ -32,10 +32,6 @@ interface Replies {
   clear(): void;
 }
 
-/**
- * Replies as they were sent, found by the bytes of the question, since most questions have been asked before. The code that adds a
- * reply has to forget it when it is no longer true.
- */
 export function createReplies(bytesMax = BYTES_MAX): Replies {
   // Entries by the number that `numberOf` gives the question.
   const kept = {

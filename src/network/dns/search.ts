@@ -36,8 +36,7 @@ export async function searched(
   const lower = question.name.toLowerCase();
   if (first === undefined || !lower.endsWith(`.${first}`)) return undefined;
   const sought = lower.slice(0, -first.length - 1);
-  // The name is that of an endpoint that is not ready: the client waits for it and means no name outside, where nobody would answer
-  // for it.
+  // The name is that of an endpoint that is not ready. The client is waiting for it, and does not mean an external name.
   if (view.service(first.split('.')[0] ?? '', sought.split('.').at(-1) ?? '') !== undefined) return undefined;
   // In the domain `.`, which systemd writes, a name is found as it stands.
   const names = [...others.map((domain) => `${sought}.${domain.toLowerCase()}`.replace(/\.+$/, '')), sought];

@@ -1,6 +1,6 @@
 /**
- * The DNS servers of this node: one at each address of kube-dns, and one at the node's own address, for Pods that were told
- * to ask there while another cluster of the host had the address of kube-dns.
+ * The DNS servers of this node: one at each address of kube-dns, and one at the node's own address, for Pods that were
+ * configured to use it while another cluster of the host had the address of kube-dns.
  * Owns: the listeners, and what is known of other clusters at these addresses.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -23,7 +23,7 @@ export interface DnsConfig {
 export const DNS_PORT = 53;
 /** As the userspace proxy does it: 53 becomes 10053 where it needs privileges. */
 const HIGH_PORT_OFFSET = 10_000;
-/** The address of another cluster is left to it for so long after its last answer. */
+/** Another cluster keeps an address for this long after its last answer. */
 const LEFT_MS = 10 * 60_000;
 
 export interface DnsServers {
@@ -138,7 +138,7 @@ export function createDnsServers(options: ServerOptions): DnsServers {
   };
 }
 
-/** The server at the node's own address. It stays open: a Pod that was told to ask there keeps that for life. */
+/** The server at the node's own address. It stays open, since a Pod keeps its resolver for life. */
 function createOwnServer(options: ServerOptions): {
   open(): Promise<void>;
   close(): Promise<void>;
@@ -157,7 +157,7 @@ function createOwnServer(options: ServerOptions): {
         trouble = undefined;
       } catch (error) {
         const message = messageOf(error);
-        // Only Pods that were told so before need it while kube-dns has its address.
+        // While kube-dns has its address, only Pods that were configured earlier need it.
         if (message !== trouble)
           options.log.debug('names are not answered at the address of the node', { error: message });
         trouble = isFault(error) && error.retry === 'never' ? undefined : message;

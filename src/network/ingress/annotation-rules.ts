@@ -5,14 +5,10 @@
 import { tryRegexp } from '#src/base/re2.ts';
 import { addressesOf, boolOf, numberOf, plainOf, tokenOf } from './annotation-values.ts';
 
-/**
- * What annotations need to have an effect: the annotation that they belong to, and a value of the right form. A wrong one would otherwise
- * look like one that was never written. Pure.
- */
 export interface Rule {
   /** The annotation has an effect only beside one of these. */
   beside?: readonly string[];
-  /** What a path goes without if `beside` is missing; given for annotations with which people protect a path. */
+  /** What a path goes without if `beside` is missing; given for annotations with which users protect a path. */
   missing?: string;
   fits?: (value: string) => boolean;
   /** The form of a right value, for the message. */

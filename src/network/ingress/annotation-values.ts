@@ -68,7 +68,7 @@ const HASH =
 
 export interface Users {
   hashes: Record<string, string>;
-  /** Those who cannot log in, since nobody can check their hashes. */
+  /** Users who cannot log in, since their hash type is not supported. */
   refused: string[];
 }
 

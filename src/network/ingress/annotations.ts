@@ -301,7 +301,7 @@ function limits(_: string, { get, close }: Asked): Handling | undefined {
   };
 }
 
-/** The tries that nginx makes unless it is told otherwise, the first one included. */
+/** The default number of tries in nginx, including the first. */
 const TRIES_USUAL = 3;
 const NEXT = /^(?:error|timeout|invalid_header|http_(?:403|404|429|500|502|503|504)|non_idempotent|off|updating)$/;
 

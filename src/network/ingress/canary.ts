@@ -1,8 +1,7 @@
-/** An Ingress marked as canary takes part of the requests of another Ingress with the same host and path. */
+/** An Ingress marked as canary gets a share of the requests of another Ingress with the same host and path. */
 import { type Asked, flagOf, numberOf } from './annotation-values.ts';
 import type { Condition, Route } from './route.ts';
 
-/** An Ingress marked as canary takes part of the requests of another Ingress with the same host and path. */
 export const isCanary = (get: Asked['get']): boolean => flagOf(get('canary'));
 
 /**

@@ -23,7 +23,7 @@ export function isOurs(ingress: Ingress, classes: readonly IngressClass[]): bool
   return marked.length === 0 || marked.some(({ spec }) => spec?.controller === CONTROLLER);
 }
 
-/** Returns what to tell somebody whose Ingress names a class that there is not, so that no controller takes it; undefined: there is one. */
+/** The message for an Ingress whose class does not exist, so that no controller serves it; undefined if the class exists. */
 export function strayMessage(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
   const name = classNameOf(ingress);
   if (name === undefined || classes.some(({ metadata }) => metadata.name === name)) return undefined;

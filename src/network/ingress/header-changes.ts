@@ -53,5 +53,5 @@ function fieldOf({ name, value }: { name: string; value: string }): Field[] {
   ];
 }
 
-/** The proxy alone writes the fields that tell where a message ends. */
+/** Only the proxy writes the header fields that frame a message. */
 const isFraming = (key: string): boolean => key !== 'host' && isAboutConnection(key);

@@ -35,7 +35,7 @@ export interface Draft {
 
 export interface Guard {
   handling: Handling;
-  /** Told to the other Ingresses, behind the name of the host. */
+  /** Reported to the other Ingresses, after the host name. */
   message?: string;
 }
 
@@ -70,7 +70,7 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
   const { spec = {} } = ingress;
   const secret = (wanted: string): Secret | undefined => {
     const [inside = '', outside] = wanted.split('/');
-    // A Secret in another namespace is not used: people who may write Ingresses here may have no right to read it.
+    // A Secret in another namespace is not used: users who may write Ingresses here may have no right to read it.
     return outside === undefined || inside === namespace ? facts.secret(namespace, outside ?? inside) : undefined;
   };
   const read = handlingOf(ingress, secret);

@@ -1,8 +1,8 @@
 /**
- * Traffic from outside to Services: Ingresses and Gateways → a table for the proxy of this node, which is a process of its own. The proxy
+ * Traffic from outside to Services: Ingresses and Gateways → a table for the proxy of this node, which is a separate process. The proxy
  * runs only while there is a table. The leader's node also writes the status of Ingresses, and Events about their problems.
- * Owns: when a table is made, and who is told of what it shows.
- * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, which runs as a process of its own.
+ * Owns: when a table is built, and where its results are reported.
+ * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, and runs separately.
  * Read next: object-cache.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
  */
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
@@ -61,7 +61,7 @@ export interface IngressOptions {
   random: Random;
   crypto: Crypto;
   companions: Companions;
-  /** Without it the cluster orders no certificates: people and other programs provide them. */
+  /** Without it the cluster orders no certificates: users and other programs provide them. */
   acme?: { port: Acme; http: Http; client: Client } | undefined;
   nodeName: string;
   /** The address at which this node takes clients. */
@@ -180,7 +180,7 @@ export function createIngress(options: IngressOptions): Ingress {
   };
 }
 
-/** The certificate for hosts without a Secret: browsers warn of it, and its name tells people which program answers. */
+/** The certificate for hosts without a Secret: browsers warn of it, and its name tells users which program answers. */
 async function selfSigned(crypto: Crypto): Promise<Certificate> {
   const authority = await crypto.createAuthority({ commonName: 'Kontiki Ingress', validityDays: FALLBACK_DAYS });
   const { privateKeyPem, publicKeyPem } = await crypto.generateKeyPair();
@@ -356,7 +356,7 @@ async function tried(one: Wanted, ground: Ground): Promise<number> {
 
 type RecordEvent = (about: Subject, note: EventNote, of?: string) => void;
 
-/** Says everything once. `of` tells apart the messages about several certificates of one object. */
+/** Reports each message once. `of` distinguishes the messages about several certificates of one object. */
 function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {
   /** The text of the last Event, by object, reason and certificate. */
   const said = new Map<string, string>();

@@ -15,7 +15,7 @@ import { keyOf, type IngressReport } from './sites.ts';
 
 const INGRESSES: ResourceRef = { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' };
 const REPAIR_MS = 60_000;
-/** Events are kept for an hour. What is still wrong is told again before that, so that overviews go on to show it. */
+/** Events are kept for an hour. A lasting problem is reported again before that, so that overviews keep showing it. */
 const REMINDER_MS = 30 * 60_000;
 /** The reason of the Event about a certificate that could not be renewed; `CertificateIssued` ends it. */
 const FAILED: Problem['reason'] = 'CertificateFailed';
@@ -44,13 +44,13 @@ export function createKeeper(options: {
   const { client, clock, log } = options;
   const recorder = createEventRecorder({ ...options, component: 'ingress' });
   const all = new Map<string, IngressReport>();
-  /** The keys of those that are to be looked at. */
+  /** The keys of those to be checked. */
   const due = new Set<string>();
   let certificates: Readonly<Record<string, string>> = {};
   let term: number | undefined;
   let leave: (() => void) | undefined;
   let remindedMs = clock.monotonicMs();
-  /** What Events tell of each Ingress, by its key: the time and the reason by the message. */
+  /** The Events recorded for each Ingress, by its key: time and reason by message. */
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
   let addresses: IngressLoadBalancerIngress[] = [];
 

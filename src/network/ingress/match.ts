@@ -196,7 +196,7 @@ export interface Shelves<T> {
 /**
  * Chooses the certificate for a client by the port and by the server name.
  * `heldBy` returns the names in the certificate itself. They decide among the certificates of a listener; among those of Ingresses the
- * hosts in `names` decide, as people wrote them.
+ * hosts in `names` decide, as users wrote them.
  */
 export function createShelves<T extends Placed>(heldBy: (certificate: T) => readonly string[]): Shelves<T> {
   const shelves = new Map<string, Shelf<T>>();

@@ -47,8 +47,8 @@ export interface IngressStock {
   start(): Promise<void>;
   stop(): void;
   /**
-   * Brings the table up to date with what has changed since the last call, and with the answers to the challenges of open certificate
-   * orders. Returns the Ingresses about which there may be something new to tell.
+   * Updates the table with the changes since the last call, and with the responses to the challenges of open certificate
+   * orders. Returns the Ingresses whose Events may have changed.
    */
   advance(): Promise<Map<string, IngressReport | null>>;
   /** `tableChanged` is called when there is something to advance, `statusChanged` when only the status of an Ingress is another. */
@@ -98,7 +98,7 @@ export function createIngressStock(options: {
   const due = { ingresses: new Set<string>(), slices: new Set<string>(), orders: new Set<string>() };
   /** Ingresses with a Secret that could not be decrypted: it is asked for again the next time. */
   const unread = new Set<string>();
-  /** The Ingresses that nobody serves, and null for those of other controllers, until they are returned. */
+  /** The Ingresses that no controller serves, and null for those of other controllers, until they are returned. */
   const strays = new Map<string, IngressReport | null>();
   /** The number of challenges that each open order has in the table. */
   const challenges = new Map<string, number>();
@@ -150,7 +150,7 @@ export function createIngressStock(options: {
     }
   }
 
-  /** Its problem is told by the proxy, and in the log: no Ingress names this Secret. */
+  /** Its problem is reported by the proxy and in the log, since no Ingress names this Secret. */
   async function advanceDefault(): Promise<void> {
     if (defaultCertificate === undefined || !readSecrets.isDue(defaultCertificate)) return;
     await readSecrets.load([defaultCertificate]);

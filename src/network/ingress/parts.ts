@@ -1,6 +1,6 @@
 /**
- * The table of the proxies in parts, each with a key of its own: a change has only the parts that differ, so that it costs as much as it
- * changes, however large the table is. Where several routes or certificates fit, the one whose key comes first counts. Pure.
+ * The proxies' table as keyed parts. An update has only the parts that differ, so its cost is proportional to the change,
+ * however large the table is. If several routes or certificates match, the one whose key sorts first wins. Pure.
  * Read next: route.ts (the parts).
  */
 import type { Certificate, ClientTrust, Listener, Pool, Route, Table } from './route.ts';

@@ -1,15 +1,11 @@
 /**
- * The parts of the table that a node has made, and those that its proxy has not been told. While the proxy is busy they gather here, and only
- * the newest form of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
+ * The parts of the table that a node has built, and those not yet sent to its proxy. They accumulate while the proxy is busy,
+ * and only the newest version of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
  */
 import { type Change, type Held, type Kind, KINDS, nothingHeld, type Parts } from './parts.ts';
 
 export type Layer = 'ingresses' | 'gateways';
 
-/**
- * The parts of the table that a node has made, and those that its proxy has not been told. While the proxy is busy they gather here, and only
- * the newest form of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
- */
 export class Ledger {
   readonly #layers: Readonly<Record<Layer, Held>> = { ingresses: nothingHeld(), gateways: nothingHeld() };
   readonly #news: Readonly<Record<Kind, Set<string>>> = {
@@ -20,7 +16,7 @@ export class Ledger {
     clientTrusts: new Set(),
   };
 
-  /** Puts a part in the place of the one that had its key; undefined: there is none any more. */
+  /** Puts a part in the place of the one that had its key; undefined if there is none any more. */
   put<K extends Kind>(layer: Layer, kind: K, key: string, part: Parts[K] | undefined): void {
     const parts: Map<string, Parts[K]> = this.#layers[layer][kind];
     const before = parts.get(key);

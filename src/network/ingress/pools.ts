@@ -91,7 +91,7 @@ export function poolOf(
   };
 }
 
-/** The name may be that of another Service: so people lead an Ingress to another namespace. */
+/** The name may be that of another Service: so users lead an Ingress to another namespace. */
 export function externalPool(
   { namespace, name, host, port }: { namespace: string; name: string; host: string; port: number },
   services: Services,

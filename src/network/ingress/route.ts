@@ -249,7 +249,7 @@ export interface ErrorPages {
   statuses: number[];
   /** The pool that answers instead. */
   pool: string;
-  /** What it is told about the request, beside its own fields. */
+  /** The headers that it gets about the request, besides the request's own. */
   fields: { name: string; value: string }[];
 }
 

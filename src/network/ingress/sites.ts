@@ -35,7 +35,7 @@ interface Place {
   claims: { entry: Entry; draft: Draft }[];
   /** The keys of its routes in the table. */
   keys: string[];
-  /** What is told to Ingresses that get nothing, by their keys. */
+  /** The messages for Ingresses that lose a conflict, by their keys. */
   overlaps: Map<string, string>;
 }
 
@@ -58,7 +58,7 @@ export class Sites {
   readonly #guards = new Map<string, Map<string, Guard>>();
   readonly #usersOf = { services: new Index(), secrets: new Index() };
   readonly #touched = new Set<string>();
-  /** The Ingresses about which there may be something new to tell. */
+  /** The Ingresses whose Events may have changed. */
   readonly #news = new Set<string>();
 
   constructor(referred: Referred, put: Put) {
@@ -132,7 +132,7 @@ export class Sites {
     }
   }
 
-  /** Decides about the hosts and paths that have changed. Returns the Ingresses that may have to be told something; null: it is gone. */
+  /** Resolves the hosts and paths that have changed. Returns the Ingresses that may need an Event, with null for deleted ones. */
   settle(): Map<string, IngressReport | null> {
     for (const id of this.#touched) this.#settlePlace(id);
     this.#touched.clear();

@@ -10,9 +10,6 @@ const REFUSING =
 /** A block for some paths, without blocks inside. */
 const LOCATION = /(?<![^\s;{}])location\s+(?:(=|~\*|~|\^~)\s*)?("[^"]*"|'[^']*'|[^\s{}]+)\s*\{([^{}]*)\}/g;
 
-/**
- * Snippets are code for nginx, which this proxy does not run. Those that refuse requests protect paths, though, and such paths stay closed. Pure.
- */
 export const isSnippet = (annotation: string): boolean => /^(?:configuration|server)-snippet$/.test(annotation);
 
 /** Returns the name of the annotation as `closed` if it protects more than single locations, else patterns of the paths that it protects. */

@@ -62,7 +62,7 @@ export function secretOf(order: Order, keyPem: string): Secret {
   };
 }
 
-/** Returns undefined if somebody has damaged the stored order; then a new one is made. */
+/** Returns undefined if the stored order is malformed; a new one is then created. */
 export function orderIn({ data }: Secret): { order: Order; keyPem: string } | undefined {
   try {
     const order = JSON.parse(decode(data?.['order.json'])) as Order;

@@ -6,14 +6,14 @@ export interface Settings {
   directory: string;
   email?: string;
   authorityPem?: string;
-  /** A Secret beside the settings, with `id` and `key` of the account that people have with the authority itself. */
+  /** A Secret beside the settings, with `id` and `key` of the account that users have with the authority itself. */
   externalAccount?: string;
 }
 
 const KEYS = ['directory', 'email', 'agreeToTerms', 'authority', 'externalAccount'];
 const HOW = `'kubectl edit settings ${SETTINGS_NAME}', and set spec.certificates with directory and agreeToTerms`;
 
-/** `data` is undefined if nobody has named an authority. A problem names the field and what to write there. */
+/** `data` is undefined if no authority is configured. A problem names the field and what to write there. */
 export function settingsOf(data: Readonly<Record<string, string>> | undefined): Settings | { problem: string } {
   if (data === undefined) return { problem: `no certificate authority is named: ${HOW}` };
   const get = (key: string): string => data[key]?.trim() ?? '';

@@ -15,7 +15,7 @@ const SPREAD_MS_MAX = 30_000;
 /** Authorities usually need seconds, but some have a queue. */
 const CHECK_MS_MAX = 15 * 60_000;
 const LOOK_MS = 1000;
-/** The longest time between two looks at an order: the longer it takes, the less often it is checked. */
+/** The longest interval between two polls of an order; polling backs off. */
 const LOOK_MS_MAX = 15_000;
 
 export type Step =
@@ -86,7 +86,7 @@ function reasonOf({ problems }: AcmeProgress): string {
   return all.join('; ') || 'the authority gives no reason';
 }
 
-/** Nobody asks an authority before the time that it has named. */
+/** Respects the authority's Retry-After. */
 const afterWait = (step: Extract<Step, { is: 'open' }>, waitMs = 0): Step => ({
   ...step,
   againMs: Math.max(step.againMs, waitMs),

@@ -18,7 +18,7 @@ const MANAGER_LABEL = 'endpointslice.kubernetes.io/managed-by';
 const MANAGER = 'gateway.kontiki';
 /** A Node's annotation with the ports that its proxy has open for Gateways. */
 export const OPEN_PORTS_ANNOTATION = 'kontiki/gateway-ports';
-/** These ports lie below the node ports of Services and below the ports that the system gives to clients. */
+/** These ports are below the node ports of Services, and below the ephemeral ports. */
 const PORTS = { first: 20_000, last: 27_999 };
 /** The most entries in `status.addresses`. */
 const ADDRESSES_MAX = 16;

@@ -4,7 +4,6 @@ import { commonHost } from './hosts.ts';
 import { isAdmitted, type ListenerState } from './listeners.ts';
 import { type AnyRoute, GROUP, nameOf, type ParentReference } from './objects.ts';
 
-/** Which listeners accept a route, for each of its parents, and the reason if none does. Pure. */
 export interface Attachment {
   parent: ParentReference;
   /** The listeners that accept the route, each with the hosts that both have in common. */

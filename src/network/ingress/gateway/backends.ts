@@ -13,7 +13,7 @@ export interface Backends {
   /** The pools that were asked for since the last call, and the Services that were looked up. Each pool must be released later. */
   taken(): { pools: string[]; services: Set<string> };
   poolAt(id: string): Pool | undefined;
-  /** Returns whether nobody needs the pool any more. */
+  /** Returns whether the pool is now unused. */
   release(id: string): boolean;
   /** The Pods of a Service, `NAMESPACE/NAME`, have changed. Returns the ids of its pools. */
   refresh(service: string): string[];

@@ -1,4 +1,4 @@
-/** Filters and timeouts of a rule → what happens to a request on its way. Pure. */
+/** Translates a rule's filters and timeouts into the handling of a request. Pure. */
 import { type Backend, type Cors, type Handling, type HeaderChange, type PathChange, routeRetry } from '../route.ts';
 import type { BackendReference, Filter, HeaderModifier, PathModifier, RouteRule } from './objects.ts';
 

@@ -89,7 +89,7 @@ export function createGateways(options: {
       for (const route of stock.routes()) if (route.metadata.namespace === name) routeChanged(route, false);
     },
     onStatus(object) {
-      // Before there is a table, nobody knows which Gateways there are.
+      // Before there is a table, it is unknown which Gateways there are.
       if (table !== undefined) keeper.keep(table, (object.kind ?? '') in ROUTES ? [object as AnyRoute] : []);
     },
     onConfigMap(key) {
@@ -185,7 +185,7 @@ export function createGateways(options: {
         }),
         nodes.onChange((_, { metadata }, before) => {
           keeper.look();
-          // Where no node has a port open, its listeners are told why.
+          // If no node has a port open, its listeners' status gives the reason.
           if (metadata.annotations?.[OPEN_PORTS_ANNOTATION] !== before?.metadata.annotations?.[OPEN_PORTS_ANNOTATION])
             changed();
           if (metadata.name === nodeName) openPorts.look();
@@ -204,7 +204,7 @@ export function createGateways(options: {
       ...(table?.routes ?? []).map(routeAsker),
     ],
     async advance(ports) {
-      // Policies are told which Gateways use them, which only a whole table shows.
+      // A policy's status lists the Gateways that use it, which needs the complete table.
       if (isOutdated || madeFor !== ports || (table !== undefined && table.policies.length > 0 && due.routes.size > 0))
         try {
           await makeTable(ports);

@@ -18,8 +18,8 @@ export interface GatewayKeeper {
   start(): void;
   stop(): void;
   /**
-   * Takes the newest table; undefined if no Gateway belongs to this controller. `routes` are those about which there may be something new to
-   * tell.
+   * Takes the newest table; undefined if no Gateway belongs to this controller. `routes` are those whose status may have
+   * changed.
    */
   keep(made: GatewayTable | undefined, routes?: Iterable<AnyRoute>): void;
   /** Call this when Nodes, Services or classes may have changed. */

@@ -252,8 +252,8 @@ function certificateOf(secret: Secret | undefined): ReturnType<typeof certificat
 }
 
 /**
- * No listener that the Gateway itself has goes before another: all that take part in a conflict are refused. Those of ListenerSets come after them,
- * and the older set first.
+ * A Gateway's own listeners have no precedence among themselves: all in a conflict are refused. Those of ListenerSets come
+ * after them, the older set first.
  */
 function judgeConflicts(states: readonly ListenerState[]): void {
   const refuse = (state: ListenerState, conflict: Refusal | undefined): void => {

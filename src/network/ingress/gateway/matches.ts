@@ -15,7 +15,6 @@ const EXACT = 2;
 const REGEX = 1;
 const PREFIX = 0;
 
-/** The conditions that a rule sets for a request, and how exact they are: the most exact match takes the request. Pure. */
 export function httpMatch({ path, headers = [], queryParams = [], method }: HttpMatch): Match {
   const { type = 'PathPrefix', value = '/' } = path ?? {};
   const conditions = [

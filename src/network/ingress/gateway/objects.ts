@@ -63,7 +63,7 @@ export interface Gateway extends KubeObject {
   spec: {
     gatewayClassName: string;
     listeners: GatewayListener[];
-    /** Whose ListenerSets are taken; by default nobody's. */
+    /** Which ListenerSets are accepted; by default none. */
     allowedListeners?: { namespaces?: { from?: 'All' | 'Selector' | 'Same' | 'None'; selector?: LabelSelector } };
     addresses?: GatewayAddress[];
     infrastructure?: {

@@ -13,13 +13,13 @@ export interface ObjectReader<T> {
    */
   load(wanted: Iterable<string>): Promise<void>;
   get(namespace: string, name: string): T | undefined;
-  /** Returns why the object is not in its newest form; undefined: it is. */
+  /** Returns why the object is not in its newest form; undefined if it is. */
   spoiled(namespace: string, name: string): string | undefined;
   /** Whether the object has to be read again. */
   isDue(key: string): boolean;
   /** An object has changed. Returns whether it was wanted. */
   forget(key: string): boolean;
-  /** Nobody needs the object any more. */
+  /** The object is no longer needed. */
   drop(key: string): void;
 }
 

@@ -37,7 +37,7 @@ export async function writeClassStatuses(made: GatewayTable | undefined, ground:
   }
 }
 
-/** Tells Gateways and policies, and these routes. */
+/** Writes the status of Gateways and policies, and of these routes. */
 export async function writeObjectStatuses(
   made: GatewayTable,
   due: Map<string, AnyRoute>,

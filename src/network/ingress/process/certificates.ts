@@ -24,7 +24,7 @@ export interface Certificates {
   certificateToOpen: (door: number, name: string) => Ready | undefined;
   /** Whether any client is asked for a certificate. */
   asksAnybody: () => boolean;
-  /** What the clients of a host are asked for; undefined if they are asked for nothing. */
+  /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
   trustFor: (door: number, isForIngresses: boolean, name: string) => ClientTrust | undefined;
   /** The context of the host's certificate, for clients that are asked for theirs. */
   askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;

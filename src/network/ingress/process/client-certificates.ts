@@ -23,7 +23,7 @@ export function knownClient(socket: TLSSocket, { id, depth = 1 }: ClientTrust): 
   };
 }
 
-/** Whether more certificates than `depth` lie between that of the client and that of the authority at the end. */
+/** Whether there are more than `depth` certificates between the client's and the root. */
 function isDeeper(socket: TLSSocket, depth: number): boolean {
   let between = -1;
   let one = socket.getPeerCertificate(true);
@@ -52,7 +52,7 @@ function refuse({ errorPage }: NonNullable<Handling['clients']>, why: string): R
 
 const OURS = /^ssl-client-(?:verify|subject-dn|issuer-dn|cert)$/;
 
-/** Returns the request without fields that only the proxy may set, and what the Pod is told about the client. */
+/** Returns the request without the fields that only the proxy may set, and the client information for the Pod. */
 export function withClient(request: Request, { clients }: Handling, { client }: Origin) {
   if (clients === undefined) return { request, headers: [] };
   const certificateHeaders = [

@@ -37,7 +37,7 @@ export interface ClientOptions {
   origin: Origin;
   /** Whether nothing was read from the connection yet. */
   isNew: boolean;
-  /** Given for the connection of a balancer whose requests tell who asks. */
+  /** Set for a load balancer's connection, whose requests name the real client. */
   readOrigin: ReadOrigin | undefined;
   /** Called when the client speaks HTTP/2. The socket then belongs to the callee. */
   onHttp2: (socket: Socket, bytes: Buffer) => void;
@@ -160,7 +160,7 @@ export class Client implements Asker, Member {
 
   break(): void {
     this.#exchange = undefined;
-    // Where the end of the connection is the end of the answer, only a reset tells them apart. With TLS the missing goodbye does.
+    // If closing the connection ends the response, only a reset signals truncation. With TLS, the missing close_notify does.
     if (this.#isOpenEnded && !this.#isSecure) this.#socket.resetAndDestroy();
     else this.#socket.destroy();
   }
@@ -303,7 +303,7 @@ export class Client implements Asker, Member {
 
   #ended(): void {
     if (this.#state === 'tunnel') this.#exchange?.bodyDone();
-    // The client is gone. One that only stops sending and still waits for its answer looks the same; nginx gives up both, too.
+    // The client is gone. One that half-closes and still waits for its response looks the same; nginx drops both, too.
     else if (this.#exchange !== undefined) this.#socket.destroy();
     else this.#socket.end();
   }

@@ -18,7 +18,6 @@ export interface Clients {
   readonly size: number;
 }
 
-/** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
 export function createClients(handle: Handle, forwarders: Forwarders): Clients {
   const clients = new Roster<Client>();
   let http2: Http2 | undefined;

@@ -1,6 +1,6 @@
 /**
- * Listeners of protocol UDP. The datagrams of one client all go to the same Pod, from a socket of its own, so that the Pod's answers find their way
- * back. Only the first worker of a proxy has these ports.
+ * UDP listeners. All datagrams of one client go to the same Pod, from a dedicated socket that routes the Pod's replies back.
+ * Only a proxy's first worker has these ports.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
@@ -9,7 +9,7 @@ import type { Endpoint } from './balance.ts';
 
 /** Clients of one port that have a Pod at the same time; each costs a socket. */
 const CLIENTS_MAX = 10_000;
-/** A client that is silent for so long has ended. */
+/** A client that is silent for this long is forgotten. */
 const IDLE_MS_MAX = 60_000;
 
 interface Client {

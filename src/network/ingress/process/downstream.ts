@@ -1,4 +1,4 @@
-/** The client of a request, over HTTP/1 or HTTP/2, and the request under way. Each side tells the other when it cannot take more bytes. */
+/** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
 import type { Field, HeadFields, Length } from '#src/network/ingress/head.ts';
 import type { Handling } from '#src/network/ingress/route.ts';
 
@@ -54,7 +54,7 @@ export interface Origin {
   serverName?: string;
   /** Set if the client was asked for a certificate. */
   client?: KnownClient;
-  /** Set if a balancer in front has told in fields of the request who its client is, and what that client asked it for. */
+  /** Set if a load balancer's request headers name its client, and what that client requested. */
   forwarded?: Forwarded;
 }
 

@@ -14,7 +14,7 @@ import type { Pass, Verdict } from './verdict.ts';
 
 const ASK_MS_MAX = 10_000;
 const CONNECT_MS_MAX = 5000;
-/** The most Pods of a Service that are asked, one after the other, where some take no connection. */
+/** The most Pods of a Service that are asked, one at a time, where some take no connection. */
 const TRIES_MAX = 3;
 const SOCKETS_MAX = 64;
 /** A URL at the host of the request itself. A fixed name is another matter: a client could send it as its host. */
@@ -22,7 +22,6 @@ const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
 
 export type AskElsewhere = (external: ExternalAuth, request: Request, asker: Asker) => Promise<Verdict>;
 
-/** External authentication: a program of the user is asked about each request, at the URL in `auth-url`. Read next: gate.ts. */
 export function createExternalLogin({
   balancer,
   ports,

@@ -1,6 +1,7 @@
 /**
- * The addresses behind Services of type ExternalName, which only the node's DNS knows. They are looked up again and again, since they change.
- * Names that lead to this machine, or to the services of its provider, are refused: programs there trust whoever can reach them.
+ * The addresses behind ExternalName Services, which only the node's DNS knows. They are resolved periodically, since they
+ * change. Names that resolve to this machine, or to its cloud provider's services, are refused: programs there trust anyone
+ * who can reach them.
  */
 import { lookup } from 'node:dns/promises';
 import { messageOf } from '#src/base/fault.ts';
@@ -20,7 +21,7 @@ interface Name {
   addresses: readonly string[];
   dueMs: number;
   isAsked: boolean;
-  /** What was said of it last, so that it is said once. */
+  /** The last message about it, so that it is logged once. */
   said: string;
 }
 

@@ -29,8 +29,8 @@ const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE'])
 /** Up to this size the body is kept until the Pod answers, so that it can be sent again. */
 const REPEATED_BYTES_MAX = 65_536;
 /**
- * Up to this size a body whose length the client does not tell is held back until it has ended, so that the Pod gets its length: programs
- * behind WSGI, CGI or FastCGI read no other bodies. It is the usual limit for bodies, so most sites have no others.
+ * Up to this size, a body without a length is buffered until it ends, so that the Pod gets a length: WSGI, CGI and FastCGI
+ * programs need one. It equals the default body limit, so most sites have no larger ones.
  */
 const HELD_BYTES_MAX = BODY_BYTES_DEFAULT;
 /** The most bytes that are held back at once, of all requests together. Beyond it bodies go to their Pods as they come. */
@@ -125,7 +125,7 @@ export class Forward implements Exchange, Caller, Member {
       const leftMs = Math.max(0, order.beganMs + requestTimeoutMs - performance.now());
       this.#requestTimer = setTimeout(() => this.#refuse(504, 'the request took too long'), leftMs);
     }
-    // HTTP/2 tells the end of a body in another way, and may carry answers while the body is still coming.
+    // HTTP/2 frames the end of a body itself, and may carry responses while the body is still being sent.
     if (order.request.length === 'chunked' && isBodyStreamed !== true && !ground.balancer.speaksHttp2(order.route))
       this.#state = 'holding';
     else this.#begin();

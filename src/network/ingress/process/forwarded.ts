@@ -1,6 +1,6 @@
 /**
- * Balancers and CDNs in front name their clients in the fields `X-Forwarded-*`. They are believed only if the settings have their addresses:
- * anybody else could pretend to be someone from an allowed address.
+ * Load balancers and CDNs name their clients in the `X-Forwarded-*` headers. These are trusted only from configured
+ * addresses, since anyone else could fake an allowed address.
  */
 import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { Field } from '#src/network/ingress/head.ts';

@@ -30,7 +30,7 @@ export interface Gate {
 const TOO_MANY: Reply = { status: 503, text: '503: too many requests', fields: [field('Retry-After', '1')] };
 const TOO_MANY_AT_ONCE: Reply = { status: 503, text: '503: too many requests at once' };
 
-/** Calls `next` at once if the value is there already: most requests wait for nothing. */
+/** Calls `next` synchronously if the value is ready, as it is for most requests. */
 function after<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
 }
@@ -106,7 +106,7 @@ export function createGate(options: {
     const isAnyEnough = handling.isAnyEnough === true && hasLogin;
     if (!isNear && !isAnyEnough) return { status: 403, fields: shared };
     const pass: Pass = shared.length === 0 ? PASS : { toPod: [], toClient: shared };
-    // An empty allow list admits nobody by address: then the login decides.
+    // An empty allow list admits no address, so the login decides.
     const isListed = isNear && (handling.allow ?? []).length > 0;
     if (!hasLogin || (isListed && isAnyEnough)) return pass;
     return login(handling, request, asker).then((verdict): Verdict => {

@@ -17,8 +17,8 @@ const CONTINUE = 100;
 const NO_FIELDS = new HeadFields([]);
 const STREAMS_MAX = 128;
 /**
- * A client attacks if it has more than this number of requests unanswered that it reset at once, and they are most of its requests
- * (CVE-2023-44487). Honest clients reset, too: at a deadline, or when they need no more of an answer.
+ * A client counts as an attacker if it has reset more than this many unanswered requests at once, and they are most of its
+ * requests (CVE-2023-44487). Honest clients reset too: at a deadline, or when they do not need the rest of a response.
  */
 const RUSHED_MAX = 500;
 /**
@@ -202,7 +202,7 @@ export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
       const beganMs = pace.nowMs;
       stream.once('close', () => {
         streams -= 1;
-        // Within a tick the time stands still.
+        // The clock does not advance within a tick.
         if (stream.aborted && !stream.headersSent && pace.nowMs === beganMs) rushed += 1;
         // What is under way is still answered.
         if (rushed > RUSHED_MAX && rushed * 2 > served) session.close();

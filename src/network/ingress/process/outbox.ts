@@ -1,6 +1,7 @@
 /**
- * Writes the answers to a client, in as few pieces as it can. The bytes of bodies are copied, since they lie in a buffer that all reads from Pods share, and the copies
- * are used again once the client's socket has taken them: as garbage they would fill the memory between two collections.
+ * Writes responses to a client in as few writes as possible. Body bytes are copied, since they are in a buffer that all reads
+ * from Pods share. The copies are reused once the client's socket has taken them; as garbage they would fill the memory
+ * between two collections.
  */
 import type { Socket } from 'node:net';
 import { chunkOf, JOINED_BYTES_MAX, LAST_CHUNK } from './body.ts';
@@ -13,10 +14,6 @@ const NONE: readonly Buffer[] = [];
 
 const free: Buffer[] = [];
 
-/**
- * Writes the answers to a client, in as few pieces as it can. The bytes of bodies are copied, since they lie in a buffer that all reads from Pods share, and the copies
- * are used again once the client's socket has taken them: as garbage they would fill the memory between two collections.
- */
 export class Outbox {
   readonly #socket: Socket;
   /** The copies that the socket may still read. */
@@ -91,7 +88,7 @@ export class Outbox {
     return isTaken;
   }
 
-  /** Takes back the copies if the socket has written everything. Call this now and then, and when the socket drains. */
+  /** Takes back the copies if the socket has written everything. Call this periodically, and when the socket drains. */
   settle(): void {
     // The system may still read from the copies of a socket that was closed under its last write.
     if (this.#lent === NONE || this.#socket.writableLength > 0 || this.#socket.destroyed) return;

@@ -4,11 +4,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 
 const ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const BCRYPT_ALPHABET = './ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
-/** After so many rounds, which take some milliseconds, bcrypt lets other requests run. */
+/** bcrypt yields to other requests after this many rounds, which take some milliseconds. */
 const ROUNDS_A_TURN = 8;
 const SHA_BYTES = 20;
 
-/** Checks passwords against the hashes of htpasswd files: bcrypt, MD5 of Apache and of Unix, SHA-1 with and without salt, and plain text. */
 export async function isPassword(password: string, hash: string): Promise<boolean> {
   if (hash.startsWith('{SHA}')) return isSame(`{SHA}${createHash('sha1').update(password).digest('base64')}`, hash);
   if (hash.startsWith('{PLAIN}')) return isSame(`{PLAIN}${password}`, hash);

@@ -3,7 +3,7 @@ import type { Regexp } from '#src/base/re2.ts';
 import type { Pattern } from '#src/network/ingress/match.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 
-/** Expressions that are kept compiled. Those of routes that are gone are among them until there are so many. */
+/** How many compiled expressions are cached. Those of deleted routes stay until the limit is reached. */
 const COMPILED_MAX = 10_000;
 
 interface Patterns {
@@ -12,7 +12,6 @@ interface Patterns {
   compile: (pattern: string) => Pattern;
 }
 
-/** Compiles the regular expressions of the table. The engine is loaded with the first route that has one. */
 export function createPatterns(): Patterns {
   const known = new Map<string, Pattern>();
   let tryRegexp: ((pattern: string) => Regexp | undefined) | undefined;

@@ -17,7 +17,7 @@ export interface PodRequest {
   takesTrailers: boolean;
 }
 
-/** The object that uses a link and is told what the Pod does. */
+/** The user of a link, which receives the Pod's events. */
 export interface Caller {
   readonly method: string;
   /** The Pod has accepted the connection. This is not called for a link that is connected from the start. */
@@ -60,5 +60,5 @@ export interface Link {
 /** A clock for timeouts of whole seconds. To read the system's clock would cost more than forwarding a slice of a body. */
 export const TICK_MS = 1000;
 
-/** `nowMs` is up to one tick old, and older after the process stood still. */
+/** `nowMs` is up to one tick old, and older after the process was paused. */
 export const pace = { nowMs: performance.now() };

@@ -4,7 +4,6 @@ import { checkServerIdentity, type ConnectionOptions, createSecureContext, type 
 import { namedAs, trustIn } from '#src/drivers/trust.ts';
 import type { Trust } from '#src/network/ingress/route.ts';
 
-/** The TLS settings for connections to Pods, and which certificates of Pods are accepted. */
 export interface PodTls {
   /** Connections with the same key were checked in the same way, so a request may reuse any of them. */
   key: string;

@@ -11,7 +11,10 @@ import { type PodTls, podTlsOf } from './pod-tls.ts';
 import type { Sessions } from './pods-http2.ts';
 import { readingTo } from './read-buffer.ts';
 
-/** Many servers close a connection after 5 s of silence, possibly while the next request is on its way, so the proxy closes it earlier. */
+/**
+ * Many servers close a connection after 5 idle seconds, possibly while the next request is in flight, so the proxy closes it
+ * earlier.
+ */
 const IDLE_MS_MAX = 4000;
 const IDLE_PER_POD_MAX = 64;
 const HEAD_BYTES_MAX = 65_536;

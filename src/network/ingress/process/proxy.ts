@@ -1,8 +1,8 @@
 /**
- * The proxy for traffic from outside. It is a process of its own beside the node, which starts it again if it dies.
+ * The proxy for traffic from outside. It is a companion process, which the node restarts if it dies.
  * Owns: its ports, and the further workers that share them. All it knows of the cluster is the table that it was given.
  * Imports: std, Node. Never: the API, the node's ports.
- * Read next: ../announce.ts (what the node tells it), serving.ts (what a worker does), workers.ts (several workers).
+ * Read next: ../announce.ts (the node's messages), serving.ts (what a worker does), workers.ts (several workers).
  */
 import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';

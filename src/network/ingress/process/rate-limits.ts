@@ -17,7 +17,6 @@ export interface Rates {
   leave(client: string): void;
 }
 
-/** Limits how often a client may send requests: each has a token bucket, which allows a burst and refills with time. */
 export function createRates(nowMs: () => number): Rates {
   const buckets = new Map<string, Bucket>();
   const under = new Map<string, number>();

@@ -53,7 +53,7 @@ export function toChanged(
 const hostOf = ({ authority }: Request, forwarded: Origin['forwarded']): string =>
   (forwarded?.authority ?? authority).replace(/:\d+$/, '');
 
-/** Replaces the variables of nginx that people write into URLs. */
+/** Replaces the variables of nginx that users write into URLs. */
 export function withVariables(text: string, request: Request, asker: Asker): string {
   const path = request.target.split('?')[0] ?? '/';
   const values: Readonly<Record<string, string>> = {

@@ -24,7 +24,6 @@ export interface Notes {
   hasNews: () => boolean;
 }
 
-/** Records each request: a line in the access log, and counters. */
 export function createNotes(): Notes {
   const tallies = createTallies();
   const waiting = Buffer.alloc(WAITING_BYTES);

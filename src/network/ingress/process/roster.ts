@@ -1,6 +1,5 @@
 /** All objects of one kind that are in use now, such as the requests under way. */
 
-/** All objects of one kind that are in use now, such as the requests under way. */
 export interface Member {
   /** Where the roster keeps the object. Only the roster uses it. */
   position: number;

@@ -53,7 +53,7 @@ export function createServing<D extends Doors>(options: {
   /** Whether there was ever a pool outside the cluster. */
   let hasNames = false;
   let ticks = 0;
-  /** The problems of certificates as they were told last. */
+  /** The certificate problems that were last reported. */
   let doubts = '';
   const pods = new Pods();
   const handler = createHandler({
@@ -87,7 +87,7 @@ export function createServing<D extends Doors>(options: {
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
   const timer = setInterval(() => {
-    // If this process stood still, Pods and clients had no chance to be heard: that time does not count against them.
+    // If this process was paused, it could not read from Pods and clients, so that time does not count against them.
     pace.nowMs = Math.min(performance.now(), pace.nowMs + 2 * TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
     clients.check(pace.nowMs);
