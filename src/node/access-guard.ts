@@ -75,7 +75,7 @@ export function createAccessGuard(options: {
     });
   }
 
-  /** Whether the request may go on. */
+  /** Whether the request may proceed. */
   function admits(client: HttpClientIdentity | undefined): boolean {
     if (client?.fingerprint === undefined) return true;
     if (access.isWithdrawn(client.fingerprint)) return false;

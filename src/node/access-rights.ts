@@ -25,10 +25,6 @@ export interface AccessRights {
   revoke(withdrawn: readonly Pick<AccessView, 'scope' | 'group'>[]): Promise<void>;
 }
 
-/**
- * The permissions of a kubeconfig that is not an administrator's: a binding of RBAC for a group that only its certificate has. So it may
- * exactly what it was made for, also beside others of the same name, and `kubectl get rolebindings` shows it.
- */
 export function createAccessRights(client: Client): AccessRights {
   const isThere = async (resource: ResourceRef, name: string, namespace?: string): Promise<boolean> =>
     await client.get(resource, name, namespace === undefined ? {} : { namespace }).then(

@@ -1,10 +1,13 @@
-/** What agents and servers tell each other every few seconds. Read next: agents.ts, agent/servers.ts. */
+/**
+ * The periodic reports between agents and servers.
+ * Read next: agents.ts, agent/servers.ts.
+ */
 import type { Problem } from '#src/base/ports/problems.ts';
 import type { AgentKeys, AgentKeysView } from '#src/cluster/agent-keys.ts';
 
 export const REPORT_METHOD = 'agent.report';
 
-/** What an agent tells a server, every few seconds. */
+/** What an agent reports to a server every few seconds. */
 export interface AgentReport {
   incarnation: string;
   boots: number;

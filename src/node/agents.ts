@@ -24,13 +24,13 @@ import { serveCarried } from '#src/server/apiserver/carried.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
 import { heardNow } from './hearing.ts';
 
-/** Said of an agent that belonged to the cluster before a recovery or a restore. */
+/** The state of an agent that belonged to the cluster before a recovery or restore. */
 const AWAITED =
   'it has not reconnected since this cluster was restored; it does so within a minute if a server has a former address. ' +
   "If it does not, run on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here)";
 /** An agent that was silent for longer reports to another server now: it does so every two seconds. */
 const REPORT_GOOD_MS = 10_000;
-/** How often a server looks which agents there are. */
+/** How often a server lists the agents. */
 const LOOK_MS = 1000;
 
 /** An agent as `kontiki status` shows it. */
@@ -130,7 +130,7 @@ export function createAgentDoor(options: {
     const agents = records.localAgents();
     const here = new Set(agents.map(({ member }) => member));
     for (const { member, peerAddress, isAwaited } of agents) {
-      // Its own servers may go on, and this one be a trial of a backup: it comes by itself when they are gone.
+      // Its own servers may still run, and this cluster be a test of a backup. It joins by itself when they are gone.
       if (isAwaited === true) continue;
       reported.add(member);
       wire.setAddress(member, peerAddress);

@@ -87,7 +87,7 @@ function clusterRoutesOf(
       try {
         return timeTrouble(ports.crypto.describeCertificate(pem), ports.clock.wallMs());
       } catch {
-        // What is no certificate is told by the Events of its Ingress.
+        // An invalid certificate is reported in the Events of its Ingress.
         return undefined;
       }
     },
@@ -187,7 +187,7 @@ interface Scheduling {
   policies: PolicyReport[];
 }
 
-/** GET /cluster/v1/scheduling: the policies that place Pods or look on, as the leader tells it, on any node. */
+/** GET /cluster/v1/scheduling, on any node: the leader's view of the active and shadow scheduling policies. */
 function createSchedulingView(options: {
   membership: Membership;
   wire: Peers;

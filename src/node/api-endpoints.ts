@@ -172,7 +172,7 @@ export function createApiEndpointsKeeper(options: {
     },
   });
 
-  /** Nodes tell something every few seconds. */
+  /** Nodes are updated every few seconds. */
   function changed(type: string, node: Node, previous?: Node): void {
     const factsOf = (one: Node | undefined): string => JSON.stringify(one && placesOf([one]));
     if (type === 'MODIFIED' && factsOf(node) === factsOf(previous)) return;

@@ -40,8 +40,8 @@ export interface NodeIdentity {
 const JOIN_ATTEMPTS_MAX = 60;
 const JOIN_RETRY_MS = 250;
 /**
- * The incarnation under which this directory asks to join. It is there until the node takes part for the first time: till then
- * the directory has promised nothing, and the cluster may have given it up (cluster/operations.ts).
+ * The incarnation under which this directory asks to join. It is kept until the node first participates: until then the
+ * directory has acknowledged nothing, and the cluster may have removed it (cluster/operations.ts).
  */
 const JOINING = 'joining';
 
@@ -194,8 +194,8 @@ export async function finishBootstrap(
 }
 
 /**
- * The incarnation of this data directory, durable before the cluster hears of it: a node that was admitted and then killed before
- * its identity was written must come back as the one that was admitted.
+ * The incarnation of this data directory, made durable before the cluster learns it: a node that was admitted, and killed
+ * before its identity was written, must return as the same one.
  */
 async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<string> {
   if (await ports.disk.exists(JOINING)) {

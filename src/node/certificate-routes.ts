@@ -43,7 +43,7 @@ export function createCertificateRoutes(options: {
     if (scope !== undefined) await rights.check(scope);
     const at = { crypto, keys, records, nowMs: clock.wallMs() };
     const made = await issueAdminFor(at, { ...asked, ...(group === undefined ? {} : { group }) });
-    // Last, so that nothing is bound to a certificate that nobody has got.
+    // Last, so that nothing is bound to a certificate that was never delivered.
     if (scope !== undefined && group !== undefined) await rights.grant(scope, group);
     const { fingerprint, notAfterMs } = crypto.describeCertificate(made.certificatePem);
     return { ...made, id: fingerprint.slice(0, 8), expiresMs: notAfterMs };

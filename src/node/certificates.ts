@@ -1,7 +1,7 @@
 /**
- * Keeps the certificates of this node valid while it runs. Each server node has the sealed trust roots, so it signs its own
- * certificates, and needs nobody for it: not even after a year in which all nodes were off. New ones count for new connections;
- * open ones go on. When a root is replaced, this node follows, and reports what it trusts and uses (cluster/rotation.ts).
+ * Renews this node's certificates while it runs. Each server has the encrypted trust roots and signs its own certificates, so
+ * it needs no other node, even after all were off for a year. New certificates apply to new connections; open ones continue.
+ * When a root is replaced, this node follows, and reports what it trusts and uses (cluster/rotation.ts).
  */
 import { parseCidr } from '#src/api/cidr.ts';
 import { pemsIn } from '#src/base/pem.ts';
@@ -23,7 +23,7 @@ import type { FollowOwnKey } from './own-key.ts';
 const LOOK_MS = 1000;
 /** After a failure. */
 const RETRY_MS = 10_000;
-/** A node of an earlier release may have to hear first how much of its log is committed. */
+/** A node of an earlier release may first have to learn how much of its log is committed. */
 const STORE_PATIENCE_MS = 15_000;
 const STORE_LOOK_MS = 50;
 /** After a try that gained nothing. */
@@ -127,7 +127,7 @@ export function createNodeCertificates(
     for (const apply of appliers) apply(keys);
   }
 
-  /** Tells the cluster, where it does not know it already. */
+  /** Reports to the cluster, unless that is up to date. */
   async function report(): Promise<void> {
     const { trust } = keys;
     const roots = [trust.peer, trust.client, trust.serving, trust.frontProxy].flatMap(pemsIn);

@@ -7,7 +7,7 @@ import { aheadOfMost, clockAlarm } from '#src/cluster/clocks.ts';
 
 const CLOCK_LOOK_MS = 10_000;
 
-/** The time by which this node's clock is ahead of most others, as its links measure it; undefined: no other node was heard. */
+/** How far this node's clock is ahead of the majority, as its links measure it; undefined if it reaches no other node. */
 export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
   aheadOfMost(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
 

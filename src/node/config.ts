@@ -65,7 +65,7 @@ export interface NodeConfig {
     wireguardPort?: number;
     /** Addresses to give away. */
     loadBalancer: string[];
-    /** Where clients find the API, whichever servers live; absent: as the node was told when it joined, or there is none. */
+    /** The shared address of the API. If absent, the one learned when joining, if any. */
     clientAddress?: string;
     /** Pods and Services have these addresses, too; absent: IPv4 only. */
     ipv6?: Ipv6Ranges;
@@ -77,7 +77,7 @@ export interface NodeConfig {
   labels: Record<string, string>;
   logLevel: 'debug' | 'info' | 'warn' | 'error';
   dns: DnsSettings;
-  /** Files of scheduling policies (one that decides, one that only looks on), and what the built-in rules are told. */
+  /** The files of the active and the shadow scheduling policy, and the settings of the built-in rules. */
   scheduler?: PolicyFiles & SchedulerSettings;
   /** The settings of the audit log; absent: nothing is recorded. */
   audit?: AuditSettings;
@@ -259,9 +259,9 @@ function certificatesOf(input: unknown): NonNullable<NodeConfig['certificates']>
   return { lifeMinutes: integer(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
 }
 
-/** Room for a JVM with 10,000 threads; a program that forks without end still leaves process ids to the machine. */
+/** Enough for a JVM with 10,000 threads, while a fork bomb still leaves process ids for the machine. */
 const PROCESSES_MAX = 16_384;
-/** The kernel has no more process ids (PID_MAX_LIMIT). */
+/** The kernel's limit of process ids (PID_MAX_LIMIT). */
 const PROCESSES_OF_MACHINE_MAX = 4_194_304;
 
 function containersOf(input: unknown): ContainerDefaults {

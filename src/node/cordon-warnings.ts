@@ -1,4 +1,4 @@
-/** What somebody who cordons or drains a node should know before switching it off: the data that no node in service has. Pure. */
+/** Warnings for a user who cordons or drains a node: the data that no other schedulable node has. Pure. */
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';

@@ -1,6 +1,6 @@
 /**
- * Notices that the disk of this node's data is full before the log stands still: for minutes or hours the log goes on in files that it
- * has made ready. Such a voter is none to rely on, and should not lead.
+ * Detects a full data disk before the log stalls: the log can continue for minutes or hours in preallocated files. Such a
+ * voter is unreliable, and should not lead.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -25,7 +25,7 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
   let alarm: string | undefined;
 
   async function look(): Promise<void> {
-    // The next write has a better message than a question for the room that fails.
+    // The next write gives a better error than this failed query of the free space.
     const free = await disk.freeBytes().catch(() => Infinity);
     const now = fullDisk(free);
     if (now !== undefined && alarm === undefined) log.warn(now);
@@ -41,7 +41,7 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
   };
 }
 
-/** The alarm for so much room; undefined: there is enough. */
+/** The alarm for this much free space; undefined if it is enough. */
 export function fullDisk(freeBytes: number): string | undefined {
   if (freeBytes >= NEEDED_BYTES) return undefined;
   const left = `${Math.floor(freeBytes / MB)} MB are free on the data disk`;

@@ -17,7 +17,7 @@ export const SETTLE_API_MS = 500;
 export const CLOSE_LOG_MS = 5000;
 /** The API lets requests end that are under way. */
 export const CLOSE_API_MS = 2500;
-/** When the machine goes down; what ends the Pods has bounds of its own below this. */
+/** Applies when the machine shuts down; terminating the Pods has its own, shorter timeouts. */
 export const END_PODS_MS = 61_000;
 
 /** Does one step. A step that fails or takes too long never keeps the others from being done. */

@@ -38,7 +38,7 @@ export function createExamination(options: {
   async function findings(): Promise<Finding[]> {
     const [machine = []] = await Promise.all([examine?.(neighboursIn(status())), options.testNow(SELF_TEST_MS)]);
     const now = status();
-    // That the programs for the network are there says nothing; the self-tests tell whether it works.
+    // The presence of the network tools proves nothing; the self-tests show whether the network works.
     const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
     return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
   }

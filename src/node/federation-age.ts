@@ -29,11 +29,6 @@ interface Binding extends KubeObject {
   status?: { conditions?: ConditionLike[] };
 }
 
-/**
- * Says how old the state of other clusters is while a federation cannot decide: a condition of each binding of an object that was written
- * here, which `kontiki why` reads, and an Event of the object. Without a majority nothing else would change, so it would look as if all were
- * well elsewhere.
- */
 export interface AgeOptions extends Omit<EventRecorderSetup, 'component'> {
   client: Client;
   term: () => number | undefined;
@@ -86,7 +81,7 @@ class Age {
     else if (this.#mayBeReported) this.#mayBeReported = await this.#report(undefined);
   }
 
-  /** `sinceMs`: the state is of that time; undefined: it is current. Returns true if some bindings still have to be written. */
+  /** `sinceMs`: the state is of that time; undefined if it is current. Returns true if some bindings still have to be written. */
   async #report(sinceMs: number | undefined): Promise<boolean> {
     const term = this.#options.term();
     if (term === undefined) return true;

@@ -1,9 +1,11 @@
 /**
- * A node's part in requests of one cluster to the API of another (`apiserver/far-clusters.ts`). They go from the node that was asked to the
- * leader of its cluster, and from there to the leader of the other one. Who asks is what his own cluster says, so he gets there
+ * A node's part in requests of one cluster to the API of another (`apiserver/far-clusters.ts`). They go from the node that
+ * was asked to the leader of its cluster, and from there to the leader of the other one. The caller's identity comes from the
+ * caller's own cluster, so the target grants
  *
- *   - what he has in this cluster, if its administrator lets that cluster speak for its people ('kontiki federation accept users');
- *   - else what visitors may do in namespaces that take part, if he may do the same at home.
+ *   - the caller's permissions in the target, if its administrator accepts that cluster's users ('kontiki federation accept
+ *     users');
+ *   - else what visitors may do in shared namespaces, if the caller may do the same at home.
  */
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
 import { ApiError } from '#src/api/api-error.ts';
@@ -67,7 +69,7 @@ export class FederationProxy implements FarClusters {
   answer(federation: Federation): void {
     federation.onStream(PATH, async (from, header, stream) => {
       const request = header as FarRequest;
-      // The stream is taken before it is known what becomes of it.
+      // The stream is accepted before its outcome is known.
       void this.#judge(federation, from, request).then(
         (identity) => this.#serve(stream, request, identity),
         (error: unknown) => refuseFar(stream, messageOf(error)).catch(() => undefined),
@@ -139,7 +141,7 @@ export class FederationProxy implements FarClusters {
       const message = `${user} may not do this in cluster ${from}, and cluster ${federation.self} does not accept its users; 'kontiki federation accept users --from ${from} --name ${user}' there changes that`;
       throw new Fault('FEDERATION_FORBIDDEN', message, 'never');
     }
-    // Whom this cluster calls authenticated are its own people.
+    // Whom this cluster calls authenticated are its own users.
     const identity =
       isKnown && !isTrusted
         ? { user, groups: [...visitors, 'system:authenticated'] }

@@ -1,6 +1,7 @@
 /**
- * What becomes of a connection that leaves for another cluster, for `kontiki net why`: which clusters the relays ask, and what each of them says
- * about the way from its relay to the Pods. A cluster tells no more than its Pods' names and addresses, and the NetworkPolicies that decide.
+ * Traces a connection to another cluster, for `kontiki net why`: which clusters the relays try, and what each reports about
+ * the path from its relay to the Pods. A cluster reveals only its Pods' names and addresses, and the deciding
+ * NetworkPolicies.
  */
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -73,7 +74,7 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
   );
 }
 
-/** The second half of the way, in the cluster that exports. */
+/** The second half of the path, in the exporting cluster. */
 async function fromRelay({ service, port, protocol }: AskedPort, { client, table }: ReachOptions): Promise<Verdict> {
   const exported = table()?.exported[service];
   const ports = protocol === 'UDP' ? exported?.udpPorts : exported?.ports;

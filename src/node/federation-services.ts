@@ -96,7 +96,7 @@ export class ServicesPart {
     await writes.propose([{ conditions: [], operations: [operation] }], { deadlineMs: DEADLINE_MS });
   }
 
-  /** What the relays are told now. */
+  /** The relays' current table. */
   table(): RelayTable | undefined {
     const view = this.#ground.replica.reads.local();
     const self = this.#membershipIn(view);
@@ -104,7 +104,7 @@ export class ServicesPart {
     return self !== undefined && record?.bond === membershipText(self) ? record.table : undefined;
   }
 
-  /** Undefined: the cluster takes part in no federation now. */
+  /** Undefined if the cluster is in no federation now. */
   #membershipIn(view: StoreView): SelfRecord | undefined {
     const self = selfOf(view);
     const isIn = self !== undefined && endedMembership(self, this.#ground.own.identity.clusterId) === undefined;

@@ -1,6 +1,6 @@
 /**
- * A node's part in the federation of its cluster. All of src/federation is loaded when the cluster belongs to one, or somebody asks for
- * it. Until then there are a key that is looked at when this node becomes the leader, and the names below.
+ * A node's part in its cluster's federation. src/federation is loaded lazily, when the cluster belongs to one or a request
+ * needs it. Until then there are only the names below, and a key that is checked when this node becomes the leader.
  */
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -32,7 +32,7 @@ import type { Asked, Why } from './why.ts';
 
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';
-/** How often a node looks whether its cluster has joined a federation. */
+/** How often a node checks whether its cluster has joined a federation. */
 const MEMBER_LOOK_MS = 10_000;
 const WHY = 'why';
 const REACH = 'reach';
@@ -45,7 +45,7 @@ const ADDRESSES_MAX = 5;
 export type Allied<T> = T & { federation: FederationPart };
 
 export class FederationPart {
-  /** Links of other clusters come to the port of the nodes' own links. */
+  /** Links from other clusters arrive at the nodes' peer port. */
   readonly guests: Guests = {
     suffix: SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
@@ -57,7 +57,7 @@ export class FederationPart {
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
   #explain: Why['explain'] | undefined;
-  /** How a connection goes on in other clusters. */
+  /** Traces a connection in other clusters. */
   #reach: ((asked: AskedPort) => Promise<FarFlow[]>) | undefined;
   #services: Promise<ServicesPart> | undefined;
   #proxy: Promise<FederationProxy> | undefined;
@@ -72,12 +72,12 @@ export class FederationPart {
     this.#explain = explain;
   }
 
-  /** What another cluster says about its copy of an object; undefined: it is this cluster, or there is no answer. */
+  /** What another cluster says about its copy of an object; undefined if it is this cluster, or there is no answer. */
   async whyIn(cluster: ClusterName, of: Asked): Promise<Explanation | undefined> {
     try {
       return (await this.#call(WHY, { cluster, of })) as Explanation | undefined;
     } catch {
-      return undefined; // What is stored here tells what it can.
+      return undefined; // Falls back to what is stored here.
     }
   }
 
@@ -163,7 +163,7 @@ export class FederationPart {
   /**
    *   GET  /cluster/v1/federation         its state, for system:masters
    *   GET  /cluster/v1/federation/reach?service=NAMESPACE/NAME&port=80&protocol=TCP
-   *                                       how connections to it go on in other clusters, for system:masters
+   *                                       traces connections to it in other clusters, for system:masters
    *   POST /cluster/v1/federation/admit   another cluster joins, with the secret of its invitation
    *   POST /cluster/v1/federation/TASK    init, invite, join, leave, remove, place, accept, refuse, accepts; for
    *                                       system:masters
@@ -302,7 +302,7 @@ export class FederationPart {
   }
 }
 
-/** As people of another cluster see this one: what takes part in the federation, and no Secrets. */
+/** The identity of another cluster's users here: they see shared namespaces, and no Secrets. */
 function identityOf(federation: Federation, from: ClusterName): Identity {
   const visitor = visitorOf(from, federation.certificateOf?.(from));
   return { user: visitor, groups: ['system:authenticated', visitorsGroupOf(federation.name), visitor] };

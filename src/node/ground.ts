@@ -52,7 +52,7 @@ export interface Beginning extends PreparedNetwork {
   wire: Wire;
   replica: Replica;
   meter: PaceMeter;
-  /** This start of the node, as its record tells it. */
+  /** The record of this start of the node. */
   begun: Start & { run: string };
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];

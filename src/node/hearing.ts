@@ -1,6 +1,6 @@
 /**
- * Tells which members this node hears. A member that a majority of the voters does not hear answers nobody; others take over
- * what it held, such as addresses of load balancers, long before its Node object says that it is not ready.
+ * Tracks which members this node hears from. A member that a majority of voters does not hear from is unreachable; others
+ * take over what it held, such as load balancer addresses, long before its Node object becomes NotReady.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { presentMember } from '#src/cluster/member-names.ts';

@@ -1,5 +1,5 @@
 /**
- * The kubelet's own HTTP server: it listens at the address of the node, which its certificate names, and the Node tells its
+ * The kubelet's own HTTP server. It listens at the node's address, which its certificate names, and the Node's status has its
  * port.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -22,7 +22,7 @@ const NO_SERVER: ExpiringProblemKind = {
 export function startKubeletServer(options: {
   ports: Ports;
   own: NodeIdentity;
-  /** The address of the node, as its status tells it. */
+  /** The node's address, as in its status. */
   host: string;
   port: number;
   server: KubeletServer;

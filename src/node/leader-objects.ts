@@ -36,7 +36,7 @@ export interface DutiesOptions {
   readApi: (group: string, version: string, path: string) => Promise<unknown>;
   askApi: NonNullable<ControllersSetup['askApi']>;
   callDriver: NonNullable<ControllersSetup['callDriver']>;
-  /** The nodes with a whole copy of a replicated volume; undefined: it is none. */
+  /** The nodes with a whole copy of a replicated volume; undefined if it is none. */
   wholeCopies?: ControllersSetup['wholeCopies'];
   clientOf: (user: string, ...groups: string[]) => Client;
   cache: Cache;

@@ -22,11 +22,11 @@ const NO_CLIENT_ADDRESS: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** What a node has before it takes part. */
+/** What a node has before it joins consensus. */
 export interface Links {
   own: NodeIdentity;
   wire: Wire;
-  /** This start of the node, as its record tells it. */
+  /** The record of this start of the node. */
   begun: Start & { run: string };
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];

@@ -127,7 +127,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     const found = await ownAnswers(own, answers);
     const merged = mergeLogs(found, events, filter);
     if (!follow) {
-      // A trace tells by itself what happened.
+      // A trace already shows what happened.
       const entries =
         trace === undefined
           ? merged.entries

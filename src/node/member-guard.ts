@@ -1,6 +1,7 @@
 /**
- * Processes that must not take part: of a removed member, or started from a copy of a data directory that may lack what the
- * member has promised (docs/developers/raft-traps.md A3.12). Others are refused here, and this node ends when it is refused so.
+ * Keeps out processes of a removed member, and those started from a copy of a data directory that may lack what the member
+ * has acknowledged (docs/developers/raft-traps.md A3.12). Such peers are refused here, and this node exits if it is refused
+ * for that reason.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -9,9 +10,9 @@ import type { Records } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { type Caller, COPY, type Relative, type Wire } from '#src/consensus/wire/wire.ts';
 
-/** Part of the refusal that tells a process that it must not go on. */
+/** The part of a refusal that tells a process to exit. */
 const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
-/** The refusal itself is cut off at the length that a close of a WebSocket has room for. */
+/** The refusal itself is truncated to fit a WebSocket close frame. */
 const OLD_COPY_ADVICE =
   "the data directory is an older copy, or its file 'boots' is damaged, and may lack what this node has promised; " +
   "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
@@ -29,10 +30,6 @@ export interface MemberGuard {
   watch(wire: Wire): void;
 }
 
-/**
- * Processes that must not take part: of a removed member, or started from a copy of a data directory that may lack what the
- * member has promised (docs/developers/raft-traps.md A3.12). Others are refused here, and this node ends when it is refused so.
- */
 export function createMemberGuard(options: {
   disk: Disk;
   /** The cluster's members and records; undefined until this node knows its cluster. */
@@ -87,7 +84,7 @@ export function createMemberGuard(options: {
     isWithdrawn: (fingerprint) => known()?.records.access.isWithdrawn(fingerprint) === true,
     admitted: (name, { boots, incarnation }) => void meetings.set(name, { boots, run: incarnation }),
     watch(wire) {
-      // The state of a removed node may never reach the record that would tell it.
+      // A removed node may never apply the record of its removal.
       wire.onDisconnect((name, reason) => {
         if (reason.includes(OLDER_COPY))
           onFatal(new Fault('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));

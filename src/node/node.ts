@@ -49,10 +49,10 @@ export interface Node {
   start(): Promise<void>;
   /** Make another node the leader, if this one leads: until there is one no write is possible. */
   handOver(): Promise<void>;
-  /** Clean: leadership moves first, containers go on unless the machine is going down. */
+  /** A clean stop: leadership moves first, and containers keep running unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
   status(): NodeStatus;
-  /** Whether a kubeconfig of this cluster was withdrawn, or depends on what comes to its end. */
+  /** Whether a kubeconfig of this cluster was withdrawn, or depends on something that is about to expire. */
   isOutdated(credentials: Credentials): boolean;
   /** Records the kubeconfig of this node's data directory, if an earlier release has made it. */
   noteKubeconfig(certificatePem: string): Promise<void>;
@@ -160,7 +160,7 @@ export function createNode(options: NodeOptions): Node {
     const { crypto, clock } = ports;
     const { fingerprint, commonName: name, notAfterMs } = crypto.describeCertificate(certificatePem);
     const { access } = parts.records;
-    // People may keep the kubeconfig of another cluster there.
+    // Users may keep the kubeconfig of another cluster there.
     if (!(await crypto.verifyCertificate(certificatePem, parts.own.keys.trust.client, clock.wallMs()))) return;
     const known = access.local().get(fingerprint);
     if (known !== undefined && (known.node !== undefined || known.madeMs !== undefined)) return;
@@ -212,7 +212,7 @@ function sequenceOf(
     {
       start: () => replica.start(),
       async stop() {
-        // Without the log nobody can tell what has become of their writes.
+        // Once the log is closed, the outcome of their writes is unknown.
         await step('answer the requests under way', () => apiServer.settle(), SETTLE_API_MS);
         // This node may have been elected again.
         await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_MS);
@@ -314,7 +314,7 @@ async function startServing(options: {
   await apiServer.start({
     listen: [
       { host, port },
-      // Programs that were told so by an earlier release go on asking there.
+      // Programs that an earlier release configured with this address still use it.
       ...(isEverywhere ? [] : [{ host: podSide, port }]),
       ...(sharedPort === 0 ? [] : [{ host, port: sharedPort, shared: true }]),
       // Only this node has its own address, but nodes in the engine's network have one in common.

@@ -1,13 +1,13 @@
 /**
- * The requests that run for sessions at the dashboard: watches, logs, shells. A session is checked when a request begins; these go on for
- * hours, so they are cut when their session is over.
+ * The long-running requests of dashboard sessions: watches, logs, shells. A session is checked when a request starts, but
+ * these last for hours, so they are closed when their session ends.
  */
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
 import { type Person, sessionIn } from '#src/server/registry/tokens/person.ts';
 
 const WHY = 'the dashboard session has ended';
-/** RFC 6455 §7.4.1: the server's rules forbid to go on. */
+/** RFC 6455 §7.4.1: closed because of the server's policy. */
 const POLICY_VIOLATION = 1008;
 const BEARER = /^bearer +/i;
 
@@ -25,10 +25,6 @@ interface Running {
   cut: () => void;
 }
 
-/**
- * The requests that run for sessions at the dashboard: watches, logs, shells. A session is checked when a request begins; these go on for
- * hours, so they are cut when their session is over.
- */
 export function createOpenSessions({ isOver }: { isOver: (person: Person) => boolean }): OpenSessions {
   const running = new Set<Running>();
 

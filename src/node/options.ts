@@ -45,7 +45,7 @@ export interface HostFacts {
   compression?: Compression;
   /** For the files of `local-path` claims in backups; absent: this node gives and takes none. */
   archives?: Archives;
-  /** Where a directory of this machine lies. `unmounted`: a place above it where something should be mounted, and is not. */
+  /** The disk that a directory is on. `unmounted` is a mount point above it at which nothing is mounted. */
   placeOf?: (path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>;
   /** Examines this machine, and the ways to other members, for `kontiki doctor`; absent: it says nothing of the machine. */
   examine?: (neighbours: readonly Neighbour[]) => Promise<Finding[]>;
@@ -77,7 +77,7 @@ export interface NodeOptions {
   federationKinds?: () => Promise<KubeObject[]>;
   /** The texts of `kubectl explain`; field '' is the type itself. */
   describe?: (typeName: string, field: string) => string | undefined;
-  /** This node cannot go on: its disk failed, or its state is corrupt. */
+  /** This node cannot continue: its disk failed, or its state is corrupt. */
   onFatal: (fault: Fault) => void;
   /** Test-only: planted bugs for the simulator. */
   mutations?: ReadonlySet<ReplicaMutation>;

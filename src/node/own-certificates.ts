@@ -41,8 +41,8 @@ export interface Own {
 }
 
 /**
- * The trust roots. One that has expired while all nodes were off is used on with a later end: each node comes to the same name and
- * key, so that they find each other, and their leader then replaces it.
+ * The trust roots. One that expired while all nodes were off is extended: each node derives the same name and key, so that
+ * they can connect, and their leader then replaces it.
  */
 export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, sealed: string): Promise<Trust> {
   const trust = await openOwnTrust(crypto, keys, sealed);

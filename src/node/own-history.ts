@@ -39,7 +39,7 @@ export function ownHistory(
     }
   }
 
-  /** Within the second in which the namespace was created, only the uid of the Pod tells whose a line is. */
+  /** Within the second in which the namespace was created, only the Pod's uid shows which namespace a line belongs to. */
   async function beginningOf(run: LoggedRun, firstUs: number): Promise<number> {
     const sinceUs = (lifeOf(run.namespace)?.ownSinceMs ?? Infinity) * 1000;
     return firstUs < sinceUs && sinceUs < Infinity && (await isPresent(run)) ? 0 : sinceUs;

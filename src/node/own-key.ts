@@ -1,7 +1,7 @@
 /**
- * How a server comes to the cluster's own key when that is replaced (cluster/own-key-rotation.ts): it asks another server over the
- * links between nodes. Agents, and members that were removed, get no answer. A server that was away while the key was replaced asks
- * in the same way: until then it has all that it needs under its old key.
+ * How a server obtains the new cluster key after a rotation (cluster/own-key-rotation.ts): it asks another server over the
+ * peer links. Agents and removed members are refused. A server that was down during the rotation asks in the same way; until
+ * then its old key decrypts all that it needs.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';

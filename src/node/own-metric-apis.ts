@@ -5,7 +5,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
 
 export interface OwnMetricApis extends ComputedApis {
-  /** The answer to a path with its query; undefined: this node does not serve it. @throws ApiError. */
+  /** The answer to a path with its query; undefined if this node does not serve it. @throws ApiError. */
   readPath(url: string): Promise<object | undefined>;
 }
 
@@ -24,7 +24,6 @@ const GROUPS: readonly ComputedGroup[] = [
   },
 ];
 
-/** Decides who answers custom.metrics.k8s.io and external.metrics.k8s.io: an APIService of these groups goes before this node. */
 export function createOwnMetricApis(options: {
   registry: { aggregation: Pick<Registry['aggregation'], 'all'> };
   apis: MetricApis;

@@ -10,7 +10,6 @@ import type { Fail } from './ingress-settings.ts';
 
 const EXEMPTIONS = ['usernames', 'runtimeClasses', 'namespaces'] as const;
 
-/** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
 export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
   const fields = (value: unknown, field: string, names: readonly string[]): Record<string, unknown> => {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(field, value, 'a mapping');

@@ -1,8 +1,8 @@
 /**
- * A data directory made from a state: what `kontiki snapshot restore` and `kontiki recover` end with. It begins a new
- * cluster with one voter: another cluster id, so that nodes of the old one are refused and cannot come back with their
- * majority (docs/developers/raft-traps.md A3.27), and a revision far ahead, so that no client takes new state for old.
- * The trust roots stay: kubeconfigs and what Pods hold go on to work.
+ * Builds a data directory from a state, as the last step of `kontiki snapshot restore` and `kontiki recover`. It starts a new
+ * cluster with one voter. The cluster id is new, so that nodes of the old one are refused and cannot return with their
+ * majority (docs/developers/raft-traps.md A3.27). The revision jumps far ahead, so that no client mistakes new state for old.
+ * The trust roots stay, so kubeconfigs and Pods' tokens keep working.
  */
 import { beginRebuild, endRebuild, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';
 import { issuePeer, issueServing, openTrust, publicTrust } from '#src/cluster/pki.ts';

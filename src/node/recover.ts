@@ -83,7 +83,7 @@ export async function beginAnew(
     peerAddress,
     addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
     clusterKey: keysAt(keys, best.store).clusterKey,
-    // Entries behind it may not have been committed, and others may have told clients something else.
+    // Later entries may not have been committed, and other nodes may have given clients different results.
     knownRevision: isWhole(best) ? best.store.compactedRevision : 0,
     // A term above all that these directories know; the new cluster id keeps out other nodes.
     term: Math.max(...held.flatMap(({ found, lastTerm }) => [found.hardState.currentTerm, lastTerm])) + 1,

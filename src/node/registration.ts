@@ -1,6 +1,6 @@
 /**
- * A started process registers with its cluster: it tells how often its directory was started and where it is
- * reached, and learns if it may not be here: removed, or an older copy of a disk (docs/developers/raft-traps.md A3.12).
+ * A starting process registers with its cluster: it reports its directory's start counter and its address, and learns if it
+ * must exit because it was removed or is an older copy of a disk (docs/developers/raft-traps.md A3.12).
  */
 import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';

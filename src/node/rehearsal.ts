@@ -1,6 +1,6 @@
 /**
- * Prepares the state of a backup for a rehearsal: a simulated cluster that begins with it (src/lab/sim/rehearsal.ts). The trust roots
- * are replaced by simulated ones, after the real ones have shown that they open; webhooks go, since nobody answers them there.
+ * Prepares a backup's state for a rehearsal in a simulated cluster (src/lab/sim/rehearsal.ts). The trust roots are replaced
+ * by simulated ones, once the real ones are shown to decrypt. Webhooks are removed, since nothing answers them there.
  */
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';

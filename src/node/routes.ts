@@ -50,7 +50,7 @@ interface RouteOptions {
   scheduling: () => Promise<unknown>;
   why: (call: Call) => Promise<unknown>;
   removeContainers: () => Promise<void>;
-  /** Somebody has a whole backup. */
+  /** Called when a client has received a complete backup. */
   backedUp: () => void;
   images: ImageExchange;
   sealing: Sealing;

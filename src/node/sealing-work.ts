@@ -21,10 +21,6 @@ export interface SealingWork {
   stop(): void;
 }
 
-/**
- * The work around encrypted objects (registry/sealing): the leader gives them their form, and each node removes logs and snapshots
- * that have an older one.
- */
 export function createSealingWork(options: {
   sealing: Pick<Sealing, 'keeper' | 'cleanIndex'>;
   replica: Replica;

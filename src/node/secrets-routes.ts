@@ -13,12 +13,6 @@ import { clusterRoute, jsonOf } from './cluster-route.ts';
 
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
 
-/**
- * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
- *   GET  secrets       a SealingReport
- *   POST secrets       a SealingOrder; a resource is named as for kubectl
- *   GET  secrets/key   the key that opens backups
- */
 export function createSecretsRoutes(options: {
   sealing: Pick<Sealing, 'orders'>;
   kinds: Registry['kinds'];

@@ -1,6 +1,6 @@
 /**
- * Marks nodes that answer nobody, with a condition of their Node object, so that other nodes take over within seconds what only one
- * can hold. The Pods of such a node still wait for `times.nodeGraceMs`: they may run on, and moving them is costly.
+ * Marks unreachable nodes with a condition on their Node object, so that other nodes take over within seconds what only one
+ * can hold. The Pods of such a node still wait for `times.nodeGraceMs`: they may still be running, and moving them is costly.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
@@ -21,13 +21,16 @@ import { heardNow } from './hearing.ts';
 const METHOD = 'cluster.hears';
 const LOOK_MS = 250;
 const ANSWER_MS = 400;
-/** So long after its start a server waits for agents that it has never heard. Every node gets each mark, and each end of one. */
+/**
+ * How long after its start a server waits for agents that it has never heard from. Setting or clearing the condition is sent
+ * to every node.
+ */
 const ARRIVAL_MS = 20_000;
 
 export interface SilenceWatch {
   start(): void;
   stop(): void;
-  /** Returns true if this node is the one that hears no majority. */
+  /** Whether this node is the one that reaches no majority. */
   isCutOff(): boolean;
 }
 
@@ -38,7 +41,7 @@ export function createSilenceWatch(options: {
   client: Client;
   clock: Clock;
   log: Log;
-  /** The names of the agents on the links: they can hold such addresses, too. Absent: there are none. */
+  /** The names of the agents on the links: they can hold such addresses, too. Absent if there are none. */
   agents?: () => readonly string[];
 }): SilenceWatch {
   const { membership, wire, client, clock, agents = () => [] } = options;
@@ -90,7 +93,7 @@ export function createSilenceWatch(options: {
       await mark(nodeOf(id), true, term);
       marked.add(nodeOf(id));
     }
-    // A removed member hears nothing more, and its Node object says for a while yet that it is ready.
+    // A removed member gets no more updates, and its Node object stays Ready for a while.
     const left = status.removed.map(nodeOf).filter((name) => presentMember(status, name) === undefined);
     const removed = new Set(left.filter((name) => !agents().some((id) => nodeOf(id) === name)));
     for (const name of removed) {

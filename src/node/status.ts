@@ -118,7 +118,7 @@ export function memberStateOf(membership: Membership, wire: Wire, room: DiskRoom
   };
 }
 
-/** A log that stands still has the same alarm, with more to say. */
+/** A stalled log raises the same alarm, with more detail. */
 function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
   const alarm = room.alarm();
   if (alarm === undefined) return members;

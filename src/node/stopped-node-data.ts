@@ -95,7 +95,10 @@ function configurationIn({ entries, snapshot }: Replayed): Configuration | undef
   return configured ? decodeConfiguration(configured.data) : snapshot?.meta.configuration;
 }
 
-/** The index up to which all entries are certainly committed: what the node had heard, or everything when it is the only voter. */
+/**
+ * The index up to which all entries are certainly committed: the node's last known commit index, or everything if it is the
+ * only voter.
+ */
 export function committedIn(left: Leftover, log: ReadLog): number {
   const { voters = [], votersOutgoing = [] } = log.configuration ?? {};
   const isAlone = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === left.place.nodeId;
@@ -126,8 +129,8 @@ export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Pr
 }
 
 /**
- * The same for a damaged snapshot: its readable part, and the entries behind it. The conditions of these entries are judged anew,
- * so an entry that depends on a lost key fails.
+ * The same for a damaged snapshot: its readable part, and the later entries. Their conditions are evaluated again, so an
+ * entry that depends on a lost key fails.
  */
 export async function salvagedStoreOf(
   left: Leftover,
@@ -146,7 +149,7 @@ export async function salvagedStoreOf(
   const { reader, damage } = salvage.finish(snapshot.meta.index, { isMended });
   const store = createStore();
   store.install(reader);
-  // Numbered anew, since sessions that are lost are opened in between: nothing of an unknown one would be executed.
+  // Renumbered, since lost sessions are reopened in between: the entries of an unknown session would not be executed.
   const apply = (term: number, data: Uint8Array): void =>
     void store.apply({ index: store.appliedIndex + 1, term, data });
   for (const { type, term, data } of entries) {

@@ -41,7 +41,7 @@ export function parseTimes(input: unknown): NodeTimes {
   for (const name of Object.keys(times) as (keyof NodeTimes)[]) {
     if (given[name] !== undefined) times[name] = integer(given[name], `times.${name}`, 10, 3_600_000);
   }
-  /** Of two that do not go together the one that was given is wrong, and not a default that nobody wrote. */
+  /** Of two conflicting times, the error names the one that was set, not a default. */
   const requireTimes = (long: keyof NodeTimes, short: keyof NodeTimes, factor: number, many: string): void => {
     if (times[long] >= factor * times[short]) return;
     if (given[long] === undefined && given[short] !== undefined)

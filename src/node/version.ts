@@ -9,7 +9,7 @@ const SHORT_DIGITS = 7;
 
 const shortOf = (commit: string | undefined): string[] => (commit === undefined ? [] : [commit.slice(0, SHORT_DIGITS)]);
 
-/** `0.2.0+abc1234`; without a commit, where nothing tells which one it is, `0.2.0`. */
+/** `0.2.0+abc1234`, or `0.2.0` if the commit is unknown. */
 export const versionOf = (commit?: string): string => [VERSION, ...shortOf(commit)].join('+');
 
 /** Clients read `gitVersion` as a semantic version, which has one `+` (semver.org §10): `v1.36.0+kontiki.0.2.0.abc1234`. */

@@ -1,6 +1,6 @@
 /**
- * Brings what the leader has found about replicated volumes to the objects that people look at: Events on claims and nodes, and the status of
- * snapshots that are lost.
+ * Publishes the leader's findings about replicated volumes where users see them: Events on claims and nodes, and the status
+ * of lost snapshots.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';

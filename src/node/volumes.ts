@@ -65,11 +65,11 @@ export interface VolumesView {
 export interface ServerVolumes {
   start(): void;
   stop(): void;
-  /** Changes when something about replicated volumes does; undefined: there are none. */
+  /** Changes when something about replicated volumes does; undefined if there are none. */
   mark(): string | undefined;
   /** Snapshots of replicated volumes, and new volumes with given content. Undefined: this machine cannot carry volumes. */
   readonly content: VolumeContent | undefined;
-  /** The nodes with a whole copy; undefined: it is no replicated volume. */
+  /** The nodes with a whole copy; undefined if it is no replicated volume. */
   wholeCopies(volume: PersistentVolume): readonly string[] | undefined;
   view(): Promise<VolumesView>;
   /**
@@ -79,11 +79,11 @@ export interface ServerVolumes {
   order(asked: unknown): Promise<void>;
   /** A node is about to leave the cluster. Returns the data that only it has. Faults: VOLUME_LAST_COPY, unless that `isAccepted`. */
   beforeRemoval(node: string, isAccepted: boolean): Promise<string[]>;
-  /** What is known here without asking the nodes of the copies; undefined: it is no replicated volume. */
+  /** What is known here without asking the nodes of the copies; undefined if it is no replicated volume. */
   copiesOf(volume: PersistentVolume): CopiesNow | undefined;
 }
 
-/** Undefined: this node has no process for them. */
+/** Undefined if this node has no process for them. */
 export function carrierOf(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
   { keys, peers, cluster }: { keys: Keys; peers: Peers; cluster: VolumesCluster },
@@ -190,7 +190,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     snapshots: record.snapshots.length,
   });
 
-  /** Each server tells of all volumes, so that the news outlives each of them. */
+  /** Each server exports the metrics of all volumes, so that they survive the loss of any one. */
   function exportMetrics(): void {
     const labels = ['volume', 'namespace', 'persistentvolumeclaim'];
     const help = 'Copies of a replicated volume that are missing, behind, or on a node that is away';
@@ -238,7 +238,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     await nodes.caughtUp();
     const rooms = await keeper.audit(awayMs);
     await keeper.mend(awayMs);
-    // Reports from before a change say nothing about the changed record: it is told next time.
+    // Reports from before a change do not apply to the changed record; it is reported next time.
     if (records.local().mark === state.mark) await notices.report(viewsOf(state.records, rooms));
   }
 

@@ -60,9 +60,9 @@ export function createWhy(options: {
   /** The kubelet's reports on this node's Pods. */
   kubelet: () => readonly (ActorSaid & { uid: string })[];
   copies?: NonNullable<Sources['copies']>;
-  /** Why browsers refuse a certificate; undefined: they do not. */
+  /** Why browsers refuse a certificate; undefined if they do not. */
   refusal?: (certificatePem: string) => string | undefined;
-  /** Asks another cluster of the federation; undefined: there is no answer. */
+  /** Asks another cluster of the federation; undefined if there is no answer. */
   elsewhere: (cluster: string, of: Asked) => Promise<Explanation | undefined>;
 }): Why {
   const { registry, wire, membership } = options;
@@ -89,7 +89,7 @@ export function createWhy(options: {
     try {
       return (await wire.request(member, WHY_METHOD, question, { timeoutMs: TIMEOUT_MS })) as Said;
     } catch {
-      // The node is down, or runs an older program: the stored objects tell what they can.
+      // The node is down, or runs an older release, so only the stored objects are used.
       return {};
     }
   }

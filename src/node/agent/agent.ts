@@ -64,7 +64,7 @@ const NOT_SAVED: ExpiringProblemKind = {
 export interface AgentNode {
   /** Faults: those of the parts, each with what to do. */
   start(): Promise<void>;
-  /** Containers go on, unless the machine is going down. */
+  /** Containers keep running, unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
   status(): AgentStatus;
 }

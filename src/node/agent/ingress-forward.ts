@@ -1,6 +1,6 @@
 /**
- * Traffic for Ingresses that comes to an agent goes on, unread, to the proxy of a server, which has the certificates. Its Node object
- * says so, and Ingresses list the address of the agent beside those of the servers.
+ * An agent forwards Ingress traffic, unread, to the proxy of a server, which has the certificates. Its Node object says so,
+ * and Ingresses list the agent's address beside those of the servers.
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -31,10 +31,6 @@ export function proxiesIn(nodes: readonly Node[], own: string, which: number): s
   });
 }
 
-/**
- * Traffic for Ingresses that comes to an agent goes on, unread, to the proxy of a server, which has the certificates. Its Node object
- * says so, and Ingresses list the address of the agent beside those of the servers.
- */
 export function createIngressDoor(options: {
   relay: Relay | undefined;
   nodes: Informer<Node>;

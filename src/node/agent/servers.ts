@@ -1,6 +1,6 @@
 /**
- * The servers that an agent asks: where they are, which one answers now, and the way of a request to it. An agent stays with one
- * server while that answers, and goes to another one within seconds when it does not.
+ * An agent's servers: their addresses, the current one, and how requests reach it. An agent stays with one server while that
+ * answers, and fails over within seconds.
  */
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { HttpAnswer } from '#src/base/ports/http.ts';
@@ -19,16 +19,17 @@ import { heardNow } from '../hearing.ts';
 
 const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;
-/** Without a server the agent looks this often for one. */
+/** How often an agent without a server searches for one. */
 const SEARCH_MS = 250;
 /** Time without a server after which the agent dials also those that would dial it: they may look for it elsewhere. */
 const LONELY_MS = 2000;
 /**
- * Time without any server after which the agent follows one of another cluster, at the address of a server of its own: the cluster was
- * recovered or restored there. Its own servers would have answered, unless all were off, and then nobody would answer there.
+ * After this long without any server, the agent follows a server of another cluster at one of its own servers' addresses: the
+ * cluster was recovered or restored there. Its own servers would have answered unless all were off, and then nothing would
+ * answer there.
  */
 const FOLLOW_MS = 30_000;
-/** So long a request waits for a server: links are made in a moment, and a server that dies has others beside it. */
+/** How long a request waits for a server. Links open quickly, and other servers replace one that dies. */
 const SERVER_WAIT_MS = 3000;
 /** A little longer than a server takes for any request (REQUEST_DEADLINE_MS in gate.ts). */
 const HEAD_TIMEOUT_MS = 70_000;
@@ -36,7 +37,7 @@ const HEAD_TIMEOUT_MS = 70_000;
 export interface ServerChoice {
   start(): void;
   stop(): void;
-  /** The cluster has this node no more: it looks for no server until its next start. */
+  /** The node was removed from the cluster; it searches for no server until its next start. */
   leave(): void;
   /** Whether this agent lets in a server of another cluster, which its own authority has signed. */
   mayFollow(relative: Relative): boolean;
@@ -50,7 +51,7 @@ export interface ServerChoice {
   /** The names of all servers that answer, the best first. */
   answering(): string[];
   all(): Servers;
-  /** Changes when something about replicated volumes does; undefined: there are none. */
+  /** Changes when something about replicated volumes does; undefined if there are none. */
   volumesMark(): string | undefined;
 }
 
@@ -66,9 +67,9 @@ export function createServerChoice(options: {
   report: () => AgentReport;
   /** A server has made new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
-  /** This agent belongs to another cluster now, which goes on from its own. */
+  /** This agent now belongs to another cluster, the successor of its own. */
   onHeir: (clusterId: string) => void;
-  /** The cluster has this node no more. */
+  /** The node was removed from the cluster. */
   onRemoved: (fault: Fault) => void;
 }): ServerChoice {
   const { wire, clock, random } = options;
@@ -156,7 +157,7 @@ export function createServerChoice(options: {
     if (Object.keys(places.peers).length > 0) learn(places);
   }
 
-  /** Tells a server how this node is; the answer tells where the servers are. */
+  /** Reports this node's state to a server; the response lists the servers. */
   async function report(): Promise<void> {
     /** The first that answered without a leader: where none has one, the agent stays with it. */
     let unled: (() => void) | undefined;

@@ -72,7 +72,10 @@ async function askAny(
   throw refusal;
 }
 
-/** Tells the process what a server says of this agent's Pods, whenever that has changed. Without a server, all stays as it is. */
+/**
+ * Passes a server's configuration for this agent's Pods to the process, whenever it changes. Without a server, nothing
+ * changes.
+ */
 function followServers(options: { clock: Clock; log: Log; view: () => Promise<unknown>; send: Ask }): Follower {
   const { clock, log, view, send } = options;
   let lastSent = '';

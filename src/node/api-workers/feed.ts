@@ -19,11 +19,11 @@ export type ToFed =
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
   | { type: 'unconfirmed'; id: number; code: string; message: string; retry: Fault['retry'] }
-  /** Told every second. `outage`: why the cluster has no leader. */
+  /** Sent every second. `outage` is why the cluster has no leader. */
   | { type: 'contact'; ageMs: number | undefined; outage: string | undefined };
 
 export type FromFed =
-  /** So many parts of the snapshot or commands with events were taken. */
+  /** Acknowledges this many parts of the snapshot, or commands with events. */
   | { type: 'took'; count: number }
   /** The state has all that was acknowledged before this message? */
   | { type: 'confirm'; id: number };

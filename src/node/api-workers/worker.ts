@@ -1,6 +1,6 @@
 /**
  * A process beside a server that serves its API on another core: TLS, permissions, GET, LIST and watches, from a copy of the server's
- * state. Every other request goes on to the server as it came.
+ * state. Every other request is forwarded to the server unchanged.
  * Owns: which requests are answered here. Read next: feed.ts (the copy), workers.ts (the side of the server).
  */
 import type { Identity, Keys } from '#src/cluster/identity.ts';
@@ -42,7 +42,7 @@ export type ToWorker =
   | { type: 'keys'; keys: WorkerKeys }
   /** The connection comes with the message. */
   | { type: 'serve' }
-  /** Its state is no longer that of the server: the next process gets all anew. */
+  /** Its state no longer matches the server's, so the next process gets a full copy. */
   | { type: 'end' };
 
 export type FromWorker =
@@ -59,7 +59,7 @@ export type FromWorker =
   /** A client certificate was used. */
   | { type: 'used'; fingerprint: string; client: Pick<HttpClientIdentity, 'expiresMs'> & { name: string } };
 
-/** How often it tells what it has counted, and looks for certificates that were withdrawn (workers.ts counts on it). */
+/** How often it reports its metrics, and checks for withdrawn certificates (workers.ts relies on that). */
 const LOOK_MS = 1000;
 
 export interface ApiWorker {

@@ -1,7 +1,8 @@
 /**
- * The processes beside a server that serve its API on other cores. They take the connections, and the server's own thread is left for
- * consensus, writes and controllers. While none of them runs, the server answers by itself.
- * Owns: how many there are, who gets a connection, what a worker is told. Read next: feed.ts (the state), worker.ts (the other side).
+ * The processes beside a server that serve its API on other cores. They accept the connections, and the server's own thread
+ * is left for consensus, writes and controllers. While none of them runs, the server answers by itself.
+ * Owns: how many there are, who gets a connection, what a worker is sent. Read next: feed.ts (the state), worker.ts (the
+ * other side).
  */
 import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -32,7 +33,10 @@ const RETRY_MS_MAX = 60_000;
 /** For requests under way. */
 const END_MS = 5000;
 const LOOK_MS = 1000;
-/** A worker that has said nothing for so many looks gets no connections, and later it is replaced. It speaks once between two looks. */
+/**
+ * A worker that is silent for this many checks gets no connections, and is later replaced. It reports once between two
+ * checks.
+ */
 const QUIET_LOOKS = 3;
 const LOST_LOOKS = 30;
 /** With one or two cores the server and its clients keep them busy already. */
@@ -64,7 +68,7 @@ interface Worker {
   feed: Feed | undefined;
   /** It takes connections. */
   isReady: boolean;
-  /** The looks since its last message. */
+  /** The checks since its last message. */
   quietLooks: number;
   /** The sums of its gauges, which go with it. */
   gauges: Map<string, Counted>;

@@ -80,7 +80,7 @@ export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'>
 export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
   return {
     firstMs: TELEMETRY_FIRST_MS,
-    // The process gives way to all others, so on a busy machine it may be late.
+    // The process has the lowest priority, so on a busy machine it may be late.
     tests: {
       telemetry: {
         part: 'telemetry',

@@ -9,7 +9,7 @@ export interface Described {
   notAfterMs: number;
 }
 
-/** Why browsers refuse a certificate for any name; undefined: they do not. */
+/** Why browsers refuse a certificate for any name; undefined if they do not. */
 export function timeTrouble(
   { notBeforeMs, notAfterMs }: Pick<Described, 'notBeforeMs' | 'notAfterMs'>,
   nowMs: number,

@@ -16,7 +16,7 @@ interface Binding extends KubeObject {
 interface Spread {
   /** The whole answer, when the cause is not in this cluster. */
   elsewhere?: Explanation;
-  /** What is to be said before the object is looked at in this cluster. */
+  /** The findings that precede the object's own in this cluster. */
   chain: Link[];
 }
 

@@ -1,4 +1,4 @@
-/** The findings about one object on the way to the cause, and the sources that they come from. */
+/** The findings about one object in the chain of causes, and their sources. */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
@@ -19,11 +19,11 @@ export interface Sources {
   controller(of: { kind: string; namespace: string; name: string }): Promise<ActorSaid | undefined>;
   kubelet(node: string, uid: string): Promise<ActorSaid | undefined>;
   placement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
-  /** Undefined: it is no replicated volume. */
+  /** Undefined if it is no replicated volume. */
   copies?(volume: PersistentVolume): CopiesNow | undefined;
-  /** Why browsers refuse this certificate, whatever name they ask for; undefined: they do not. */
+  /** Why browsers refuse this certificate, whatever name they ask for; undefined if they do not. */
   refusal?(certificatePem: string): string | undefined;
-  /** The explanation of another cluster of the federation; undefined: it is this one, or does not answer. */
+  /** The explanation of another cluster of the federation; undefined if it is this one, or does not answer. */
   elsewhere?(cluster: string, of: { type: string; namespace: string; name: string }): Promise<Explanation | undefined>;
 }
 
@@ -31,7 +31,7 @@ export interface Sources {
 export interface Finding {
   /** The state, in one or two words. */
   state: string;
-  /** Completes "waits for …"; absent: for nothing. */
+  /** Completes "waits for …"; absent if it is not waiting. */
   waitsFor?: string | undefined;
   /** The remedy, in one sentence. */
   remedy?: string | undefined;

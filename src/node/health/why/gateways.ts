@@ -1,6 +1,6 @@
 /**
  * Explains why a Gateway or a route of Gateway API leads nowhere: its class, its own conditions, the Services and Pods behind it.
- * The leader has judged references already, so its conditions are read and not worked out again.
+ * The leader has judged references already, so its conditions are read and not computed again.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -68,14 +68,14 @@ function certificateProblem({ status }: Gateway): Finding | undefined {
   return undefined;
 }
 
-/** Who else serves it; undefined: it is ours. */
+/** Who else serves it; undefined if it is ours. */
 async function otherController({ spec }: Gateway, look: Look): Promise<Finding | undefined> {
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;
   try {
     found = (await look.find(`gatewayclasses.${GROUP}`, name, ''))?.object as GatewayClass | undefined;
   } catch (error) {
-    // Users of one namespace may not read classes: then only the name tells.
+    // Users of one namespace may not read classes; then only the name is known.
     if (!isApiError(error) || error.status !== 403) throw error;
     if (name === CLASS_NAME) return undefined;
   }

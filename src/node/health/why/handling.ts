@@ -1,4 +1,4 @@
-/** What happens to a request on its way to a Pod, in the order of the proxy's gate. */
+/** Explains the handling of a request before it reaches a Pod, in the order of the proxy's gate. */
 import { CHALLENGE_PATH, type Handling, isWholeUrl, type Limits } from '#src/network/ingress/route.ts';
 
 interface Handled {
@@ -11,7 +11,6 @@ interface Handled {
   isSentToTls: boolean;
 }
 
-/** What happens to a request on its way to a Pod, in the order of the proxy's gate. */
 export function explainHandling(url: URL, handling: Handling): Handled {
   const steps: string[] = [];
   const isSentToTls =

@@ -13,7 +13,6 @@ import type { Look } from './read-objects.ts';
 
 const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 
-/** Explains why an Ingress leads nowhere: its class, the Services that it names, the Pods behind them. */
 export async function explainIngress(
   ingress: Ingress,
   look: Look,
@@ -102,7 +101,7 @@ export async function explainEmpty(service: Service, look: Look): Promise<Findin
   return { state: 'answers 503', waitsFor, remedy: `start Pods with the labels that the Service selects: ${labels}` };
 }
 
-/** Users of one namespace may not list them: then only the name tells. */
+/** Users of one namespace may not list them; then only the name is known. */
 async function classesFor(look: Look): Promise<IngressClass[]> {
   try {
     return await look.list<IngressClass>('ingressclasses', '');

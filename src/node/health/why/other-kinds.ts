@@ -150,7 +150,7 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
   const name = node.metadata.name ?? '';
   if (node.metadata.deletionTimestamp !== undefined) return await explainOther(node, look, said);
   const start = `start node ${name} again, or repair its network; if it is permanently gone, \`kubectl delete node ${name}\` reschedules its Pods`;
-  // The Node's condition changes only after a grace time of its own.
+  // The Node's condition changes only after its own grace time.
   if (ready?.status === 'True' && said?.silentMs !== undefined)
     return {
       state: 'not responding',
@@ -198,7 +198,7 @@ async function explainNamespace(namespace: Namespace, look: Look, said: ActorSai
   };
 }
 
-/** Any kind: what holds its end, else the first condition that tells of trouble, else what its controller says. */
+/** For any kind: what blocks its deletion, else the first failing condition, else its controller's report. */
 export async function explainOther(object: KubeObject, _look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
   if (deletionTimestamp !== undefined)

@@ -30,10 +30,10 @@ const NO_VOLUME = 'the Event FailedMount says why; the container starts as soon 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
 
-/** Reasons that say no more than that it is under way. */
+/** Reasons that only mean "in progress". */
 const UNDER_WAY = new Set(['ContainerCreating', 'PodInitializing']);
 
-/** `said`: by the kubelet of its node. */
+/** `said` is the report of its node's kubelet. */
 export async function explainPod(
   pod: Pod,
   look: Look,
@@ -78,7 +78,7 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
   return { state, waitsFor: `its containers to stop, for ${grace} s at most` };
 }
 
-/** Its containers are gone with their logs, and their exit code tells nothing. */
+/** Its containers are gone with their logs, and their exit code means nothing. */
 function explainEviction(pod: Pod): Finding {
   const { remedy } = evictionOf(pod);
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
@@ -133,7 +133,7 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   const shown = placement === undefined ? undefined : await visible(placement, look);
   return {
     state,
-    // The scheduler's last condition sums up what it now tells for each node.
+    // The scheduler's last condition only summarizes what it now reports for each node.
     waitsFor: hasPlace ? 'the scheduler to bind it' : `a node${said && !shown ? `: ${said}` : ''}`,
     remedy: hasPlace ? undefined : placement?.refused.find(({ remedy }) => remedy !== undefined)?.remedy,
     placement: shown,

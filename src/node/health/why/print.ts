@@ -1,4 +1,4 @@
-/** An explanation for people: from the object to the cause, then what helps. */
+/** An explanation for users: from the object to the cause, then what helps. */
 import { linkStateText, transitionText } from '#src/base/state-texts.ts';
 import type { Explanation, Link, Placement, Step } from './read-objects.ts';
 import { problemLines } from './node-problems.ts';
@@ -6,7 +6,6 @@ import { problemLines } from './node-problems.ts';
 const STEPS_SHOWN = 3;
 const NODES_SHOWN = 5;
 
-/** An explanation for people: from the object to the cause, then what helps. */
 export function explanationText({ chain, remedy, problems = [] }: Explanation): string {
   const lines = chain.flatMap((link, depth) => linkLines(link).map((line) => `${'  '.repeat(depth)}${line}`));
   if (problems.length > 0) lines.push('', ...problemLines(problems));

@@ -28,7 +28,7 @@ export interface Named {
   object: KubeObject;
 }
 
-/** Events of one object that are looked through for the newest warning. */
+/** How many Events of one object are searched for the newest warning. */
 const EVENTS_MAX = 500;
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
 
@@ -46,7 +46,7 @@ export interface Look {
   named(type: string, object: KubeObject): Named;
   /** Returns true if the user may read this object, and so know its name. */
   mayGet(object: { group: string; resource: string; namespace?: string; name: string }): Promise<boolean>;
-  /** The newest warning about the object, of this reason if one is given; undefined: there is none, or the user may not read Events. */
+  /** The newest warning about the object, of this reason if one is given; undefined if there is none, or the user may not read Events. */
   warning(object: KubeObject, reason?: string): Promise<string | undefined>;
 }
 

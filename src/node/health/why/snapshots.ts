@@ -73,7 +73,7 @@ async function explainContent({ metadata, spec, status }: VolumeSnapshotContent,
   return { state, waitsFor: status?.error?.message ?? `the driver ${driver} to ${work} the snapshot` };
 }
 
-/** A claim whose volume is to have the content of another object, which is not ready; undefined: it waits for something else. */
+/** A claim whose volume is to have the content of another object, which is not ready; undefined if it waits for something else. */
 export async function explainSource(claim: PersistentVolumeClaim, look: Look): Promise<Finding | undefined> {
   const source = claimSourceOf(claim);
   const state = claim.status?.phase ?? 'Pending';

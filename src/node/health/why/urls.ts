@@ -1,7 +1,8 @@
 /**
- * Explains what becomes of a request from outside for a URL: the rule that takes it, those that were passed over, its handling, and the
- * Pods behind it. Pure, over the table and the matcher of the proxies, so that it says what they do.
- * src/network/ingress/entry-points.ts (where clients come in), certificates.ts (what a client is shown).
+ * Explains how an external request for a URL is routed: the matching rule, those that were skipped, its handling, and the
+ * Pods behind it. Pure; it uses the proxies' own table and matcher, so it says what they do.
+ * Read next: src/network/ingress/entry-points.ts (where clients connect), certificates.ts (the certificate that a client
+ * gets).
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -142,7 +143,7 @@ function fits(url: URL, route: Route): boolean {
   return found !== undefined && 'route' in found;
 }
 
-/** Rules that would take the URL if the first one were not there, or if the client said more. */
+/** Rules that would match the URL without the first one, or if the request had more headers or parameters. */
 function passedOver(url: URL, chosen: Route, routes: readonly Route[]): string[] {
   const lines = routes.flatMap((route) => {
     if (route === chosen) return [];

@@ -2,7 +2,7 @@
  * `kontiki why`: follows what an object waits for, and what that waits for, to the cause, and suggests a remedy.
  * Owns: the chain. All reads use the rights of the user who asks.
  * Imports: std, api, registry's Client. The facts of controllers, scheduler and kubelets come in through `Sources`.
- * Read next: pods.ts, workloads.ts and other-kinds.ts (the reasons of each kind to wait), finding.ts (the text for people).
+ * Read next: pods.ts, workloads.ts and other-kinds.ts (the reasons of each kind to wait), finding.ts (the text for users).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { asHere } from '#src/api/local-share.ts';

@@ -203,7 +203,7 @@ function countOf(pods: readonly Pod[]): { ready: number } {
   return { ready: pods.filter(isReady).length };
 }
 
-/** The Pod that tells most: one that fails before one that is only slow, the oldest first. */
+/** The most informative Pod: a failing one before one that is only slow, and the oldest first. */
 function behindOf(pods: readonly Pod[], look: Look): { next: Named; isEnding: boolean } | undefined {
   const troubles = pods.filter((pod) => !isReady(pod) && pod.status?.phase !== 'Succeeded');
   const rank = ({ metadata, status }: Pod): number => {
