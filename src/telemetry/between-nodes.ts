@@ -87,7 +87,7 @@ async function askBy(method: string, { peers, clock }: Asking, node: string, ask
   } catch (error) {
     if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`no such stream method '${method}'`))
       throw new Fault(KEEPS_NONE, 'it runs an older release, and keeps no telemetry', 'never', error);
-    // People know nodes, and no links.
+    // Users know nodes, and no links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
       throw new Fault(error.code, `it cannot be reached (${messageOf(error.cause ?? error)})`, error.retry, error);
     if (!isLate) throw error;

@@ -1,6 +1,5 @@
 /** Durations as Prometheus writes them: `1h30m`, units in falling order, no fractions. */
 
-/** Durations as Prometheus writes them: `1h30m`, units in falling order, no fractions. */
 const UNITS = { y: 365 * 86_400_000, w: 7 * 86_400_000, d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const FORM = /^(?:(\d+)y)?(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?$/;
 

@@ -4,7 +4,6 @@ import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { Spoken } from './rpc-channel.ts';
 import type { TelemetrySettings } from './settings.ts';
 
-/** The messages between a node and its telemetry process, over the socket between them. */
 export type ToTelemetry =
   /** `begin` is the first message. */
   | {

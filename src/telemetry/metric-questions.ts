@@ -24,7 +24,7 @@ export interface SumQuestion {
 export function sumQuery({ metric, selector, by, only }: SumQuestion): string {
   const matchers = matchersOf(selector);
   if (only !== undefined) matchers.push(`${quoted(only.label)}=${quoted(only.value)}`);
-  // The kubelet tells of whole Pods, too, without the name of a container: both together would count twice.
+  // The kubelet also reports entire Pods, without a container name; summing both would count twice.
   const parts = metric.startsWith('container_') ? ['container!=""', 'container=""'] : [undefined];
   const sums = readings(metric).flatMap((reading) =>
     parts.map((part) => `sum by (${by ?? ''}) (${reading(part === undefined ? matchers : [...matchers, part])})`),

@@ -16,7 +16,7 @@ export interface Was {
 export interface Added {
   /** Ascending revisions, each that of the first change of its object. */
   changes: { revision: number; atMs: number; key: string; was: Was }[];
-  /** With it, all changes up to this revision are told. */
+  /** With it, all changes up to this revision have been sent. */
   through?: { revision: number; atMs: number };
 }
 

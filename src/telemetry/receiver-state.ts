@@ -1,8 +1,8 @@
-/** What the telemetry of a node tells of those to whom it sends: receivers of logs, alerts and samples. */
+/** The state that a node's telemetry reports about its receivers of logs, alerts and samples. */
 
 export interface ReceiverState {
   what: 'logs' | 'alerts' | 'samples';
-  /** Its name for people, without secrets. */
+  /** Its name for users, without secrets. */
   receiver: string;
   /** The lines, alerts or samples that are not sent yet. */
   waiting: number;

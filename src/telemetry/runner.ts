@@ -15,7 +15,7 @@ const FOLDER = 'telemetry';
 const FIRST_START_MS = 3000;
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** The limit leaves room for a large question. */
+/** The limit leaves room for a large query. */
 const HEAP_MB_MAX = 256;
 
 interface Runner {
@@ -25,7 +25,6 @@ interface Runner {
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
 }
 
-/** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
 export function createRunner(options: {
   companions: Companions;
   clock: Clock;

@@ -1,4 +1,4 @@
-/** The settings of metrics and alerts that people make with kubectl (docs/metrics.md). Without them nothing leaves the cluster. */
+/** The settings of metrics and alerts that users make with kubectl (docs/metrics.md). Without them nothing leaves the cluster. */
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import {
   isFlag,
@@ -25,7 +25,7 @@ export const headersOf = (headers: Record<string, Hidden> = {}): Record<string, 
 export interface ServerTrust {
   /** PEM of what alone is trusted there; without it, the authorities of the machine. */
   ca?: Hidden;
-  /** Of the URL that was set: a Service is asked at its address. Nobody sets this. */
+  /** The host of the configured URL, since a Service is contacted at its address. Not set by users. */
   serverName?: string;
 }
 
@@ -65,7 +65,7 @@ export interface RemoteWrite extends ServerTrust {
 export interface TelemetryObject {
   /** Labels that alerts and written series get, such as `cluster`. */
   externalLabels?: Record<string, string>;
-  /** The address at which people find Prometheus' pages; texts of alerts may link to it. */
+  /** The address at which users find Prometheus' pages; texts of alerts may link to it. */
   externalUrl?: string;
   /** False switches off the rules that come with Kontiki. */
   ownRules?: boolean;

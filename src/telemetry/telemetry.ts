@@ -62,7 +62,7 @@ export interface TelemetryOptions {
   settings: TelemetrySettings;
   /** The answers about Pods, whose output the process reads; without them, no such question has an answer. */
   pods?: PodAnswers;
-  /** The node's own figures (NodeFigures in own/own.ts); `known` tells what it has given before. */
+  /** The node's own metrics (NodeFigures in own/own.ts); `known` lists what it has sent before. */
   figures?: (known: unknown) => Promise<unknown>;
   /** Makes the part that tells the process of the cluster. Without it, the process learns nothing of that and has no targets. */
   follow?: (own: { ask: Ask; log: Log }) => Follower;

@@ -24,7 +24,7 @@ export interface Everywhere extends Source {
   labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
   labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
   seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<{ found: Labels[]; missing: string[] }>;
-  /** The same source, for somebody who asks the same questions again and again. */
+  /** The same source, for a caller that repeats the same queries. */
   inRounds(): RoundSource;
 }
 

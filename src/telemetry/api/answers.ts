@@ -36,7 +36,7 @@ export function answersToOthers(store: SeriesStore): Record<string, (body: unkno
       const each: (Uint8Array | undefined)[] = [];
       let bytes = 0;
       for (const asked of body as Selected[]) {
-        // Who asks by itself is told what is wrong.
+        // A direct caller gets the error.
         const answer = bytes < TOGETHER_BYTES_MAX ? await select(asked).catch(() => undefined) : undefined;
         bytes += answer?.length ?? 0;
         each.push(answer);

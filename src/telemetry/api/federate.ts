@@ -20,10 +20,6 @@ function createPlain(): (name: string) => string {
   };
 }
 
-/**
- * Writes the newest sample of each series as a page of text, for another Prometheus that scrapes the history of this one.
- * Source: Prometheus 3, web/federate.go.
- */
 export function federationPage(found: readonly Series[], metadata: (name: string) => Metadata | undefined): string {
   const byName = new Map<string, string[]>();
   const plainName = createPlain();

@@ -177,7 +177,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
 
 class NotFound extends Error {}
 
-/** Whoever gets an answer knows that the history is open. */
+/** Any response shows that the history is open. */
 const UP: Readonly<Record<string, string>> = {
   '-/healthy': 'Prometheus Server is Healthy.\n',
   '-/ready': 'Prometheus Server is Ready.\n',

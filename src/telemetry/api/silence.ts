@@ -7,7 +7,7 @@ import type { Answers } from '#src/telemetry/telemetry.ts';
 import { QueryProblem } from '../promql/promql.ts';
 import type { Matcher } from '../series/series.ts';
 
-/** The time after which a silent node counts no more: by then its Pods run on other nodes, and have their series there. */
+/** The time after which a silent node is ignored: by then its Pods run on other nodes, and have their series there. */
 export const SILENT_MS_MAX = 10 * 60_000;
 /** The number of selectors for which the nodes with series are remembered. */
 const SELECTORS_MAX = 1000;

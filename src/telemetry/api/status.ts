@@ -1,7 +1,6 @@
 /**
- * What Prometheus tells of itself (`status/…`, `alertmanagers`, `targets/metadata`), for tools that ask each Prometheus for it. It is about the node
- * that answers.
- * Source: Prometheus 3, web/api/v1.
+ * Prometheus' endpoints about itself (`status/…`, `alertmanagers`, `targets/metadata`), for tools that query each Prometheus.
+ * They describe the node that answers. Source: Prometheus 3, web/api/v1.
  */
 import { durationText } from '#src/telemetry/durations.ts';
 import type { TelemetryObject } from '#src/telemetry/settings-object.ts';
@@ -64,7 +63,7 @@ export function alertmanagersOf({ settings }: StatusSources, isConfined: boolean
   return { activeAlertmanagers: urls, droppedAlertmanagers: [] };
 }
 
-/** Counts the series of this node, so that somebody finds the labels that have too many values. */
+/** Counts this node's series, to help find labels with too many values. */
 export function countsOf(
   series: readonly Labels[],
   { stats }: StatusSources,

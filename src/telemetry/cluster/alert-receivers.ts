@@ -59,7 +59,7 @@ export interface GivenReceiver {
 }
 
 interface Place {
-  /** The path of the field, for people. */
+  /** The path of the field, for users. */
   at: string;
   namespace: string;
   from: Values;

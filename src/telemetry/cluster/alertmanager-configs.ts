@@ -1,7 +1,7 @@
 /**
- * Reads AlertmanagerConfigs: whom a namespace wants to be told of its alerts. An object with a mistake does not count; a kind of receiver that is
- * not supported costs only that receiver.
- * Source: prometheus-operator 0.93, api reference (AlertmanagerConfig, v1alpha1 and v1beta1).
+ * Reads AlertmanagerConfigs: the receivers of a namespace's alerts. An invalid object is ignored; an unsupported kind of
+ * receiver loses only that receiver. Source: prometheus-operator 0.93, api reference (AlertmanagerConfig, v1alpha1 and
+ * v1beta1).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
@@ -73,7 +73,7 @@ export async function readRoutings(
     const { metadata, spec = {} } = config;
     const { namespace = '', name = '' } = metadata;
     try {
-      // Without a route, its receivers are never told.
+      // Without a route, its receivers are never notified.
       if (spec.route === undefined) continue;
       const times = timesOf([...(spec.muteTimeIntervals ?? []), ...(spec.timeIntervals ?? [])]);
       const receivers: Record<string, Routing['receivers'][string]> = {};
@@ -82,7 +82,7 @@ export async function readRoutings(
       const known = { receivers: new Set(Object.keys(receivers)), times: new Set(Object.keys(times)) };
       const route = routeOf(spec.route, 'route', TOP, known);
       const inhibitions = (spec.inhibitRules ?? []).map((one, i) => inhibitionOf(one, `inhibitRules[${i}]`));
-      // Only administrators write to this namespace, so its objects may hear of all alerts.
+      // Only administrators write to this namespace, so its objects may receive all alerts.
       const scope = namespace === SETTINGS_NAMESPACE ? {} : { namespace };
       found.routings.push({ name: `${namespace}/${name}`, ...scope, route, receivers, inhibitions, times });
     } catch (error) {

@@ -44,7 +44,6 @@ export function annotated(pod: Pod): ScrapeTarget[] {
 const withoutEmpty = (labels: Labels): Labels =>
   Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== ''));
 
-/** Finds the Pods that ask for it by annotations: `prometheus.io/scrape: "true"`, with `port`, `path` and `scheme`. Pure. */
 export const placeLabels = ({ metadata }: Pod, container: string): Labels => ({
   namespace: metadata.namespace ?? '',
   pod: metadata.name ?? '',

@@ -1,14 +1,13 @@
-/** Tells people of mistakes in their objects, by Events: again every half hour, since Events are kept for an hour. */
+/** Tells users of mistakes in their objects, by Events: again every half hour, since Events are kept for an hour. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { EventRecorder, Subject } from '#src/client/event-recorder.ts';
 
 const AGAIN_MS = 30 * 60_000;
-/** The most mistakes that are remembered; the oldest are forgotten, and may be told again sooner. */
+/** The most mistakes that are remembered; the oldest are forgotten, and may be reported again sooner. */
 const REMEMBERED_MAX = 1000;
 
 export type ReportMistake = (subject: Subject, reason: string, message: string) => void;
 
-/** Tells people of mistakes in their objects, by Events: again every half hour, since Events are kept for an hour. */
 export function createMistakes({ events, clock }: { events: EventRecorder; clock: Clock }): ReportMistake {
   const reported = new Map<string, number>();
   return (subject, reason, message) => {

@@ -149,7 +149,7 @@ function createAgentAnswers(options: {
   };
 }
 
-/** A mistake in the settings is told by those who use them. */
+/** A mistake in the settings is reported by the code that uses them. */
 function namesIn(text: string, parse: (text: string) => unknown): string[] {
   try {
     return secretNamesIn(parse(text));
@@ -158,7 +158,7 @@ function namesIn(text: string, parse: (text: string) => unknown): string[] {
   }
 }
 
-/** The kinds of objects that are told. Every node already holds all of them, except quotas. */
+/** The kinds that are sent to the process. Every node already caches all of them, except quotas. */
 const MIRRORED: readonly ResourceRef[] = [
   resources.PODS,
   resources.NODES,
@@ -179,9 +179,9 @@ const MIRRORED: readonly ResourceRef[] = [
   resources.NETWORK_POLICIES,
   { group: '', version: 'v1', resource: 'resourcequotas' },
 ];
-/** Of these only the metadata is told: their content is nobody's business. */
+/** Only the metadata of these kinds is sent, since their content is confidential. */
 const NAMED: readonly ResourceRef[] = [resources.CONFIG_MAPS, resources.SECRETS];
-/** The time in which changes are gathered before they are told together. */
+/** How long changes are batched before they are sent. */
 const GATHER_MS = 1000;
 /** The most changes in one message: the process needs a few milliseconds for them. */
 const CHANGES_MAX = 200;
@@ -202,7 +202,7 @@ function createMirror(options: {
   cache: Cache;
   clock: Clock;
   log: Log;
-  /** Tells the process some changes. With `isFirst`, it forgets all that it was told before. */
+  /** Sends changes to the process. With `isFirst`, it first forgets everything it has. */
   send: (state: { isFirst: boolean; changes: ObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
 }): Mirror {
   const { cache, clock, log, send } = options;
@@ -236,10 +236,10 @@ function createMirror(options: {
       const batch = { isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) };
       const answer = (await send(batch, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
       from.isFirst = false;
-      // The process has room again for the objects that it left out.
+      // The process has capacity again for the objects that it left out.
       if (answer?.wantsAll === true && from === unsent && !isLeft(from)) lead(true);
     } catch (error) {
-      // The process may be busy. An object that has changed again in the meantime is told as it is now.
+      // The process may be busy. An object that has changed again meanwhile is sent in its newest version.
       for (const [key, change] of some) if (!from.changes.has(key)) from.changes.set(key, change);
       throw error;
     }
@@ -283,7 +283,7 @@ function createMirror(options: {
 }
 
 interface Unsent {
-  /** True until the process has forgotten what it was told before. */
+  /** True until the process has dropped what it was sent before. */
   isFirst: boolean;
   /** The newest change of each object. */
   changes: Map<string, ObjectChange>;

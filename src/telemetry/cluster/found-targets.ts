@@ -47,7 +47,7 @@ export interface Place {
   labels: Labels;
   /** The address of the Pod, if it is one. */
   podIp?: string;
-  /** Its name for people. */
+  /** Its name for users. */
   name: string;
 }
 

@@ -20,7 +20,7 @@ import type { Monitor, MonitorEndpoint } from './monitors.ts';
 
 type Named = { metadata: ObjectMeta };
 
-/** The phases in which a Pod runs no more. A pending one may already answer, such as one whose sidecars run. */
+/** The phases in which a Pod no longer runs. A pending one may already answer, for example if its sidecars run. */
 const ENDED = ['Failed', 'Succeeded'];
 
 const isLeftOut = ({ status }: Pod, { filterRunning }: MonitorEndpoint): boolean =>

@@ -46,7 +46,7 @@ export interface ClusterReader {
   stop(): void;
   /** With `beyond`, this node also asks for what is no Pod: one does it for the cluster. Faults: ApiError when an object cannot be read now. */
   viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeView>;
-  /** Reads whom AlertmanagerConfigs tell of alerts. Faults: ApiError when an object cannot be read now. */
+  /** Reads the routes and receivers of AlertmanagerConfigs. Faults: ApiError if an object cannot be read now. */
   routings(): Promise<Routings>;
 }
 
@@ -85,7 +85,7 @@ export function createClusterReader(options: {
     const own = service?.spec?.ports?.find((one) => one.port === port);
     const isHeadless = service?.spec?.clusterIP === 'None';
     const all = slices.byIndex('service', `${namespace}/${name}`);
-    // A Pod with addresses of both families is told once.
+    // A Pod with addresses of both families is listed once.
     const family = service?.spec?.ipFamilies?.[0] ?? all[0]?.addressType;
     const found = all.flatMap((slice) => {
       if (slice.addressType !== family) return [];
@@ -172,7 +172,7 @@ function monitorOf(pool: string, around: Surroundings): Subject | undefined {
   return found && { ...found, apiVersion: `${OPERATOR}/${version}`, kind };
 }
 
-/** Lists objects of a kind that exists only if somebody has installed its definition. */
+/** Lists objects of a kind that exists only if its CRD is installed. */
 export async function listCustom<T extends KubeObject>(client: Client, resource: string): Promise<T[]> {
   const kind = client.kinds().find((one) => one.group === OPERATOR && one.resource === resource);
   if (kind === undefined) return [];

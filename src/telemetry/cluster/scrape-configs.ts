@@ -60,7 +60,7 @@ export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConf
   const { namespace = '' } = metadata;
   const pool = poolOf(config);
   const wrong = (why: string): void => {
-    // Each node finds the same mistakes; one tells of them.
+    // Each node finds the same mistakes; only one reports them.
     if (ground.beyond !== undefined) found.dropped.push({ pool, why, mistake: 'endpoint' });
   };
   const attempt = <T>(field: string, work: () => T): T | undefined => {

@@ -81,7 +81,10 @@ function withAddresses(
     url.hostname = address.includes(':') ? `[${address}]` : address;
     return url.toString();
   };
-  /** Each Alertmanager must hear of an alert again and again: told by turns, through their Service, they would all take it as ended. */
+  /**
+   * Each Alertmanager must get an alert repeatedly. If they got it in turns, through their Service, all would consider it
+   * resolved.
+   */
   const each = (text: string): string[] => {
     const url = new URL(text);
     const [, name = '', namespace = ''] = SERVICE.exec(url.hostname) ?? [];

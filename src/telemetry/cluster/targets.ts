@@ -35,12 +35,7 @@ export interface Surroundings extends Ground {
   readTargets: ReadTargets;
 }
 
-/**
- * Finds what one node scrapes: those of its Pods that have annotations or that monitors choose, and, on one node of the cluster, all that is
- * no Pod. Pure.
- * As with Prometheus, whoever may create monitors chooses the addresses that are asked. The process refuses those of the node itself
- * (../scrape/request.ts).
- */
+/** The targets of one node. */
 export function targetsOf(around: Surroundings): Found {
   const found: Found = { targets: [], discoveries: [], dropped: [] };
   const pods = around.pods.filter(({ status }) => status?.podIP !== undefined && status.podIP !== '');

@@ -1,6 +1,6 @@
 /**
- * Tells the process of this node what it needs to know of the cluster: its targets, the settings, and on the leader's node the rules. They
- * are read every few seconds, and told when they have changed.
+ * Sends this node's telemetry process what it needs from the cluster: its targets, the settings, and on the leader the rules.
+ * They are read every few seconds, and sent when they have changed.
  * Read next: reader.ts.
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -30,7 +30,7 @@ const TELL_MS_MAX = 30_000;
 export interface ClusterView extends NodeView {
   /** The rules, if this node evaluates them. */
   rules?: RuleSource[];
-  /** Whom AlertmanagerConfigs tell of alerts, if this node does it and there are any. */
+  /** The routes and receivers of AlertmanagerConfigs, if this node sends alerts and there are any. */
   routings?: Routing[];
 }
 

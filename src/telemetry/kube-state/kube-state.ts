@@ -142,12 +142,12 @@ export class KubeState {
   /** For each rank, the series of its objects. An object has all of its series or none. */
   readonly #ranks = Array.from({ length: RANKS }, () => new Map<string, Map<string, Kept>>());
   #series = 0;
-  /** Objects that had no room, with the number of their series. */
+  /** Objects that did not fit, with the number of their series. */
   readonly #omitted = new Map<string, number>();
   #omittedSeries = 0;
   #ended: Sample[] = [];
 
-  /** `metadata` is told at once of all series that there can be: who asks for their types need not wait for the first object. */
+  /** `metadata` gets all possible series at once, so that queries for their types need not wait for the first object. */
   constructor(
     common: Labels,
     metadata: (name: string, about: Partial<Metadata>) => void = () => undefined,
@@ -183,7 +183,7 @@ export class KubeState {
     for (const [text, sample] of before ?? []) if (!now.has(text)) this.#end(sample);
   }
 
-  /** Names the objects that have no series for lack of room; undefined when all have theirs. */
+  /** Names the objects that have no series because of the limit; undefined if all have theirs. */
   omitted(): string | undefined {
     if (this.#omitted.size === 0) return undefined;
     const counts = new Map<string, number>();
@@ -195,12 +195,15 @@ export class KubeState {
     return `the limit of ${this.#seriesMax} series of objects is reached; left out: ${list}`;
   }
 
-  /** True when the objects that were left out would all fit now. They come back when they are told again. */
+  /** True if the omitted objects would all fit now. They come back when they are sent again. */
   get hasRoomAgain(): boolean {
     return this.#omitted.size > 0 && this.#series + this.#omittedSeries <= this.#seriesMax;
   }
 
-  /** Forgets all objects without an end to their series: another node stores them from now on, or this one is told all again. */
+  /**
+   * Forgets all objects without marking their series stale: another node stores them from now on, or this one gets them all
+   * again.
+   */
   clear(): void {
     for (const objects of this.#ranks) objects.clear();
     this.#omitted.clear();
@@ -232,7 +235,7 @@ export class KubeState {
     return samples;
   }
 
-  /** Leaves out less important objects until so many series fit. Returns false if they do not. */
+  /** Omits less important objects until this many series fit. Returns false if they do not. */
   #makeRoom(count: number, rank: number): boolean {
     const fits = (): boolean => this.#series + count <= this.#seriesMax;
     for (let lower = RANKS - 1; lower > rank && !fits(); lower -= 1)
@@ -266,7 +269,7 @@ const OF_CONTAINERS = `info resource_limits resource_requests state_started stat
     status_last_terminated_reason status_ready status_restarts_total status_running status_terminated status_terminated_reason
     status_waiting status_waiting_reason`;
 
-/** The kinds as the names of series have them; beside each is its name for people, and the fields that it has. */
+/** The kinds as the names of series have them; beside each is its name for users, and the fields that it has. */
 const KINDS: Readonly<Record<string, readonly [called: string, fields: string]>> = {
   configmap: ['ConfigMap', 'created info metadata_resource_version'],
   cronjob: ['CronJob', `${ALL} info spec_suspend status_active status_last_schedule_time status_last_successful_time`],

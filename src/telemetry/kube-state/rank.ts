@@ -1,4 +1,4 @@
-/** Which objects keep their series when there is no room for all: those that alerts are about. */
+/** Which objects keep their series when not all fit: those that alerts are about. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 

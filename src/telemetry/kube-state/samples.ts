@@ -65,7 +65,7 @@ export function emitOwners(
     emit(name, { ...labels, owner_kind: kind, owner_name: owner, owner_is_controller: String(controller === true) }, 1);
 }
 
-/** The version counts up with each change, so `changes()` of it tells how often an object was changed. */
+/** The version increases with each change, so `changes()` of it counts how often an object changed. */
 export const emitVersion = (emit: EmitSample, kind: string, labels: Labels, { resourceVersion }: ObjectMeta): void =>
   emit(
     `${kind}_metadata_resource_version`,

@@ -1,6 +1,6 @@
 /**
- * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
- * disk is given room, and a damaged history is started over.
+ * Polls the output of containers into the history. A failure only loses lines of the history: space is freed on a full disk,
+ * and a damaged history is started over.
  */
 import { statfsSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -17,7 +17,10 @@ const WRITE_MS = 5000;
 const TIDY_MS = 60_000;
 /** The pause after a failure, as when the disk is full. */
 const PAUSE_MS = 15_000;
-/** The least free part of the disk. The node evicts Pods below a tenth (kubelet/eviction); the history makes room before that. */
+/**
+ * The minimum free fraction of the disk. The node evicts Pods below a tenth (kubelet/eviction); the history shrinks before
+ * that.
+ */
 const FREE_PART_MIN = 0.12;
 
 interface KeeperOptions {
@@ -32,10 +35,6 @@ interface KeeperOptions {
   isReady: () => boolean;
 }
 
-/**
- * Reads the output of containers into the history, one look after the other. A failure costs lines of the history, and nothing else: a full
- * disk is given room, and a damaged history is started over.
- */
 export class Keeper {
   readonly #options: KeeperOptions;
   /** Undefined before the first look, and after damage that the next look repairs. */

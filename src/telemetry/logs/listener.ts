@@ -44,7 +44,7 @@ export function createListener<T extends { port: number }>(options: {
     const { port } = asked;
     try {
       const opened = await listen(asked);
-      // The settings may have changed in the meantime, and then nobody else would close this server.
+      // The settings may have changed meanwhile, and then nothing else would close this server.
       if (asked === wanted) server = opened;
       else opened.close();
       log.problems.ended(problem);

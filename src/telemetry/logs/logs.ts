@@ -2,7 +2,7 @@
  * The output of this node's containers, kept on disk beyond their Pods, searched from any node, and sent on.
  * Owns: the folder of the history; the receivers and senders that the settings name.
  * Imports: std, the telemetry process, Node.
- * Never: the API, the engines; the node tells what is known of its Pods.
+ * Never: the API, the engines; the node sends what it knows about its Pods.
  * Read next: files/containers.ts (reading), store/state.ts (keeping).
  */
 import { join } from 'node:path';
@@ -129,7 +129,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
         const { records, pod } = body as { records: LogRecord[]; pod: PodFacts };
         keep(records.map(eventOf), 'otlp', pod);
       },
-      /** What metrics tell of the receivers and of lines that nobody could read. */
+      /** The metrics about receivers, and about lines that could not be read. */
       'logs.figures': (): LogFigures => ({
         receivers: [...senders.values()].map((sender) => sender.state()),
         gaps: keeper.gaps,

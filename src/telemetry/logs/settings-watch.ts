@@ -13,7 +13,6 @@ const LOOK_MS = 15_000;
 const FAILED_MS = 2000;
 export const ASK_MS_MAX = 5000;
 
-/** Follows the settings of logs and traces. A mistake is reported once, and the settings before it stay in use. */
 export function watchSettings(options: {
   askNode: PartOptions['askNode'];
   clock: Clock;
@@ -57,7 +56,7 @@ export function watchSettings(options: {
     failed(error) {
       const why = messageOf(error);
       const until = used === '' ? '; until it is right, no output is read' : '';
-      // Without a leader nobody answers, which is no mistake in the settings, and has ever other words.
+      // A missing leader is no mistake in the settings, and its message keeps changing.
       const what = isAnswered ? why : 'no answer';
       if (what === lastSent) log.debug('the settings of logs are asked for again', { why });
       else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });

@@ -1,4 +1,4 @@
-/** The settings of logs that people make (docs/metrics.md). Without them nothing is sent anywhere, and no port is opened. */
+/** The settings of logs that users make (docs/metrics.md). Without them nothing is sent anywhere, and no port is opened. */
 import { parse } from 'yaml';
 import {
   type Check,

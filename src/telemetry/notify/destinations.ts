@@ -1,7 +1,7 @@
 /**
- * The receivers of AlertmanagerConfigs, and how each is told. Whoever may create such an object chooses the addresses, so none may lead to the
- * node itself.
- * Sources: Alertmanager 0.34, notify; the documentation of Slack's incoming webhooks and of PagerDuty's Events API v2.
+ * The receivers of AlertmanagerConfigs, and how each is notified. Anyone who may create such an object chooses the addresses,
+ * so none may lead to the node itself. Sources: Alertmanager 0.34, notify; the documentation of Slack's incoming webhooks and
+ * of PagerDuty's Events API v2.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -13,7 +13,7 @@ import { type Notice, webhookBody } from './forms.ts';
 import { textsFor, type Texts } from './texts.ts';
 
 interface Common {
-  /** False when the receiver is not told of the end of alerts. */
+  /** False if the receiver is not notified of resolved alerts. */
   sendResolved: boolean;
 }
 
@@ -53,7 +53,7 @@ export interface SlackField {
 const TIMEOUT_MS = 15_000;
 const SAID_CHARS_MAX = 300;
 
-/** Tells one receiver. @throws Error when it was not told. */
+/** Notifies one receiver. @throws Error if that fails. */
 export type Deliver = (to: Destination, notice: Notice) => Promise<void>;
 
 export function createDelivery(options: { send: Requester['send']; isForbidden?: (ip: string) => boolean }): Deliver {

@@ -1,12 +1,12 @@
-/** Decides when receivers are told of alerts, and of which ones. Pure. */
+/** Decides when receivers are notified, and of which alerts. Pure. */
 import { type Alert, alertKey } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
 import type { Message } from './forms.ts';
 
-/** The time after which a receiver is told again of alerts that still fire. */
+/** The repeat interval for alerts that still fire. */
 export const REPEAT_MS = 4 * 3_600_000;
 
-/** The alerts of which one receiver was told last, by the key of the alert. */
+/** The alerts of one receiver's last notification, by alert key. */
 export type NotificationLog = Map<
   string,
   { activeAtMs: number; reportedMs: number; /** Its end was told, too. */ isOver?: true }
@@ -42,7 +42,7 @@ export function recordNotified(notified: NotificationLog, { firing, resolved }: 
   for (const { labels, activeAtMs } of firing) notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });
 }
 
-/** Notes the alerts of which the evaluator before this one has told the receiver. */
+/** Records the alerts that the previous evaluator has sent to the receiver. */
 export function noteEarlier(notified: NotificationLog, alerts: readonly Alert[], nowMs: number): void {
   const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
   for (const [key, { isOver }] of notified) if (isOver === true && !present.has(key)) notified.delete(key);

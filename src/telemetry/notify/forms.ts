@@ -1,5 +1,5 @@
 /**
- * Writes alerts in the forms that other programs and people read.
+ * Writes alerts in the forms that other programs and users read.
  * Sources: Alertmanager 0.34, api/v2 and notify/webhook.
  */
 import { createHash } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
- * Tells receivers of alerts: webhooks, people by mail, Alertmanagers. Nobody is told unless the settings name them.
- * Read next: forms.ts (what).
+ * Sends alerts to receivers: webhooks, mail and Alertmanagers. Only those in the settings are notified.
+ * Read next: forms.ts (the payloads).
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -22,7 +22,7 @@ import { isFor, messageFor, noteEarlier, recordNotified, type NotificationLog } 
 import { mailOf, managerAlert, type Message, webhookBody } from './forms.ts';
 import { post } from './post.ts';
 
-/** The time in which alerts are gathered, so that those that begin together are told together. */
+/** How long alerts are batched, so that those that start together are sent together. */
 const GATHER_MS = 10_000;
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 10 * 60_000;
@@ -34,8 +34,8 @@ const NOT_DELIVERED: ExpiringProblemKind = {
 };
 const TIMEOUT_MS = 15_000;
 /**
- * The interval at which an Alertmanager is told again, whether rules are evaluated or not. After four intervals without news, it takes an alert as
- * resolved.
+ * The interval at which alerts are resent to an Alertmanager, whether rules are evaluated or not. After four intervals
+ * without one, it considers an alert resolved.
  */
 const RESEND_MS = 60_000;
 const GOOD_FOR_INTERVALS = 4;
@@ -45,7 +45,7 @@ export interface Notifier {
   use(receivers: readonly Receiver[], externalLabels: Labels): void;
   /** Takes all alerts that fire or have ended, and tells the receivers what is new. */
   look(alerts: readonly Alert[]): void;
-  /** A receiver fails only while there is something to tell it. */
+  /** A receiver counts as failing only while there is something to send to it. */
   states(): ReceiverState[];
   stop(): void;
 }
@@ -56,11 +56,11 @@ interface Post {
   receiver: Receiver;
   notified: NotificationLog;
   timer: Timer | undefined;
-  /** While a message is on its way, no other is begun. */
+  /** Only one message is sent at a time. */
   isSending: boolean;
   retryMs: number;
   sentMs: number;
-  /** The alerts and their states of which an Alertmanager was told last. */
+  /** The alerts and states that were last sent to an Alertmanager. */
   news: string;
   sent: number;
   isFailing: boolean;

@@ -7,7 +7,6 @@ import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
 /** The most bytes of an answer that are kept for the message about it. */
 const SAID_BYTES_MAX = 1000;
 
-/** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
 export interface Answer {
   status: number;
   /** The beginning of the answer's body. */

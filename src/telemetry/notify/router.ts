@@ -1,5 +1,5 @@
 /**
- * Tells the receivers of AlertmanagerConfigs. The alerts of a route are told in groups, each with its own memory of what its receivers know.
+ * Notifies the receivers of AlertmanagerConfigs. A route's alerts are sent in groups, each with its own notification log.
  * Read next: routing.ts (who), notify.ts (when), destinations.ts (how).
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -30,7 +30,7 @@ const NOT_DELIVERED: ExpiringProblemKind = {
   effect: 'Alerts do not reach that receiver.',
   expiresMs: 2 * RETRY_MS_MAX,
 };
-/** The most groups of all routes; further ones are not told. */
+/** The limit of groups over all routes; further ones are not sent. */
 const GROUPS_MAX = 5000;
 
 export interface Router {
@@ -41,7 +41,7 @@ export interface Router {
   stop(): void;
 }
 
-/** The alerts that one receiver is told together. */
+/** The alerts that one receiver gets together. */
 interface Group {
   routing: Routing;
   route: Route;
@@ -53,7 +53,7 @@ interface Group {
   timer: Timer | undefined;
   isSending: boolean;
   retryMs: number;
-  /** The time when it was told last. */
+  /** When it was last sent. */
   sentMs: number | undefined;
   isFailing: boolean;
 }
@@ -126,7 +126,7 @@ export function createRouter(options: {
     const { alerts, notified, route, routing, to, labels } = group;
     const nowMs = clock.wallMs();
     const message = messageFor(alerts, notified, nowMs, route.repeatMs);
-    // What is not told now is news later.
+    // What is not sent now counts as new later.
     if (message === undefined || isMuted(group, nowMs)) return;
     const shown = to.sendResolved ? message : { ...message, resolved: [] };
     group.isSending = true;
@@ -184,7 +184,7 @@ export function createRouter(options: {
         }
       for (const [key, group] of groups) {
         if (next.has(key)) continue;
-        // Its alerts may be inhibited for a while: what was told is remembered until they are gone.
+        // Its alerts may be inhibited for a while, so what was sent is remembered until they are gone.
         group.alerts = [];
         const isLeft = alerts.some(({ labels }) => group.notified.has(alertKey(labels)));
         if (isLeft && routings.some(({ name }) => name === group.routing.name)) next.set(key, group);

@@ -1,7 +1,7 @@
 /**
- * Whom AlertmanagerConfigs tell of an alert: routes, inhibitions and times. Pure.
- * Sources: Alertmanager 0.34, dispatch/route.go and inhibit; prometheus-operator 0.93, AlertmanagerConfig.
- * Read next: router.ts (who keeps what was told).
+ * Which receivers of AlertmanagerConfigs get an alert: routes, inhibitions and time intervals. Pure. Sources: Alertmanager
+ * 0.34, dispatch/route.go and inhibit; prometheus-operator 0.93, AlertmanagerConfig.
+ * Read next: router.ts (the notification log).
  */
 import { compileRegexp, type Regexp } from '#src/base/re2.ts';
 import type { Alert } from '../rules/alerts.ts';
@@ -19,7 +19,7 @@ export interface LabelTest {
 export interface Route {
   matchers: readonly LabelTest[];
   receiver: string;
-  /** Labels by which alerts are told together; `...` means all. */
+  /** The labels by which alerts are grouped; `...` means all. */
   groupBy: readonly string[];
   groupWaitMs: number;
   groupIntervalMs: number;
@@ -41,7 +41,7 @@ export interface Inhibition {
 export interface Routing {
   /** NAMESPACE/NAME. */
   name: string;
-  /** The namespace of whose alerts it hears; without it, it hears of all. */
+  /** The namespace whose alerts it receives; if absent, it receives all. */
   namespace?: string;
   route: Route;
   receivers: Readonly<Record<string, readonly Destination[]>>;

@@ -1,9 +1,11 @@
 /**
- * The cluster's objects of the last day. A server's node tells what each object was before it changed (src/dashboard/past/recorder.ts), so
- * that a moment is the present without the changes since: a quiet cluster takes no space, and the oldest changes can be deleted at any time.
+ * The cluster's objects of the last day. A server's node sends the previous version of each changed object
+ * (src/dashboard/past/recorder.ts), so that a moment is the present without the changes since: a quiet cluster takes no
+ * space, and the oldest changes can be deleted at any time.
  *
- * The file is a database of SQLite. Its table `changes` has a row for each change, at the revision of the object's first write within some
- * seconds. `was` is JSON, compressed with zstd; it is NULL if there was no such object, or if `note` (JSON) says why it is not kept.
+ * The file is a database of SQLite. Its table `changes` has a row for each change, at the revision of the object's first
+ * write within some seconds. `was` is JSON, compressed with zstd; it is NULL if there was no such object, or if `note` (JSON)
+ * says why it is not kept.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,7 +73,7 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
     },
   });
 
-  /** The node tells what has just changed, so that an answer has it. Without it the answer is some seconds older. */
+  /** Has the node send its latest changes, so that a response includes them. Otherwise the response is some seconds old. */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
       log.debug('failed to send the newest object changes', { why: messageOf(error) }),

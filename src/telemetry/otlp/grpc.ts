@@ -16,9 +16,9 @@ import { BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type Signal } 
 
 const FRAME_BYTES = 5;
 const SESSIONS_MAX = 1000;
-/** A session without a byte for so long has lost its exporter, which would take a place for ever. */
+/** A session without a byte for this long has lost its exporter, which would take a place forever. */
 const SESSION_IDLE_MS = 10 * 60_000;
-/** A request stands still for so long at most. */
+/** The idle timeout of a request. */
 const STREAM_IDLE_MS = 30_000;
 /** The codes of gRPC. Exporters repeat a request after UNAVAILABLE only. */
 const CODES = { ok: 0, invalid: 3, denied: 7, exhausted: 8, unimplemented: 12, unavailable: 14 } as const;
@@ -97,7 +97,7 @@ async function grpcAnswer(
   frame.writeUInt32BE(body.length, 1);
   if (status.code === CODES.ok) stream.end(Buffer.concat([frame, body]));
   else stream.end();
-  // An exporter sends all of its request before it looks at the answer.
+  // An exporter sends its entire request before it reads the response.
   stream.resume();
 }
 

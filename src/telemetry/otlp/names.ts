@@ -15,10 +15,6 @@ const PER: Readonly<Record<string, string>> = {
   ...{ s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week', mo: 'month', y: 'year' },
 };
 
-/**
- * The names that Prometheus gives to metrics of OpenTelemetry: `http.server.duration` in `ms` is `http_server_duration_milliseconds`.
- * Source: opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics, metric metadata.
- */
 export function metricName({
   name,
   unit,

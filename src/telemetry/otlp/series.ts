@@ -82,7 +82,7 @@ function addMetric(found: Translated, metric: OtlpMetric, own: Record<string, st
   found.metadata.push({ name, type, help: metric.description, unit: metric.unit });
   for (const point of points) {
     const { timeMs, isGap } = point;
-    // A time that lies further ahead is none: clocks differ by less.
+    // A timestamp further ahead is invalid: clocks differ by less.
     const atMs = timeMs > 0 && timeMs <= nowMs + SENT_AHEAD_MS_MAX ? timeMs : nowMs;
     for (const [ending, more, value] of valuesOf(point, kind))
       found.series.push({

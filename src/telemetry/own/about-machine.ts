@@ -67,11 +67,6 @@ const FAMILIES: readonly (readonly [RegExp, string, (rest: string) => string])[]
 
 const spaced = (text: string): string => text.replaceAll('_', ' ');
 
-/**
- * The types and the help texts of the series that this program makes of its machine, and of its own collecting. Clients such as Grafana's query
- * builder decide by the type which functions they offer.
- * Source of the types: node_exporter 1.9.
- */
 export function aboutMachine(name: string): Partial<Metadata> {
   const exact = Object.hasOwn(EXACT, name) ? EXACT[name] : undefined;
   if (exact !== undefined) return { type: exact[0], help: exact[1] };

@@ -28,7 +28,7 @@ const NOT_OURS =
   /^\/(dev|proc|sys|run\/(user|credentials|netns|docker|containerd)|var\/lib\/(docker|containerd|kubelet|containers))(\/|$)/;
 const SPACES_MAX = 50;
 
-/** The kernel makes these texts in memory: to ask another thread for each takes longer than to read it. Undefined: there is no such file. */
+/** The kernel makes these texts in memory: to ask another thread for each takes longer than to read it. Undefined if there is no such file. */
 function textOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
@@ -37,7 +37,6 @@ function textOf(path: string): string | undefined {
   }
 }
 
-/** Reads the files of the kernel that machine.ts understands. Numbers that the machine lacks are left out. */
 export const readMachine = (): Texts =>
   Object.fromEntries(
     FILES.flatMap((path) => {

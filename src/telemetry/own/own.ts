@@ -147,7 +147,7 @@ class OwnSeries {
   readonly #probes: Placed;
   readonly #present: PageSeries;
   readonly #containers: SeriesSet;
-  /** The metrics of containers whose type and help are told. */
+  /** The container metrics whose type and help text have been recorded. */
   readonly #explained = new Set<string>();
   readonly #reports: SeriesSet;
   readonly #pages = new Map<string, PageSeries>();
@@ -249,7 +249,7 @@ const pageSeries = (labels: Labels): PageSeries =>
 /** Returns the labels that depend on a series' name, such as its job; undefined when the series is not stored. */
 type Common = (name: string) => Labels | undefined;
 
-/** The program's own figures, whose names are told once, and whose values come in the order of their places (base/metrics.ts). */
+/** The program's own metrics, whose names are sent once, and whose values come in slot order (base/metrics.ts). */
 class Placed {
   readonly #common: Common;
   readonly #samples: (Sample | undefined)[] = [];

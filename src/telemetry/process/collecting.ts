@@ -166,7 +166,7 @@ export function startCollecting(
   };
 }
 
-/** Returns a function that notes what is told of a metric. */
+/** Returns a function that records a metric's metadata. */
 const explainer =
   (metadata: Map<string, Metadata>) =>
   (name: string, change: Partial<Metadata>): void => {

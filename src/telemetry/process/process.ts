@@ -93,7 +93,7 @@ export function createTelemetryProcess(options: {
     look();
   }
 
-  /** Ends the process when it takes too much memory. The node starts it again, without the questions that took so much. */
+  /** Exits if the process takes too much memory. The node restarts it, without the queries that caused that. */
   function look(): void {
     if (isOver) return;
     const bytes = process.memoryUsage.rss();

@@ -1,7 +1,7 @@
 /**
- * Takes the samples that others send by remote write 1.0, such as agents outside of the cluster, or by OpenTelemetry's protocol. What cannot be
- * kept costs no other sample, and the sender is told of it.
- * Source: prometheus.io/docs/specs/prw/remote_write_spec.
+ * Receives samples by remote write 1.0, for example from agents outside the cluster, or by OpenTelemetry's protocol. A
+ * rejected sample does not affect the others, and is reported to the sender. Source:
+ * prometheus.io/docs/specs/prw/remote_write_spec.
  */
 import snappy from 'snappyjs';
 import { messageOf } from '#src/base/fault.ts';
@@ -35,11 +35,6 @@ interface Receiver {
   keep(request: WriteRequest): Rejected;
 }
 
-/**
- * Takes the samples that others send by remote write 1.0, such as agents outside of the cluster, or by OpenTelemetry's protocol. What cannot be
- * kept costs no other sample, and the sender is told of it.
- * Source: prometheus.io/docs/specs/prw/remote_write_spec.
- */
 export function createReceiver(options: {
   append: SeriesStore['appendSent'];
   metadata: (name: string, change: Partial<Metadata>) => void;
@@ -133,7 +128,7 @@ function lengthOf(body: Uint8Array): number {
   return Infinity;
 }
 
-/** Returns what is wrong with a series, for people. Names may have all characters, as in Prometheus 3. */
+/** Returns what is wrong with a series, for users. Names may have all characters, as in Prometheus 3. */
 function problemOf({ labels, problem }: WrittenSeries): string | undefined {
   const { labelsMax, labelNameLengthMax, labelValueLengthMax } = SCRAPE_LIMITS;
   const { __name__: metric = '' } = labels;

@@ -1,8 +1,7 @@
-/** The aggregations that need one series at a time: they take the values of all steps of one after the other. */
+/** The aggregations that need one series at a time: they take the values of all steps of one at a time. */
 import { ABSENT, absentRow } from './rows.ts';
 import { Totals } from './totals.ts';
 
-/** The aggregations that need one series at a time: they take the values of all steps of one after the other. */
 export interface Accumulator {
   /** Takes one number a step. The array may be used again afterwards. */
   add(values: Float64Array): void;

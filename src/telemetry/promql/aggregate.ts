@@ -153,7 +153,7 @@ function choose(operator: string, groups: readonly Group[], parameter: Float64Ar
 /** With a larger limit than this, sorting all rows at once is cheaper than inserting them one by one. */
 const INSERTED_MAX = 64;
 
-/** The best rows at one step. NaN comes last, and gives way to every number. */
+/** The best rows at one step. NaN ranks below every number. */
 function best(rows: readonly Row[], step: number, limit: number, sign: number): Row[] {
   if (limit < 1) return [];
   const rank = (row: Row): number => {

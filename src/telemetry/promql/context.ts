@@ -33,7 +33,7 @@ export function warnOfQuantile(values: Float64Array, context: Context): void {
     context.warnings.add(`PromQL warning: quantile value should be between 0 and 1, got ${wrong}`);
 }
 
-/** The number of cells that are computed between two looks at the clock. */
+/** The number of cells that are computed between two clock checks. */
 const CELLS_A_SLICE = 200_000;
 
 /** The limits of one query while it runs: the numbers that it holds at once, its time, and its turns of the event loop. */

@@ -34,7 +34,7 @@ export function createContext(shared: Shared): Context {
   return partsOf(shared).context;
 }
 
-/** Creates the evaluator for the parts of one node; `done` gives back the budget that their results hold. */
+/** Creates the evaluator for the parts of one node; `done` releases the budget that their results hold. */
 function partsOf(shared: Shared): { context: Context; done: () => void } {
   let cells = 0;
   const context: Context = {

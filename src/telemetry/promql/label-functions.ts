@@ -1,4 +1,4 @@
-/** The functions label_replace, label_join and sorting by labels, which look at no value. */
+/** The functions label_replace, label_join and sorting by labels, which read no values. */
 import { compileRegexp, type Regexp, RegexpProblem } from '#src/base/re2.ts';
 import { QueryProblem } from './problems.ts';
 import { joined, keyOf, type Row, withLabel } from './rows.ts';

@@ -81,7 +81,7 @@ async function newest(selector: Selector, grid: Grid, context: Context, what: 'v
   return rows;
 }
 
-/** Takes the series that have a value at any step, one after the other. With `room`, their numbers are gone when the next one is read. */
+/** Takes the series that have a value at any step, one at a time. With `room`, their numbers are gone when the next one is read. */
 export interface Taking {
   take: (series: { labels: Labels; unnamed?: number | undefined }, values: Float64Array) => void;
   room?: Float64Array;

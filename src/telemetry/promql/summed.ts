@@ -1,6 +1,6 @@
 /**
  * `sum by (…) (rate(x[5m]))` and others of this form. Counters with the same times are added up sample by sample, and their windows are
- * computed once for the sum: no row is kept for a series, and most series are never looked at by themselves.
+ * computed once for the sum: no row is kept for a series, and most series are never evaluated individually.
  */
 import { Room, type Counters, type Labels, type Series } from '../series/series.ts';
 import type { Context } from './context.ts';
@@ -11,7 +11,7 @@ import { Totals } from './totals.ts';
 import { bare, type Aggregate } from './tree.ts';
 import { type Grid, type Reading, type Windows, windowsOf } from './windows.ts';
 
-/** The numbers that are read between two looks at the clock. */
+/** How many numbers are read between two clock checks. */
 const CELLS_A_TURN = 200_000;
 /** The most numbers in the sums of all groups. */
 const SUMS_MAX = 2_000_000;

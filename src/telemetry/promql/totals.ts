@@ -1,7 +1,6 @@
-/** Sums rows at each step, one after the other, with the error of each addition carried along. */
+/** Sums rows at each step, one at a time, with the error of each addition carried along. */
 import { ABSENT } from './rows.ts';
 
-/** Sums rows at each step, one after the other, with the error of each addition carried along. */
 export class Totals {
   readonly counts: Int32Array;
   readonly #totals: Float64Array;
@@ -23,7 +22,7 @@ export class Totals {
       const value = values[step] ?? ABSENT;
       if (value === ABSENT) continue;
       counts[step] = (counts[step] ?? 0) + members;
-      // Most counters stand still most of the time.
+      // Most counters are constant most of the time.
       if (value === 0 && (counts[step] ?? 0) > members) continue;
       const total = totals[step] ?? 0;
       const next = total + value;

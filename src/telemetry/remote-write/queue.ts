@@ -4,8 +4,8 @@ import { join } from 'node:path';
 
 export interface Queue {
   /**
-   * Adds a request with so many samples, and returns the number of requests that were dropped to make room. @throws Error when the disk has no
-   * room.
+   * Adds a request with this many samples, and returns the number of requests that were dropped to make space. @throws Error
+   * if the disk is full.
    */
   add(bytes: Uint8Array, samples?: number): number;
   /** The oldest request. @throws Error when it cannot be read now. */

@@ -10,7 +10,7 @@ export class RequestProblem extends Error {}
 export interface WrittenSeries {
   labels: Record<string, string>;
   samples: { timeMs: number; value: number }[];
-  /** What is wrong with it, for people: it is not kept. */
+  /** What is wrong with it, for users: it is not kept. */
   problem?: string;
 }
 

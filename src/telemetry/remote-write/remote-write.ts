@@ -186,7 +186,7 @@ class Sink {
       this.#log.warn('waiting samples cannot be read', { store: this.#store.url, error: messageOf(error) }, STORE_DOWN);
       waitMs = this.#retryMs;
     }
-    // No other work runs between the last look at the queue and this line, so a request that is added later is sent at once.
+    // Nothing else runs between the last check of the queue and this line, so a request that is added later is sent at once.
     this.#isSending = false;
     if (waitMs !== undefined && !this.#isOver) this.#sendAfter(waitMs);
   }

@@ -13,7 +13,7 @@ export interface TemplateData {
   labels: Readonly<Record<string, string>>;
   value: number;
   externalLabels?: Readonly<Record<string, string>>;
-  /** The address at which people find Prometheus. */
+  /** The address at which users find Prometheus. */
   externalUrl?: string;
   nowMs?: number;
   /** Answers a query. What it throws leaves the template as it is. */

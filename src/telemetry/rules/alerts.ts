@@ -20,9 +20,9 @@ export interface Alert {
   /** The time since when it is no longer found, while it continues firing. */
   keepFiringSinceMs?: number;
   resolvedAtMs?: number;
-  /** True when the alert fired before this process evaluated it: its receivers have been told already. */
+  /** True if the alert fired before this process evaluated it, so its receivers were already notified. */
   wasFiring?: boolean;
-  /** The page with the rule's expression, if people have set an address for such pages. */
+  /** The page with the rule's expression, if users have set an address for such pages. */
   sourceUrl?: string;
 }
 
@@ -37,7 +37,7 @@ export interface Element {
   value: number;
 }
 
-/** The time in which receivers are told again of a resolved alert, in case one was away. */
+/** How long a resolved alert is resent, in case a receiver was down. */
 export const RESOLVED_MS_MAX = 15 * 60_000;
 
 const ALERTS = 'ALERTS';

@@ -178,7 +178,7 @@ class GroupLoop {
     }
     const earlier = this.#isFirst ? await this.#earlier(rule, nowMs) : undefined;
     if (earlier?.lastMs !== undefined) {
-      // Whoever was told of an alert must also hear of its end, which may have come while nobody evaluated the rule.
+      // A receiver of an alert must also get its resolution, which may have happened while the rule was not evaluated.
       const then = await evaluate(rule.expression, { timeMs: earlier.lastMs }, this.#source, this.#limits);
       const at = { found: elementsOf(then), nowMs: earlier.lastMs, earlier: earlier.of };
       const before = await this.#next(rule, new Map(), at);

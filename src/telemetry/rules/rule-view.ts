@@ -11,7 +11,6 @@ export interface RuleHealth {
   atMs: number;
 }
 
-/** Writes the state of a rule as Prometheus' API shows it. */
 export function ruleView({
   rule,
   alerts,

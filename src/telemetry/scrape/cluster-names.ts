@@ -8,7 +8,6 @@ const ASK = { timeout: 5000, tries: 2 };
 const KNOWN_MS = 60_000;
 const INSIDE = /\.svc(\.cluster\.local)?\.?$/;
 
-/** Finds the addresses behind names. The machine does not know those of Services and Pods, so the cluster's own name server is asked for them. */
 export interface ClusterNames {
   /** The resolver for a name, and the name in full. @throws Error when it is one of the cluster, and the cluster has no name server. */
   resolverFor(name: string): Promise<{ resolver: Resolver; full: string }>;

@@ -1,4 +1,4 @@
-/** Fetches one page of metrics. A redirect is not followed: it would lead to addresses that nobody chose. */
+/** Fetches one page of metrics. Redirects are not followed, since they could lead to any address. */
 import type { IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
 import { promisify } from 'node:util';
@@ -25,12 +25,12 @@ type FetchedTarget = Pick<ScrapeTarget, 'url' | 'outside' | 'serverName' | 'acce
 };
 
 export interface PageFetcher {
-  /** Fetches a page. @throws Error with the reason, for people. */
+  /** Fetches a page. @throws Error with the reason, for users. */
   fetch(target: FetchedTarget): Promise<Page>;
   close(): void;
 }
 
-/** `isForbidden` tells which addresses no server of a monitor may have; without it, those of the node itself. */
+/** `isForbidden` says which addresses a monitor's server must not have; by default those of the node itself. */
 export function createPageFetcher({
   nowMs = () => performance.now(),
   isForbidden,

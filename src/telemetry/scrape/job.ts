@@ -1,6 +1,6 @@
 /**
- * Makes targets of the labels that a discovery found, as Prometheus does: relabelings change them, and then those with `__` steer the scrape.
- * The node does it for objects of the cluster, and the process for what servers and names tell it. Pure.
+ * Turns discovered labels into targets, as Prometheus does: relabelings change them, and then those with `__` control the
+ * scrape. The node does this for the cluster's objects, and the process for the results of HTTP and DNS discovery. Pure.
  */
 import { relabeler } from '#src/telemetry/relabel.ts';
 import type { Relabeling, ScrapeTarget } from './target.ts';
@@ -18,9 +18,9 @@ export interface ScrapeJob extends Omit<ScrapeTarget, 'url' | 'labels' | 'outsid
   targetsMax?: number;
 }
 
-/** The target is not scraped; the message tells people why. */
+/** The target is not scraped; the message tells users why. */
 export class NotScraped extends Error {}
-/** Somebody wrote an address that is none. */
+/** An invalid address in a configuration. */
 export class WrongAddress extends NotScraped {}
 
 /** `podIp` is the address of the Pod that was found, if one was. @throws NotScraped. */

@@ -23,10 +23,6 @@ export interface PageSeriesOptions {
   limits: ScrapeLimits;
 }
 
-/**
- * The series of one target. The text of a sample leads to the labels under which it is stored, which are made once, when the series is new.
- * When a series is missing on a page, its end is stored.
- */
 export class PageSeries {
   readonly #options: PageSeriesOptions;
   readonly #known = new Map<string, Known>();

@@ -18,7 +18,6 @@ interface Destination {
   port: number;
 }
 
-/** Connections through a proxy: HTTP (RFC 9110 §9.3.6) and SOCKS 5 (RFC 1928, 1929). */
 export const portOf = ({ protocol, port }: URL): number =>
   Number(port) || ({ 'https:': 443, 'socks5:': 1080 }[protocol] ?? 80);
 export const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');

@@ -29,7 +29,7 @@ export interface Asked {
   tls?: TlsAccess | undefined;
   serverName?: string | undefined;
   proxy?: ScrapeProxy | undefined;
-  /** Who chose the address: for a Pod, the cluster; for another server, somebody who may only create monitors. */
+  /** Who chose the address: the cluster for a Pod, and for another server a user who may only create monitors. */
   server: 'pod' | { address?: string | undefined };
   timeoutMs: number;
 }
@@ -144,8 +144,8 @@ function outside(
 }
 
 /**
- * Which hosts a field of a monitor may not name.
- * Tells the same of a host in an address, as far as it can be told without asking for its name.
+ * Which hosts a monitor's fields must not name. It decides for the host of a URL too, as far as possible without resolving
+ * it.
  */
 export function isLocalHost(host: string): boolean {
   return host === 'localhost' || (isIP(host) > 0 && isLocalAddress(host));

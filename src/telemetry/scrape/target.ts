@@ -44,7 +44,7 @@ export interface TlsAccess {
   maxVersion?: 'TLSv1' | 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3';
 }
 
-/** The way to a server through another one. */
+/** The proxy through which a server is reached. */
 export interface ScrapeProxy {
   /** `http://`, `https://` or `socks5://`, perhaps with a name and a password. Without it, the environment of the process names the proxy. */
   url?: string;
@@ -85,8 +85,8 @@ export interface ScrapeTarget {
   pool: string;
   url: string;
   /**
-   * Present when the target is no Pod of this node: somebody who may only create monitors chose its address, so it must not lead to the node
-   * itself. `address` is that of the Service which the URL names.
+   * Present if the target is not a Pod of this node. A user who may only create monitors chose its address, so it must not
+   * lead to the node itself. `address` is that of the Service which the URL names.
    */
   outside?: { address?: string };
   /** The server name that is asked for with TLS. */

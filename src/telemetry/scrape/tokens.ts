@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Requester } from './request.ts';
 import type { OAuth2Access } from './target.ts';
 
-/** A token is replaced so long before its end, for a scrape takes its time. */
+/** A token is replaced this long before it expires, since a scrape takes time. */
 const EARLY_MS = 10_000;
 const TOKENS_MAX = 1000;
 const ANSWER_BYTES_MAX = 1 << 20;
@@ -23,10 +23,6 @@ export interface Tokens {
   forget(access: OAuth2Access): void;
 }
 
-/**
- * Tokens of OAuth 2.0 servers for scrapes. All targets with the same client share one for its lifetime.
- * Source: RFC 6749 §2.3.1, §4.4 and §5.
- */
 export function createTokens(options: {
   send: Requester['send'];
   bodyOf: (answer: IncomingMessage, bytesMax: number, timeoutMs: number) => Promise<Buffer>;
@@ -41,7 +37,7 @@ export function createTokens(options: {
     const { status, fields } = first.status < 400 ? first : await answerOf(access, 'body', timeoutMs);
     const { access_token: token, token_type: type = 'Bearer', expires_in: seconds, error } = fields;
     if (status >= 300 || typeof token !== 'string' || token === '') {
-      // The answer may repeat the client's secret: only a code of the standard's form is told.
+      // The response may echo the client's secret, so only a standard error code is reported.
       const code = typeof error === 'string' && /^[a-z_]{1,40}$/.test(error) ? ` (${error})` : '';
       throw new Error(`the server of oauth2.tokenUrl gave no token: it answered ${status}${code}`);
     }

@@ -209,7 +209,7 @@ export function freeMb(path: string): number | 'an unknown number of' {
   }
 }
 
-/** Tells what a failure of SQLite means for the store. */
+/** What an SQLite failure means for the store. */
 export function failureOf(error: unknown): { kind: 'damaged' | 'no room' | 'mistake'; message: string } {
   const code = Number((error as { errcode?: number }).errcode ?? 0) & 255;
   const message = messageOf(error);

@@ -3,9 +3,12 @@ import { STALE } from './series.ts';
 
 /** The endings of counters' names. Series with other names are judged by their values. */
 const COUNTER = /_(total|count|sum|bucket)$/;
-/** A series without such a name is a counter if at most one value in so many is below the one before. */
+/** A series without such a name is a counter if at most one value in this many is below the previous one. */
 const FALLS_OF_A_GAUGE = 8;
-/** A series with such a name is none if it begins again more often than once in so many samples, and more than a few times at all. */
+/**
+ * A series with such a name is no counter if it resets more often than once in this many samples, and more than a few times
+ * in all.
+ */
 const FALLS_OF_NO_COUNTER = 4;
 const FALLS_OF_ANY_COUNTER = 10;
 

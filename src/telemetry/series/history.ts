@@ -46,7 +46,10 @@ const JOURNAL_MS = 60_000;
 const LATE_MS = 60_000;
 /** The number of windows that stay in memory while nothing can be written. */
 const OPEN_WINDOWS_MAX = 4;
-/** Samples that are newer than the clock by more than this were taken before it was set back: nobody may send such samples. */
+/**
+ * Samples that are ahead of the clock by more than this were taken before it was set back; such samples are never accepted
+ * from senders.
+ */
 const AHEAD_MS = SENT_AHEAD_MS_MAX + 60_000;
 /** The time that a clock must stay behind before the samples from its future are deleted: it may be wrong for a moment only. */
 const BEHIND_MS = 600_000;

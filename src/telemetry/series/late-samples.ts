@@ -23,10 +23,6 @@ interface Late {
   values: number[];
 }
 
-/**
- * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
- * since each block is rewritten.
- */
 export class LateSamples {
   #waiting = new Map<string, Waiting>();
   count = 0;
@@ -97,7 +93,7 @@ function putLate(
 /** Adds samples to those of a block. A time that the block has already keeps its value. */
 function merged(before: readonly Stored[], late: readonly Late[]): Part[] {
   const known = new Map(before.map((stored) => [stored.id, stored]));
-  // Series of one scrape go on sharing their times.
+  // Series of one scrape keep sharing their timestamps.
   const shared = new Map<string, Float64Array>();
   const places = new Map<Float64Array, number>();
   const parts = new Map<number, Part>();

@@ -17,7 +17,7 @@ const FORM_XOR = 15;
 const FORM_WHOLE = 26;
 /** The shortest run that is worth a call. */
 const FILLED_MIN = 32;
-/** A column of the journal has no more numbers: to find their best form costs more than the bytes that it spares. */
+/** Up to this many numbers, as in a journal column, finding the best encoding costs more than it saves. */
 const BRIEF_MAX = 4;
 /** The largest integer whose differences, doubled for their sign, are exact. */
 const INTEGER_MAX = 2 ** 51;
@@ -148,7 +148,7 @@ export function readNumbers(data: Uint8Array, at: number, count: number, target:
         position = run.end;
         count = run.value;
       }
-      // A damaged count must not run on for ever.
+      // A damaged count must not run on forever.
       const stop = Math.min(end, next + count + 1);
       if (stop - next > FILLED_MIN) target.fill(value, next, stop);
       else for (let at = next; at < stop; at++) target[at] = value;

@@ -139,7 +139,7 @@ export function thinned(blocks: readonly Stored[], name: string): Part[] {
     .map(([id, stored]) => {
       const all = { name, times: joined(stored.map((part) => part.times)), values: joined(stored.map(valuesOf)) };
       const kept = keptSamples(all, THINNED_MS);
-      // Series of one scrape go on sharing their times.
+      // Series of one scrape keep sharing their timestamps.
       const isShared =
         last !== undefined &&
         last.stored.length === stored.length &&

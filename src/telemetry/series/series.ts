@@ -26,13 +26,13 @@ export interface Series {
    */
   readonly values: Float64Array;
   /**
-   * The same values in memory that the next series with the same `room` uses again: for a reader that looks at one series after the other.
-   * Without this function there is nothing to decode.
+   * The same values, in memory that the next series with the same `room` reuses; for a reader of one series at a time. If
+   * this function is absent, there is nothing to decode.
    */
   valuesIn?(room: Room): Float64Array;
   /**
-   * True when it is known that no value is below the one before and none is a stale marker, which spares a look at all of them.
-   * A stored series knows it once its values were read.
+   * True if it is known that no value is below its predecessor or a stale marker, which saves scanning them. A stored series knows
+   * this once its values were read.
    */
   readonly rises?: boolean;
   /**
@@ -125,7 +125,7 @@ export interface Sample {
   value: number;
 }
 
-/** Why a sample that somebody sent is not kept. */
+/** Why a received sample is not kept. */
 export type Refused = 'older than the last one of its series' | 'one series too many' | 'the disk has no room';
 
 /** The time by which samples that others send may be ahead of this clock, as with Prometheus. */

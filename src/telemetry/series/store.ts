@@ -4,7 +4,7 @@
  *   append ─▶ open samples in memory ─▶ journal, every minute ─▶ blocks, every half hour ─▶ thinned, after two hours ─▶ deleted
  *
  * A crash loses what came after the last entry of the journal. A file that is damaged is put aside, and a new one begun. While the
- * disk has no room, the store answers and keeps the newest samples in memory.
+ * disk is full, the store answers and keeps the newest samples in memory.
  * Read next: open-samples.ts, block.ts, database.ts, retention.ts.
  */
 import type { Log } from '#src/base/ports/log.ts';
@@ -42,7 +42,7 @@ const HOUR_MS = 3_600_000;
 /** The most samples of closed windows that wait for the next check. */
 const LATE_MAX = 50_000;
 export const STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
-/** Room beyond `seriesMax` for essential series, so that Pods that come and go cannot blind the alerts. */
+/** Extra capacity beyond `seriesMax` for essential series, so that Pod churn cannot blind the alerts. */
 const RESERVE_SHARE = 0.1;
 /** The health of targets, machines, Kontiki, Nodes and workloads, and the reasons why containers fail. */
 const ESSENTIAL =

@@ -8,7 +8,7 @@ import { type Counters, type Labels, Room, type Series, STALE } from './series.t
 export interface Joined {
   readonly times: Float64Array;
   readonly counts: Float64Array | undefined;
-  /** Before any was left out because nobody asked for its time. */
+  /** Before any samples outside the queried time were left out. */
   readonly whole: { readonly times: Float64Array; readonly counts: Float64Array | undefined };
   /** The number of samples in the first block that are too old. */
   readonly skipped: number;

@@ -1,6 +1,5 @@
-/** One step of a request, as OpenTelemetry tells it. */
+/** One step of a request, as OpenTelemetry reports it. */
 
-/** One step of a request, as OpenTelemetry tells it. */
 export interface Span {
   /** The id of the trace: 32 hexadecimal digits. The ids of spans have 16. */
   traceId: string;

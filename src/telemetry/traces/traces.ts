@@ -1,6 +1,6 @@
 /**
  * Traces of the node's Pods, kept for a day, so that a search of logs by the id of a trace shows its spans, too. Nothing is received
- * unless people have set `receive.otlp` (docs/metrics.md). Exporters send the entries of logs and metrics to the same ports; those are passed on.
+ * unless users have set `receive.otlp` (docs/metrics.md). Exporters send the entries of logs and metrics to the same ports; those are passed on.
  * Read next: ../otlp/server.ts (the port), spans.ts (the protocol), store.ts.
  */
 import { join } from 'node:path';

@@ -107,7 +107,7 @@ export function createContainers(options: ContainersOptions): Containers {
   };
 }
 
-/** The line in place of output that nobody could read. */
+/** The line that replaces output that could not be read. */
 const GAP = '… (output may be missing here: the log was rotated faster than it was read)';
 /** The most containers whose gaps are counted. */
 const GAPS_MAX = 1000;
@@ -153,7 +153,7 @@ class Reader {
     return taken.hasMore ? 'more' : 'read';
   }
 
-  /** A line without an end is whole when its container has ended. Docker's lines tell it by themselves, those of CRI do not. */
+  /** An unterminated line is complete once its container has exited. Docker's lines show that themselves; those of CRI do not. */
   #lastWords({ run, follower, isOver }: Followed): Taken | undefined {
     if (follower?.isWithinLine !== true || isOver === true) return undefined;
     const restarts = this.#pods.get(run.podUid)?.facts.restarts ?? [];

@@ -7,7 +7,7 @@ import { type Line, LINE_CHARS_MAX } from '../line.ts';
 import type { Follower } from './follower.ts';
 import { createTimes } from './raw-lines.ts';
 
-/** The interval of the questions: each costs the engine more than a look at a file. */
+/** The polling interval; each poll costs the engine more than checking a file. */
 const ASK_MS = 5000;
 
 interface Position {
@@ -17,10 +17,6 @@ interface Position {
   count: number;
 }
 
-/**
- * Reads the output of a container whose file this process may not read, as with Docker on a node that is not root: the node asks the engine
- * for it. Output of the last seconds before the container's removal may be missing.
- */
 export function createAskedFollower(options: {
   /** Asks for the lines from a time on, or from the first one when `since` is undefined. */
   ask: (since: string | undefined) => Promise<AskedOutput>;

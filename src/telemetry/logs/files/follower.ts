@@ -9,9 +9,7 @@ import type { Line } from '../line.ts';
 import { createJoiner, createTimes, isLastOfDocker, type Parts, rawLineOf } from './raw-lines.ts';
 
 const CHUNK_BYTES = 256 * 1024;
-/**
- * The number of bytes before the position that are remembered: they tell whether it is still the same file, since inodes are used again.
- */
+/** How many bytes before the position are remembered, to recognize the same file; inodes are reused. */
 const TAIL_BYTES = 64;
 const LINE_FEED = 10;
 
@@ -88,7 +86,7 @@ export function createFollower(path: string, known: string | undefined): FileFol
     return true;
   }
 
-  /** Goes on to the next file at the end of one, if there is a next one. */
+  /** Moves to the next file at the end of one, if there is a next one. */
   function advance(): 'next' | 'waits' | 'gone' {
     if (file === undefined) return 'gone';
     const newest = statSync(path, { throwIfNoEntry: false });
@@ -116,7 +114,7 @@ export function createFollower(path: string, known: string | undefined): FileFol
     return taken;
   };
 
-  /** Most containers are silent most of the time: one look at their file is all that they cost. */
+  /** Most containers are silent most of the time, and then cost one check of their file. */
   function isAsBefore(): boolean {
     const newest = statSync(path, { throwIfNoEntry: false });
     return newest !== undefined && newest.ino === file?.inode && newest.size === offset;

@@ -17,7 +17,7 @@ interface KnownPod {
 
 export interface KnownPods {
   get(uid: string): KnownPod | undefined;
-  /** Asks the node about the Pods of new logs, and now and then about all. */
+  /** Asks the node about the Pods of new logs, and periodically about all. */
   learn(logs: Iterable<Followed>): Promise<void>;
 }
 
@@ -30,7 +30,6 @@ function asksForEnd(log: Followed, nowMs: number): boolean {
   return true;
 }
 
-/** Remembers what the node knows of the Pods whose logs are read: their labels, how their containers ended, and which lines to leave out. */
 export function createKnownPods(options: {
   /** Asks the node for facts about Pods. The answer leaves out Pods that the node does not know. */
   factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
@@ -47,7 +46,7 @@ export function createKnownPods(options: {
 
   function take(now: PodFacts): void {
     const known = pods.get(now.uid);
-    // A container may have ended more than once between two looks.
+    // A container may have exited more than once between two polls.
     const restarts = [...now.restarts, ...(known?.facts.restarts ?? [])].slice(0, RESTARTS_MAX);
     const facts = { ...now, restarts };
     const patterns = `${usedForAll}\n${facts.leaveOut ?? ''}`;

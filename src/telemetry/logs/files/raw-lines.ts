@@ -88,7 +88,7 @@ export type Parts = Partial<Record<Stream, Begun>>;
 export function createJoiner(parts: Parts = {}): {
   parts: Parts;
   take(raw: RawLine): Line | undefined;
-  /** Returns the lines that were begun, when no more parts come. */
+  /** Returns the unfinished lines, when no more parts will come. */
   rest(): Line[];
 } {
   function take({ atUs, stream, isPart, text }: RawLine): Line | undefined {

@@ -77,7 +77,7 @@ function numberOf(value: number): Uint8Array {
 /** The values that are read: a text is bytes, too. */
 export type Unpacked = Buffer | number | boolean | null | EventTime | Unpacked[] | Map<string, Unpacked>;
 
-/** The deepest nesting; no sender has so much. */
+/** The deepest nesting allowed; no sender comes close. */
 const DEPTH_MAX = 50;
 
 class Short extends Error {

@@ -12,7 +12,6 @@ interface Item {
   error?: { type?: string; reason?: string };
 }
 
-/** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
 export function toElasticsearch(target: Target, index = INDEX_DEFAULT): Destination {
   return {
     send: (lines) =>
@@ -53,7 +52,7 @@ function judge(lines: readonly SentLine[], { body }: Posted): Outcome {
     const line = lines[at];
     if (line === undefined || (status >= 200 && status < 300) || status === THERE_ALREADY) continue;
     const reason = `${error?.type ?? `status ${status}`}: ${error?.reason ?? ''}`;
-    // An index that is missing or may not be written (403, 404) is for somebody to repair: until then its lines wait.
+    // A missing or read-only index (403, 404) needs an administrator; until then its lines wait.
     if (comesAgain(status) || status >= 500) {
       again.push(line);
       why = reason;

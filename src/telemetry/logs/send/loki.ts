@@ -6,7 +6,6 @@ import { nanosOf, type SentLine, textOf } from './sent-line.ts';
 const BLOCKED = 260;
 const APP_LABELS = ['app.kubernetes.io/name', 'app'];
 
-/** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
 export function toLoki(target: Target): Destination {
   return {
     send: (lines) =>

@@ -93,7 +93,7 @@ export function post(
   });
 }
 
-/** Tells what the status of HTTP means for all lines of a request. */
+/** What an HTTP status means for all lines of a request. */
 export async function outcomeOf(
   lines: readonly SentLine[],
   act: () => Promise<Posted>,

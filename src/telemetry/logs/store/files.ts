@@ -77,7 +77,7 @@ export function removeFile(path: string): void {
   for (const end of ['', ...BESIDE]) rmSync(path + end, { force: true });
 }
 
-/** Renames a damaged file. It stays until its age is over, for people who can repair it. */
+/** Renames a damaged file. It stays until its age is over, for users who can repair it. */
 export function setAside(path: string, nowMs: number): void {
   for (const end of BESIDE) rmSync(path + end, { force: true });
   renameSync(path, `${path}.damaged`);

@@ -24,7 +24,10 @@ const SET_ASIDE: ExpiringProblemKind = {
 
 export type { Run, Source };
 
-/** The usual number of files if lines come evenly. They are deleted whole, so each deletion takes one of so many parts. */
+/**
+ * The usual number of files if lines come evenly. Files are deleted whole, so each deletion drops this fraction of the
+ * history.
+ */
 const FILES = 8;
 /** The most runs without a log that are copied into a new file, since senders may still need them. */
 const GONE_MAX = 1000;
@@ -66,7 +69,7 @@ export interface History {
   current(): Segment;
   /** Prevents a new file while a caller reads in slices. The caller ends this with the function that it gets. */
   hold(): () => void;
-  /** The complete files with lines since a time, the newest first. Each is open only while the caller looks at it. */
+  /** The complete files with lines since a time, the newest first. Each is open only while the caller reads it. */
   earlier(sinceUs?: Micros): Iterable<Segment>;
   close(): void;
 }

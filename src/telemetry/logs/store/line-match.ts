@@ -1,6 +1,6 @@
 /**
  * Tests whether lines match a search: a text, as `grep -i -F` looks for it, or a regular expression of JavaScript. Expressions come from
- * users, and some take for ever on some lines, so they run under a limit of time.
+ * users, and some take forever on some lines, so they run under a limit of time.
  */
 import { createContext, Script } from 'node:vm';
 import { Fault } from '#src/base/fault.ts';

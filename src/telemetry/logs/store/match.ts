@@ -13,9 +13,9 @@ export interface Grams {
 }
 
 /**
- * An index for parts of words: a search for `timeout` finds `readTimeout=3`, as grep does. Each three bytes in a row become a term;
- * FTS5 then tells the blocks that have all terms of the searched text. The text itself is looked at afterwards, so that terms may
- * stand for several triples.
+ * A trigram index for substrings: a search for `timeout` finds `readTimeout=3`, as grep does. Every three consecutive bytes
+ * become a term, and FTS5 finds the blocks that have all terms of the search text. The text itself is checked afterwards, so
+ * a term may stand for several trigrams.
  */
 export function createGrams(): Grams {
   const names: string[] = [];

@@ -100,7 +100,7 @@ export function openSegment(path: string, { isReadOnly }: { isReadOnly: boolean 
 const FULL = 13;
 const DAMAGED = [11, 26];
 
-/** Tells what an error of SQLite means for the history. */
+/** What an SQLite error means for the history. */
 export function troubleOf(error: unknown): 'full' | 'damaged' | 'other' {
   const { errcode, code } = error as { errcode?: number; code?: string };
   // The lowest byte is the kind of error; the others tell details.

@@ -39,7 +39,7 @@ function reduced(value: number, base: number, units: readonly string[]): string 
   return digits(rest) + unit;
 }
 
-/** Writes numbers for people. Source: Prometheus 3, template/template.go. */
+/** Writes numbers for users. Source: Prometheus 3, template/template.go. */
 function humanize(value: number): string {
   if (value === 0 || !Number.isFinite(value)) return digits(value);
   return Math.abs(value) >= 1 ? reduced(value, 1000, LARGE) : enlarged(value);
