@@ -26,7 +26,7 @@ export function createClock(): Clock {
   };
 }
 
-/** For loops that look now and then: their timers keep no process alive. */
+/** For loops that look periodically: their timers keep no process alive. */
 export const quietClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
   monotonicMs: () => performance.now(),
   shared: (pauseMs) => sharedPause(pauseMs, performance.now()),
@@ -36,12 +36,12 @@ export const quietClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
   },
 };
 
-/** Only regular looks are moved: shorter pauses wait for something, and longer ones cost nothing. */
+/** Only periodic timers are coalesced: shorter pauses wait for something, and longer ones cost nothing. */
 const SHARED_MS = { min: 250, max: 60_000 };
 
 /**
  * Ends at a multiple of the pause, so that loops of 1, 2 and 10 seconds meet. A moment that has just passed, or comes right now, counts as
- * this one. The multiples are those of this process: nodes that were started one after the other do not all wake at once.
+ * this one. The multiples are those of this process: nodes that were started one at a time do not all wake at once.
  */
 export function sharedPause(pauseMs: number, nowMs: number): number {
   if (pauseMs < SHARED_MS.min || pauseMs > SHARED_MS.max) return pauseMs;
@@ -111,7 +111,7 @@ function afterPromises(then: () => void): void {
 }
 
 const LAG_MS = 30_000;
-/** The most by which timers were late since a time, and in the interval before: other work held the event loop for so long. */
+/** The most by which timers were late since a time, and in the interval before: other work held the event loop for this long. */
 const lag = { sinceMs: 0, mostMs: 0, beforeMs: 0 };
 
 function noteLag(nowMs: number, lateMs: number): void {
@@ -126,7 +126,7 @@ export const loopLagSeconds = (): number => Math.max(lag.mostMs, lag.beforeMs) /
 function afterReal(delayMs: number, fire: () => void): Timer {
   if (delayMs <= timeoutMsMax) {
     const dueMs = performance.now() + delayMs;
-    // Node cuts fractions off: most timers would fire too early, and whoever then finds nothing due sets another one.
+    // Node truncates fractions, so most timers would fire too early, and their callers would have to set another.
     const timeout = setTimeout(() => {
       const nowMs = performance.now();
       noteLag(nowMs, nowMs - dueMs);

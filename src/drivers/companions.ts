@@ -75,7 +75,7 @@ export function createCompanions({ directory }: { directory: string }): Companio
   };
 }
 
-/** A folder that cannot be made is told by the process that does not start in it. */
+/** If the folder cannot be created, the process fails to start and reports that. */
 function folderOf(path: string): string {
   try {
     mkdirSync(path, { recursive: true, mode: 0o700 });

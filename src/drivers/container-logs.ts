@@ -138,7 +138,7 @@ const logOf = (name: string): string => (name.endsWith(ROTATED) ? name.slice(0, 
 
 const isAtOrBelow = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`);
 
-/** The target of a link; undefined: there is no link. */
+/** The target of a link; undefined if there is no link. */
 function linkText(path: string): string | undefined {
   return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
 }
@@ -206,7 +206,7 @@ function removeDangling(hostFolder: string, directory: string): void {
   }
 }
 
-/** Runs it; what fails is told once, and the node continues without. */
+/** Runs it; a failure is logged once, and the node continues without it. */
 function createOnce(log: Log): (what: string, act: () => void) => void {
   const reported = new Set<string>();
   return (what, act) => {

@@ -1,7 +1,7 @@
 /**
- * Decides who may use the images that this node has pulled (KEP-2535): users with a login that a registry has accepted for the
- * image, and everybody if it asked for none. The notes are kept in a file, so that a restart of the node opens no image to
- * others. Nodes of one local cluster lie side by side and share an engine: each heeds the notes of all.
+ * Decides who may use the images that this node has pulled (KEP-2535): users with a login that a registry has accepted for
+ * the image, and everyone if it needed none. The records are kept in a file, so that a restart of the node opens no image to
+ * others. Nodes of a local cluster share an engine, so each reads the records of all.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
@@ -28,9 +28,9 @@ export interface PresentImage {
 export interface ImageAccess {
   mayUse(present: PresentImage, logins: readonly RegistryCredentials[]): boolean;
   /**
-   * Runs `pull`, and notes who may use the image: holders of the login that the registry accepted, or everybody if there was
-   * none. During the pull, and after a crash in it, every use is checked. `before` is the id of the image that had the name; an
-   * image that the owner of the machine has brought stays open to all. Faults: RUNTIME_IMAGE_PULL when no notes can be written.
+   * Runs `pull`, and records who may use the image: holders of the login that the registry accepted, or everyone if there was
+   * none. During the pull, and after a crash in it, every use is checked. `before` is the id of the image that had the name;
+   * an image that the machine's owner loaded stays open to all. Faults: RUNTIME_IMAGE_PULL if the record cannot be written.
    */
   whilePulling<T extends { imageId: string; login: RegistryCredentials | undefined }>(
     image: string,
@@ -118,7 +118,7 @@ export function createImageAccess(
     try {
       save();
     } catch {
-      // A full disk: the next change is written with this one. Until then the image counts as on its way.
+      // A full disk: this change is written with the next one. Until then the image counts as being pulled.
     }
   };
 

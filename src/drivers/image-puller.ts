@@ -6,7 +6,7 @@ import type { PulledImages } from './engines/pulled-images.ts';
 import type { ImageAccess } from './image-access.ts';
 
 export interface ImageSource<Found extends EnsuredImage> {
-  /** Finds a present image; undefined: it is not here. */
+  /** Finds a present image; undefined if it is not here. */
   look(image: string): Promise<Found | undefined>;
   /** Pulls an image with a login; undefined: anonymously. Faults: RUNTIME_IMAGE_PULL. */
   pull(image: string, login: RegistryCredentials | undefined): Promise<void>;

@@ -10,7 +10,6 @@ const CONNECTIONS_MAX = 4096;
 const CHECK_MS = 1000;
 const KEEPALIVE_MS = 30_000;
 
-/** The Relay port over node:net. */
 export function createRelay(): Relay {
   return {
     async listen(place, targets) {

@@ -84,7 +84,7 @@ async function makeRuntime(
     }
   }
   const runtime = createProcessRuntime({
-    // Containers are told its paths, and have a working directory of their own.
+    // Containers are given its paths, and have their own working directory.
     directory: resolve(choice.directory, 'runtime'),
     namespaces: choice.routed,
     limits: PROCESS_LIMITS,
@@ -136,7 +136,7 @@ async function dockerRuntime(
     docker,
     node,
     directory: data,
-    // The nodes of a local cluster lie side by side.
+    // The nodes of a local cluster are in sibling directories.
     clusterLabel: hash('sha256', dirname(data)).slice(0, 8),
     network: routed ? 'netns' : 'bridge',
     log,

@@ -60,7 +60,7 @@ function bytesOf(data: RawData): Uint8Array {
 }
 
 /**
- * A whole binary frame (RFC 6455 §5.2) in one buffer. `ws` writes header and payload one after the other, which costs the
+ * A whole binary frame (RFC 6455 §5.2) in one buffer. `ws` writes header and payload one at a time, which costs the
  * streams and TLS below about as much again as the write itself. To read small frames past the receiver of `ws` saves 2 µs of each, which
  * no GET and no write shows.
  */

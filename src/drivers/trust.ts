@@ -1,6 +1,6 @@
 /**
  * Which servers of others are believed, for every program of a node: without an authority of their own by those that the machine
- * trusts. Names and authorities are read as by Go, since people know them from there. And which servers a user may name.
+ * trusts. Names and authorities are read as by Go, since users know them from there. And which servers a user may name.
  */
 import { lookup, type LookupAddress } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';

@@ -1,9 +1,9 @@
 /**
- * A question about the content of volumes over a socket of its own, with pieces of content both ways: between a node and its volume process,
- * and between the processes of nodes. Whoever reads slowly slows the other side down.
+ * A request about the content of volumes on its own socket, with pieces of content in both directions: between a node and its
+ * volume process, and between the processes of nodes. A slow reader applies backpressure.
  *
- * A frame: where its bytes belong (f64, little endian), their length (u32), the bytes. Two places have a meaning of their own: RESULT and
- * FAULT, with JSON. The question is a RESULT, too; the pieces that are given end with one, and so does the answer.
+ * A frame has the offset of its bytes (f64, little endian), their length (u32), and the bytes. Two offsets are special, and
+ * carry JSON: RESULT and FAULT. The request is a RESULT too; the pieces that are sent end with one, and so does the response.
  */
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -13,7 +13,7 @@ import type { Piece } from '#src/base/ports/volume-process.ts';
 const HEAD_BYTES = 12;
 const [RESULT, FAULT] = [-1, -2];
 const FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** The other side is gone when it was silent for so long. Each tells that it continues while it has nothing to send. */
+/** The other side is gone when it was silent for this long. Each tells that it continues while it has nothing to send. */
 const SILENT_MS = 60_000;
 const ALIVE_MS = 10_000;
 const ALIVE = -3;
@@ -77,7 +77,7 @@ function stayAlive(socket: Duplex): void {
     if (socket.writableLength === 0 && socket.writable) socket.write(headOf(ALIVE, 0));
   }, ALIVE_MS);
   socket.on('close', () => clearInterval(timer));
-  // Whoever reads or writes is told.
+  // The reader or writer gets the error.
   socket.on('error', () => undefined);
 }
 

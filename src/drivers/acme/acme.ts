@@ -1,6 +1,6 @@
 /**
- * Certificate authorities, by acme-client. The library is loaded when somebody asks for a certificate.
- * Owns: its limits. It tries nothing again by itself: whoever asks does that, within bounds that hold for the whole cluster.
+ * ACME certificate authorities, through acme-client. The library is loaded on the first request for a certificate.
+ * Owns: its limits. It never retries; the caller does, within limits for the whole cluster.
  * Read next: requests.ts (how the library reaches an authority).
  */
 import type { Authorization, Client, Order } from 'acme-client';
@@ -35,7 +35,7 @@ export function createAcme(http: Http): Acme {
   };
 }
 
-/** An account that is there is only looked up: some authorities refuse to be told again what they know. */
+/** An existing account is only looked up: some authorities refuse a repeated registration. */
 async function enter(client: Client, { email }: AcmeSettings): Promise<void> {
   const contact = email === undefined ? {} : { contact: [`mailto:${email}`] };
   try {

@@ -42,7 +42,7 @@ export function createRenewals(
   const read = (body: Uint8Array): Record<string, unknown> =>
     JSON.parse(new TextDecoder().decode(body)) as Record<string, unknown>;
   let place: string | null | undefined;
-  /** What was told of each certificate, until it is time to ask again: an order that continues looks at it each second. */
+  /** The renewal information of each certificate, cached until it is due again: a running order reads it each second. */
   const known = new Map<string, { window: AcmeRenewal; dueMs: number }>();
 
   return async (certificatePem) => {

@@ -22,7 +22,7 @@ export type Trusting = <T>(work: () => Promise<T>) => Promise<T>;
 
 interface Way extends Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'> {
   http: Http;
-  /** What the last answer said about the next question. */
+  /** The retry delay from the last response. */
   againMs?: number | undefined;
 }
 

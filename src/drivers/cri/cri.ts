@@ -52,7 +52,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const owner = { node, directory, cgroupParent: facts.cgroupParent };
   const runtimeDirectory = join(directory, 'runtime');
   const subPaths = createSubPaths(join(runtimeDirectory, 'sub-paths'), log);
-  // If a plug-in connects the Pods, it also provides the way to them.
+  // If a plug-in connects the Pods, it also provides the routes to them.
   const hostPorts = createHostPorts(log, facts.network === 'netns' ? options.hostPorts : undefined);
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
   const { version, network } = facts;
@@ -181,10 +181,10 @@ function sessionCalls(
   };
 }
 
-/** The interval of looks, which are made only while there are listeners. */
+/** The polling interval, used only while there are listeners. */
 const LOOK_MS = 500;
 
-/** containerd 1.6 has no events of the CRI: they come from the difference between two looks at its lists. */
+/** containerd 1.6 has no CRI events, so they are derived by comparing two polls of its lists. */
 function createLooks(
   look: () => Promise<readonly [SandboxState[], ReturnType<typeof listedState>[]]>,
   log: Log,

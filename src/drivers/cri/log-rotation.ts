@@ -7,7 +7,7 @@ import type { CriEngine } from './client.ts';
 export const LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LOOK_MS = 10_000;
 
-/** Looks at a running container's log now and then. */
+/** Checks a running container's log periodically. */
 export function createLogRotation(
   engine: CriEngine,
   bytesMax = LOG_BYTES_MAX,

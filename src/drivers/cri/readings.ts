@@ -1,4 +1,4 @@
-/** Containers as containerd and the machine tell of them: their states, last words and what they use. */
+/** Reads containers' states, termination messages and resource use from containerd and the machine. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerState, ContainerUsage } from '#src/base/ports/runtime.ts';
@@ -44,7 +44,7 @@ export interface CriReadings {
   inspect: (id: string) => Promise<ContainerState>;
   /** The states of all containers with these labels. */
   list: (labels: Record<string, string>) => Promise<ContainerState[]>;
-  /** The usage of a container; undefined: it does not run (any more). */
+  /** The usage of a container; undefined if it does not run (any more). */
   usage: (id: string) => Promise<ContainerUsage | undefined>;
   diskParts: (id: string) => Promise<{ writtenBytes: number; logBytes: number }>;
   /** Drop what is known of a removed container. */

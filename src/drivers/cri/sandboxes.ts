@@ -31,7 +31,6 @@ export interface CriSandboxes {
   sweep: (podUid: string) => void;
 }
 
-/** Sandboxes of containerd, each with a file that keeps what it was made from. */
 export function createSandboxes(options: {
   engine: CriEngine;
   owner: Owner;
@@ -101,7 +100,7 @@ export function createSandboxes(options: {
       const run = (): Promise<{ podSandboxId: string }> =>
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
       const running = run().catch(async (error: unknown) => {
-        // From version 2 on only this message tells which image the engine wants for sandboxes.
+        // From version 2 on, only this message names the engine's sandbox image.
         const missing = /failed to get sandbox image "([^"]+)"/.exec(messageOf(error))?.[1];
         if (missing === undefined) throw error;
         await images.ensurePause(missing);

@@ -1,6 +1,6 @@
 /**
- * The container runtime interface (CRI, runtime.v1), as much of it as the driver says and hears: messages with the
- * numbers of their fields. Enumerations are numbers here.
+ * The container runtime interface (CRI, runtime.v1), as far as the driver uses it: messages with their field numbers.
+ * Enumerations are numbers here.
  */
 import type { Calls, Messages } from '../system/messages.ts';
 

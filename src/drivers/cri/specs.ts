@@ -50,7 +50,7 @@ export function sandboxConfig(spec: SandboxSpec, owner: Owner, logDirectory: str
         namespaceOptions: namespacesOf(spec),
         seccomp: { profileType: PROFILE.RuntimeDefault },
         ...(spec.seLinux ? { selinuxOptions: spec.seLinux } : {}),
-        // containerd refuses a privileged container unless this is said with it.
+        // containerd refuses a privileged container without this.
         privileged,
       },
       sysctls: spec.sysctls ?? {},

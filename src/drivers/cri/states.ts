@@ -100,7 +100,7 @@ export function containerState(
   };
 }
 
-/** The state of a container as far as a list tells it. */
+/** The state of a container, as far as a list shows it. */
 export const listedState = ({
   id,
   podSandboxId,

@@ -72,7 +72,7 @@ async function makeToolKeyPair(): Promise<KeyPair> {
   return { privateKeyPem: privateKey, publicKeyPem: publicKey };
 }
 
-/** The certificates that a node looks at again and again are few: its own, and the roots. */
+/** A node inspects only a few certificates repeatedly: its own, and the roots. */
 const DESCRIBED_MAX = 16;
 const described = new Map<string, CertificateFacts>();
 

@@ -57,7 +57,7 @@ async function servePackets({
     udp.close();
     throw error;
   });
-  // An unreachable client is told as an error of the socket.
+  // An unreachable client is reported as a socket error.
   udp.removeAllListeners('error').on('error', () => undefined);
   try {
     udp.setRecvBufferSize(receiveBytes);

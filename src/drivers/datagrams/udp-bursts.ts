@@ -57,7 +57,7 @@ class Client implements DatagramClient {
   }
 }
 
-/** Room for the packets of one burst, with what the kernel has to be told of it. */
+/** Buffers for the packets of one burst, with the descriptors that the kernel needs. */
 class Burst {
   readonly #start: bigint;
   readonly #memory: ArrayBuffer;
@@ -220,7 +220,7 @@ export function serveBursts(options: PacketServerOptions): PacketServer | undefi
     const isLast = isTurnOver();
     try {
       take(first, new Client(numberOf(address), port));
-      // A client that has its answer often asks again soon, and looking here is quicker than waiting until Node tells of it.
+      // A client that has its answer often asks again soon, and polling here is faster than waiting for Node's event.
       for (let count = BURST; count > 0 && !isTurnOver();) {
         count = receive();
         for (let i = 0; i < count; i += 1) {
@@ -264,7 +264,7 @@ function openSocket(
     return undefined;
   }
   const socket = createSocket('udp4');
-  // An unreachable client is told as an error of the socket.
+  // An unreachable client is reported as a socket error.
   socket.on('error', () => undefined);
   socket.bind({ fd, exclusive: true });
   // Node lets others have the address, too.

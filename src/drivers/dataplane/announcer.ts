@@ -9,7 +9,7 @@ import { run } from '../system/commands.ts';
 import { announceToNeighbours } from './arp.ts';
 import { tableName } from './ruleset.ts';
 
-/** A machine whose node process has died has it for so long beside the one that has taken over. Clients of both are served. */
+/** A machine whose node process has died has it for this long beside the one that has taken over. Clients of both are served. */
 export const ADDRESS_SECONDS = 10;
 
 export interface Announcer {
@@ -30,7 +30,7 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
   const devices = new Map<string, string>();
 
   /**
-   * The device with an address's subnet; undefined: there is none. `own`: the machine has the address anyway, and its other
+   * The device with an address's subnet; undefined if there is none. `own`: the machine has the address anyway, and its other
    * servers are meant there, too.
    */
   async function placeOf(address: string): Promise<'own' | { device: string } | undefined> {

@@ -1,4 +1,4 @@
-/** Looks at the other firewalls of the host at intervals: each look lists all of their rules. */
+/** Polls the host's other firewalls; each poll lists all their rules. */
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';

@@ -1,5 +1,5 @@
 /**
- * Other people's firewalls (Docker, ufw, firewalld, a policy set by hand): an accept in our own table cannot override
+ * Other users's firewalls (Docker, ufw, firewalld, a policy set by hand): an accept in our own table cannot override
  * their drop. Forwarding for our links is let through where rules can be added beside theirs; what is theirs to decide
  * becomes a sentence with the command, for the node's condition.
  */

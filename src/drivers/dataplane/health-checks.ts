@@ -20,10 +20,6 @@ export interface HealthChecks {
   close: () => void;
 }
 
-/**
- * Answers load balancers at `healthCheckNodePort`: whether this machine has endpoints of a Service. The answers are those of
- * kubernetes/pkg/proxy/healthcheck/service_health.go, 1.36.
- */
 export function createHealthChecks(log: Log): HealthChecks {
   const servers = new Map<number, { server: Server; check: HealthCheck }>();
 

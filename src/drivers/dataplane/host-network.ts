@@ -114,7 +114,7 @@ function ownRoutes(
   return [serviceCidr, clusterPodCidr].map((range) => [range, `route replace ${range} dev ${device} src ${nodeIp}`]);
 }
 
-/** A machine that forwards takes no more routes from its router, unless it is told to: it would lose its way out. */
+/** By default a forwarding machine ignores its router's advertisements, and would lose its default route. */
 function forwardIpv6(): void {
   for (const name of readdirSync(IPV6_SETTINGS)) {
     const file = `${IPV6_SETTINGS}/${name}/accept_ra`;

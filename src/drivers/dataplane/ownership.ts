@@ -26,10 +26,6 @@ export interface Ownership {
   release(last?: () => Promise<void>): Promise<void>;
 }
 
-/**
- * One owner per network namespace and cluster, through an abstract Unix socket: the kernel frees it when the owner is killed, and
- * closes the connections of the processes that wait.
- */
 export function createOwnership(name: string): Ownership {
   const path = `\0kontiki-dataplane-${name}`;
   let held: Server | undefined;
@@ -78,7 +74,7 @@ export function createOwnership(name: string): Ownership {
     if (!server) return;
     await new Promise<void>((resolve) => {
       server.close(() => resolve());
-      // The processes that wait are told by the end of their connections.
+      // Waiting processes are notified by the closing of their connections.
       for (const socket of waiting) socket.destroy();
     });
   }

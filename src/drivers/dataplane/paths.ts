@@ -7,7 +7,7 @@ import { isIP } from 'node:net';
 import { isFault } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 
-/** A path is looked at again after this time: uplinks and gateways change, and so does what they carry. */
+/** A path is measured again after this time, since uplinks and gateways change, and so does their MTU. */
 const FRESH_MS = 300_000;
 /** Pods that start together ask once. */
 const UPLINK_FRESH_MS = 30_000;
@@ -83,7 +83,8 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
   async function toAll(addresses: readonly string[]): Promise<Map<string, Path>> {
     const atMs = nowMs();
     for (const [address, last] of known) if (atMs - last.atMs >= FRESH_MS) known.delete(address);
-    // A machine without a way to it now may have one in a moment. Addresses come from Node objects, and become lines of a batch.
+    // A machine without a route to it may have one in a moment. Addresses come from Node objects, and become lines of a
+    // batch.
     const open = addresses.filter((address) => !known.has(address) && isIP(address) !== 0);
     for (const { dst, dev, type, gateway, metrics } of open.length === 0 ? [] : await routesTo(open)) {
       if (!dst || !dev || type === 'local') continue;

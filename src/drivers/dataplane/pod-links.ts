@@ -42,7 +42,7 @@ export function createPodLinks(options: {
     if (pod === undefined || namespaceOf(pod) !== namespace) return void attached.delete(podUid);
     if (routed().has(`${pod.ip}/32`)) return;
     const device = deviceOf(network.clusterId, podUid);
-    // The inside of a link that is still there is the Pod's own business.
+    // The Pod's end of an existing link is the Pod's own concern.
     if (hasDevice(device)) await ipBatch(tools.ip, hostSideOf(pod, { device, network }));
     else await connect(pod, network);
     reportRestored(log, `the link or route of the Pod at ${pod.ip} was removed`);

@@ -3,9 +3,9 @@
  *
  *   forward ─ from: address → jump p…   (egress of the sender)
  *           └ to:   address → jump p…   (ingress of the receiver)
- *   p…: a line for each way that a rule lets through (return), then drop
+ *   p…: a line for each flow that a rule allows (return), then drop
  *
- * Pods with the same rules share a chain, and rules with the same Pods a set. It is a table of its own for each node: whoever
+ * Pods with the same rules share a chain, and rules with the same Pods a set. Each node has its own table: the process that
  * connects a Pod writes it, owner of the Services' table or not, and it stays in force while that process is away.
  */
 import { createHash } from 'node:crypto';
@@ -53,7 +53,7 @@ class Table {
     this.#ip = ip;
   }
 
-  /** The chain of these rules. Lists that many Pods share are looked at once. */
+  /** The chain of these rules. Lists that many Pods share are processed once. */
   chainOf(rules: readonly PolicyRule[], side: 'saddr' | 'daddr'): string {
     const known = this.#known.get(rules);
     if (known !== undefined) return known;

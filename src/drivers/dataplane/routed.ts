@@ -151,7 +151,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   /** Does work that only the owner of the data plane may do. */
   async function asOwner(what: string, work: () => Promise<void>): Promise<void> {
     assert(ownership?.owns() === true, `only the owner of the data plane ${what}`);
-    // The other nodes are stopping too, and every one that stops is news: a table made again now would stay for ever.
+    // The other nodes are stopping too, and every one that stops is news: a table made again now would stay forever.
     if (!ended) await ownership.during(work);
   }
 
@@ -204,7 +204,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     applyServices: (wanted, nodeIps = [], around) =>
       asOwner('applies rules', async () => {
         await services.apply(known(), wanted, { nodeIps, podCidrs: [], hasPolicies: false, ...around });
-        // The rules are in force whatever becomes of these.
+        // The rules are in force even if these fail.
         await attempt(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
         await attempt(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());

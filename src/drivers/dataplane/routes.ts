@@ -8,7 +8,7 @@
  *
  * Packets of IPv6 always take the tunnel: between the machines there may be no IPv6.
  *
- * `routePlan` is pure; the keeper applies what differs, and takes away what belongs to nobody any more.
+ * `routePlan` is pure; the keeper applies what differs, and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
 import { formatIpv6, ipv4Number, ipv6Number } from '#src/base/ip-numbers.ts';
@@ -40,7 +40,7 @@ export interface RoutePlan {
   tunnelMtu: number | undefined;
   /** The peers of the WireGuard device, with the setting `wireguard`. */
   encrypted: EncryptedPeer[];
-  /** Machines that have not told their key yet: nothing is sent to them in the clear. */
+  /** Machines that have not published their key yet; nothing is sent to them unencrypted. */
   keyless: string[];
 }
 
@@ -165,7 +165,7 @@ export function createRouteKeeper(
   async function prepareCarrier(network: NodeNetwork, plan: RoutePlan): Promise<void> {
     if (network.tunnel !== 'wireguard') return await prepareTunnel(network, plan);
     if (plan.tunnelMtu !== undefined) await wireguard.apply(network, plan.encrypted, plan.tunnelMtu);
-    // Without a key of this machine the others would never tell it a way either.
+    // Without this machine's key, the others would never route to it either.
     else if (wireguard.isLost?.()) await wireguard.prepare(network);
   }
 

@@ -52,7 +52,7 @@ function block(head: string, lines: string[]): string[] {
   return [`  ${head} {`, ...lines.map((line) => `    ${line}`), '  }'];
 }
 
-/** A Pod sends from its own address only: the way back to that is the link it came by. */
+/** A Pod may send only from its own address: the route back to the source must be the link it arrived on. */
 export function ownAddressOnly(clusterId: string, { ip }: Family): string[] {
   const fromPod = `iifname "${devicePrefix(clusterId)}*"`;
   const others = `${fromPod} fib saddr . iif oif missing drop`;
@@ -95,8 +95,8 @@ function fixedChains(network: NodeNetwork, family: Family, form: TableForm): str
   const pods = network.clusterPodCidr;
   const fromOutside = `${ip} saddr != ${pods} fib saddr type != local`;
   const links = `"${devicePrefix(network.clusterId)}*"`;
-  // An answer that the kernel finds no connection for, as one that comes too late, would not be led back to the Service's address:
-  // the client would hear a stranger, and reset the connection. All packets of these Pods pass here, so that each has one.
+  // A reply without a conntrack entry, such as a late one, would not be translated back to the Service's address, and the
+  // client would reset the connection. All packets of these Pods pass here, so that each has an entry.
   const stray = (way: 'iifname' | 'oifname'): string => `${way} ${links} ct state invalid drop`;
   const dispatch = [
     `${fromOutside} ${KEY} vmap @out`,
@@ -147,8 +147,8 @@ function fixedChains(network: NodeNetwork, family: Family, form: TableForm): str
       // A Pod that reaches itself through its Service must see another source, or it answers itself.
       `ct status dnat ${ip} saddr . ${ip} daddr @hairpin masquerade`,
       `ct status dnat ${ip} saddr ${loopback} ${ip} daddr != ${loopback} masquerade`,
-      // The answer has to come back through this node, and by the way that Pods have. From a Pod of this host it does, so that one
-      // sees the client.
+      // The reply must return through this node, over the Pod network. For a Pod on this host it does, so that Pod sees the
+      // client's address.
       `ct status dnat ${ip} saddr != ${pods} ${ip} daddr ${pods} oifname != ${links} masquerade`,
       `ct status dnat ${ip} saddr != ${pods} ${ip} daddr @hosts oifname != "kt*" fib saddr type != local masquerade`,
       `${ip} saddr ${pods} ${ip} daddr != ${pods} fib daddr type != local masquerade`,

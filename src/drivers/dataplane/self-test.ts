@@ -98,7 +98,7 @@ export function createPodView(options: { nsenter: string; attach: (pod: PodAttac
       const dns = request.dns === undefined ? [] : [request.dns.server, request.dns.name];
       const args = [`--net=${netnsPath}`, process.execPath, '-', clusterIps[0]!, String(port), ...dns];
       const [serviceError, dnsError] = JSON.parse(await run(options.nsenter, args, PROGRAM)) as (string | null)[];
-      // Somebody may have removed its link or route.
+      // Another program may have removed its link or route.
       if (serviceError !== null) close();
       return {
         services: resultOf(`a connection from a Pod's network to the Service address ${clusterIps[0]}`, serviceError),

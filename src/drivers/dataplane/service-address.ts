@@ -6,7 +6,6 @@ const AFFINITY_SECONDS = 10_800;
 /** Remembered for each address of a Service with affinity. */
 const CLIENTS_MAX = 10_000;
 
-/** One address of a Service that this process listens on: it chooses the endpoint of each client. */
 export class ServiceAddress {
   readonly host: string;
   service: ServicePort;

@@ -1,7 +1,7 @@
 /**
- * Keeps the kernel's table of the Services as wanted: the whole once, then only what differs. Without a change it looks whether
- * the table is still the one that it wrote, by a mark in it, and now and then writes all again. Of a table that the kernel refuses, it
- * writes as much as the kernel accepts.
+ * Keeps the kernel's Service table up to date: writes it in full once, then only the differences. Without a change it checks,
+ * by a marker, that the table is still its own, and periodically rewrites it. If the kernel refuses a table, it writes as
+ * much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
 import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
@@ -25,7 +25,7 @@ import { observe } from '#src/base/problems.ts';
 const RENEW_MS = 600_000;
 /** The same for a small table, and while parts are left out: a little less than the time after which unchanged rules are applied again. */
 const SOON_RENEW_MS = 25_000;
-/** A table with up to so many ports is cheap to write. */
+/** A table with up to this many ports is cheap to write. */
 const SMALL_TABLE_MAX = 500;
 const STAMP_MAX = 2 ** 31;
 

@@ -1,6 +1,6 @@
 /**
  * Computes which clients of a Service get which of its endpoints, as numbers for packet rules. Pure. All lists of a Service
- * port are stored one after the other, so that one map holds the endpoints of all: a client of a list draws among `count`
+ * port are stored one at a time, so that one map holds the endpoints of all: a client of a list draws among `count`
  * places from `offset` on.
  */
 import { hash } from 'node:crypto';

@@ -111,7 +111,7 @@ function dial(
     refused(error);
   };
   upstream.setTimeout(timeoutMs, () => {
-    // After a pause of this process timers come before what the sockets have to say: hear them first.
+    // After a pause of this process, timers fire before socket events, so read those first.
     setImmediate(() => {
       if (upstream.connecting) upstream.destroy(new Error(`no answer in ${timeoutMs} ms`));
     });

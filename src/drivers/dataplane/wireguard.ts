@@ -23,10 +23,10 @@ export interface EncryptedPeer {
 }
 
 export interface Wireguard {
-  /** Makes this machine's end of the encrypted links. It never rejects; `trouble` tells what is missing. */
+  /** Creates this machine's end of the encrypted links. It never rejects; `trouble` says what is missing. */
   prepare: (network: NodeNetwork) => Promise<void>;
   apply: (network: NodeNetwork, peers: readonly EncryptedPeer[], mtu: number) => Promise<void>;
-  /** Returns true if the device was deleted, and the key with it. Absent: it cannot be deleted. */
+  /** Returns true if the device was deleted, and the key with it. Absent if it cannot be deleted. */
   isLost?: () => boolean;
   publicKey: () => Promise<string | undefined>;
   /** The port on which the device listens now: the nodes of a machine share it. Absent: unknown. */

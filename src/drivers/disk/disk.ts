@@ -111,8 +111,8 @@ async function syncPaced(handle: FileHandle, pace: SyncPace): Promise<void> {
 }
 
 /**
- * Up to this a write is made in place: it ends in the page cache in tens of microseconds, less than the way to the thread pool and
- * back.
+ * Writes up to this size are synchronous: they reach the page cache in tens of microseconds, faster than a round trip to the
+ * thread pool.
  */
 const inPlaceBytesMax = 128 * 1024;
 

@@ -4,9 +4,8 @@
  *
  *   lock/<generation>   the highest generation names the holder: pid, start time, boot id
  *
- * A name is only ever made, by link(2), which fails when it exists; the highest is removed by
- * nobody. So two processes that both see a dead holder cannot both take its place, as they
- * could by removing and creating one fixed name.
+ * A name is created by link(2), which fails if it exists, and the highest is never removed. So two processes that both see a
+ * dead holder cannot both take its place, as they could by removing and creating one fixed name.
  *
  *   lock/kernel         locked with flock(2) besides, where there is flock(1): a process in another
  *                       container has no pid here and would look dead
@@ -35,8 +34,8 @@ const heldCode = 1;
 const lookMs = 2000;
 
 /**
- * Hold `root` until this process ends or the returned function runs. `lost` hears of it when the lock is gone meanwhile:
- * files that are open outlive their directory, so nothing else would tell. Faults: DISK_LOCKED.
+ * Holds `root` until this process exits or the returned function runs. `lost` is called if the lock disappears meanwhile:
+ * open files outlive their directory, so nothing else would notice. Faults: DISK_LOCKED.
  */
 export async function holdDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
   const directory = join(root, 'lock');
@@ -54,7 +53,7 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
       endLooking?.();
       endKeeping();
       await writeFile(lock.path, '').catch((error: unknown) => {
-        if (!isMissing(error)) throw error; // Removed under us: there is nothing to give back.
+        if (!isMissing(error)) throw error; // Already removed, so there is nothing to release.
       });
       letGo();
     };

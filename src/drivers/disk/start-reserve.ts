@@ -1,7 +1,7 @@
 /**
- * Room for a start on a full disk, where a node could else not even write down that it holds its directory.
- * Owns: the file `lock/room`. A start that finds too little space gives it up; a node that runs makes it again as soon as
- * there is space, and leaves a part to the start that may still be under way.
+ * Reserves space for a start on a full disk, where a node otherwise could not even write its lock.
+ * Owns: the file `lock/room`. A start that finds too little space deletes it; a running node recreates it as soon as there is
+ * space, and leaves some for a start that may still be in progress.
  */
 import { randomBytes } from 'node:crypto';
 import { constants, rmSync, statfsSync, statSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { quietClock } from '../clock.ts';
 
 /** The size of the reserve: enough for several starts, should the disk be filled again after each. */
 export const START_ROOM_BYTES = 1024 * 1024;
-/** The space that a start needs before the log is open, with a reserve: it is never taken for the room. */
+/** The space that a start needs before the log is open, with a margin; the reserve file never takes it. */
 const LEFT_BYTES_MIN = 128 * 1024;
 /** The least growth that is worth a write. */
 const GROWTH_BYTES_MIN = 64 * 1024;

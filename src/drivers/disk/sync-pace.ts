@@ -1,7 +1,7 @@
 /**
  * How to wait for the syncs of a file. The thread pool keeps the event loop free, but on a disk with a write cache waking its threads
  * costs as much as the sync itself. So small syncs are waited for in place while the disk is quick.
- * Most disks are slow now and then: quick syncs earn the time that slow ones in place may hold the event loop.
+ * Most disks are slow periodically: quick syncs earn the time that slow ones in place may hold the event loop.
  */
 
 /** A sync is quick below this. */
@@ -28,7 +28,7 @@ export class SyncPace {
     for (const chunk of chunks) this.#unsynced += chunk.length;
   }
 
-  /** A sync held the event loop for so long. */
+  /** A sync held the event loop for this long. */
   held(ms: number): void {
     this.#unsynced = 0;
     if (ms < QUICK_MS) this.#earn();

@@ -1,4 +1,4 @@
-/** Containers: made, started, told to end, removed. */
+/** Creates, starts, stops and removes containers. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -62,7 +62,7 @@ export async function createContainer(
         owner: { node: host.node, directory: host.directory },
         sandbox,
         ...files,
-        // Docker takes it from the sandbox, and refuses to be told; Podman takes it from nowhere.
+        // Docker takes it from the sandbox, and refuses an explicit value; Podman does not inherit it.
         ...(info && (await host.isPodman()) ? { hostname: info.Config.Hostname } : {}),
         securityOptions: securityOpt,
         remaps: (await host.remapped()) !== undefined,

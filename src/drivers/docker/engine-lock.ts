@@ -58,9 +58,7 @@ export async function onceOnEngine<T>(engine: Engine, log: Log, once: Once<T>): 
   }
 }
 
-/**
- * Names a process uniquely: by the boot of the machine, the namespace of process ids, and the process. Undefined: cannot be told.
- */
+/** Names a process uniquely, by the machine's boot, the pid namespace and the process. Undefined if that cannot be determined. */
 function nameOf(pid: number): { place: string; process: string | undefined } | undefined {
   if (process.platform !== 'linux') return undefined;
   return { place: `${bootId()} ${readlinkSync('/proc/self/ns/pid')}`, process: startTimeOf(pid) };
@@ -71,7 +69,7 @@ const self = (): string => {
   return own ? `${own.place} ${process.pid} ${own.process}` : '';
 };
 
-/** The holder of the right; undefined: it is free again. */
+/** The holder of the right; undefined if it is free again. */
 async function holderOf(
   engine: Engine,
   name: string,

@@ -203,7 +203,7 @@ function loadClient(): typeof Docker {
     }
     return require('dockerode') as typeof Docker;
   } finally {
-    // Whoever asks for them from now on gets the packages themselves.
+    // Later imports get the real packages.
     for (const path of standing) delete require.cache[path];
   }
 }

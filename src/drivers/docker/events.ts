@@ -19,12 +19,11 @@ interface EngineEvent {
   Actor?: { ID?: string; Attributes?: Record<string, string> };
 }
 
-/** The engine's event stream: starts and ends of this node's containers; reconnects by itself. */
 export interface EventSource {
   subscribe(handle: (event: RuntimeEvent) => void): () => void;
 }
 
-/** `onChange` is told the container's id before the listeners are. */
+/** `onChange` gets the container's id before the listeners do. */
 export function createEvents(options: {
   engine: Engine;
   directory: string;

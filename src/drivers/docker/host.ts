@@ -40,7 +40,7 @@ export interface Host {
   coming: Map<string, Coming>;
   /** By container, until its start: its volumes that this node has mounted (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
-  /** The gate that they start with; undefined: it cannot be used here. */
+  /** The gate that they start with; undefined if it cannot be used here. */
   gate: () => Promise<string | undefined>;
   /** Pods' hosts and resolv.conf files. */
   files: string;
@@ -101,7 +101,7 @@ export async function inspect(host: Host, id: string): Promise<ContainerInspectI
   const info = await call(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
   if (!(info as Partial<ContainerInspectInfo>).State?.Status || !info.Id) throw nonsense(engine, 'one container');
   if (info.State.Running || info.State.Status === 'exited') known.set(info.Id, info);
-  // An event tells of removed containers; a broken stream may have lost it.
+  // Removed containers are reported by an event, which a broken stream may have lost.
   if (known.size > KNOWN_MAX) known.delete(known.keys().next().value ?? '');
   return info;
 }

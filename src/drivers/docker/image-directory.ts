@@ -15,7 +15,7 @@ interface EngineInfo {
   Containerd?: { Address?: string } | null;
 }
 
-/** Images that the engine leaves to containerd lie in a directory that only that knows. */
+/** If the engine stores images in containerd, only containerd knows their directory. */
 type ImagePlace = { directory: string } | { containerd: string; snapshotter: string };
 
 /** The place of the images; undefined: its paths are not those of this machine, or unknown. */
@@ -36,7 +36,6 @@ export async function snapshotDirectory(containerd: string, snapshotter: string)
   return /^\s+root\s+(\/.*?)\s*$/m.exec(output)?.[1];
 }
 
-/** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
 export async function readImageDirectory(engine: Engine): Promise<string | undefined> {
   const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
   const place = imagePlaceOf(info, { where: engine.where, name: hostname() });

@@ -1,6 +1,6 @@
 /**
- * Read-only mounts, and what is mounted below them. Since API 1.44 an engine makes that read-only, too, unless it is told not to;
- * Kubernetes does so only where a Pod asks for it (KEP-3857).
+ * Read-only mounts and their submounts. Since API 1.44 an engine makes submounts read-only by default; Kubernetes does so
+ * only if a Pod asks for it (KEP-3857).
  */
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { refuseRecursion } from '../engines/mounts.ts';

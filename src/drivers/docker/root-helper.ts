@@ -6,7 +6,7 @@ import type { Images } from './images.ts';
 
 const VOLUMES = '/volumes';
 
-/** The work of giveToGroup in src/drivers/volumes/volumes.ts, as a program of its own. */
+/** The work of giveToGroup in src/drivers/volumes/volumes.ts, as a separate process. */
 const GIVE = `const fs=require('fs'),[root,group,file]=process.argv.slice(1);const give=(path)=>{const s=fs.lstatSync(path);
 fs.lchownSync(path,s.uid,+group);if(s.isSymbolicLink())return;fs.chmodSync(path,s.mode&4095|+file|(s.isDirectory()?1096:0));
 if(s.isDirectory())for(const name of fs.readdirSync(path))give(path+'/'+name)};give(root)`;
@@ -17,7 +17,6 @@ export interface RootHelper {
   giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
 }
 
-/** Work on a node's volumes that only root may do, for a node that is not: containers write there as root. */
 export function createRootHelper(options: { engine: Engine; images: Images; directory: string }): RootHelper {
   const { engine, images, directory } = options;
   async function run(command: string[]): Promise<void> {

@@ -187,7 +187,7 @@ function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStr
 export async function attachTo(
   engine: Engine,
   id: string,
-  /** `logs`: first what was said before. */
+  /** With `logs`, earlier output comes first. */
   options: { tty: boolean; stdin: boolean; logs: boolean },
 ): Promise<ExecSession> {
   const container = engine.streams.getContainer(id);

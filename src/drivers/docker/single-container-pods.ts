@@ -18,7 +18,7 @@ import type { SandboxFacts } from './specs.ts';
 /** The sandbox's file in the folder of the Pod's hosts file. */
 const FILE = 'sandbox.json';
 const PREFIX = 'lone-';
-/** A container that hangs in its start holds up those of the same Pod for so long. */
+/** A container that hangs in its start holds up those of the same Pod for this long. */
 const START_MS = 20_000;
 
 interface Stored {
@@ -38,7 +38,7 @@ export interface Member {
   isFirst: boolean;
 }
 
-/** A container as its labels tell it. */
+/** A container as its labels describe it. */
 export interface FoundMember extends Member {
   sandboxId: string;
   podUid: string;
@@ -57,7 +57,7 @@ export interface LonePod extends Stored {
 
 export interface LonePods {
   make(spec: SandboxSpec, directory: string): Promise<SandboxState>;
-  /** The Pod of this sandbox; undefined: there is none. */
+  /** The Pod of this sandbox; undefined if there is none. */
   find(sandboxId: string): Promise<LonePod | undefined>;
   /** The member of this id, if it was started before. */
   member(containerId: string): Promise<Member | undefined>;
@@ -110,7 +110,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
       throw error;
     }));
 
-  /** Complete what the engine could not tell when this node started. */
+  /** Fills in what the engine could not report when this node started. */
   async function learn(known: Map<string, LonePod>): Promise<void> {
     const uncertain = [...known.values()].filter((lone) => unknownIn(lone));
     if (uncertain.length === 0) return;

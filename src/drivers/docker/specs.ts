@@ -61,7 +61,7 @@ export function sandboxBody(
     command: string[] | undefined;
     networkMode: string;
     securityOptions?: string[];
-    /** The engine makes user namespaces unless it is told not to. */
+    /** The engine creates user namespaces by default. */
     remaps?: boolean;
     unique: string;
   },
@@ -72,7 +72,7 @@ export function sandboxBody(
     ...(options.command ? { Entrypoint: options.command } : {}),
     // The host's network comes with the host's name.
     ...(spec.hostNetwork ? {} : { Hostname: spec.hostname.slice(0, 64) }),
-    // The namespace is the same, and the engine does not start a program of its own to look after it: half of the time.
+    // The namespace is the same, and the engine does not start a separate process to look after it: half of the time.
     ...(!spec.hostNetwork && options.networkMode === 'none' ? { NetworkDisabled: true } : {}),
     Labels: {
       ...spec.labels,

@@ -1,7 +1,7 @@
 /**
- * Starts a container that has its network to itself. The engine starts the container's program before anybody can connect that
- * network; so it starts this one instead, which waits for the default route and then becomes the program. Its source, and how it is
- * compiled: start-gate.c.
+ * Starts a container that has its own network namespace. The engine starts the container's program before that network can be
+ * connected, so it starts this gate instead, which waits for the default route and then execs the program. Its source, and
+ * how it is compiled: start-gate.c.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ const LOOK_MS = 1;
 /** A program that is read from a slow disk is not started yet, and is not waited for any longer. */
 const LOOKS_MAX = 5000;
 
-/** Writes the gate, and returns its path on this machine; undefined: it cannot run here. */
+/** Writes the gate, and returns its path on this machine; undefined if it cannot run here. */
 export async function placeGate(directory: string): Promise<string | undefined> {
   if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
   const path = join(directory, 'start-gate');

@@ -20,10 +20,6 @@ export interface TerminationMessages {
   add(info: ContainerInspectInfo, state: ContainerState): Promise<ContainerState>;
 }
 
-/**
- * The termination messages of containers: a file of the host that each finds at its own path, and the end of the log where the Pod
- * asks for that.
- */
 export function createTerminationMessages(engine: Engine): TerminationMessages {
   const kept = new Map<string, string>();
 

@@ -6,7 +6,7 @@ import { isOfContainer } from '../engines/container-processes.ts';
 import { callOr } from './engine.ts';
 import { type Host, inspectKnown } from './host.ts';
 
-/** The usage of a container; undefined: it does not run (any more). */
+/** The usage of a container; undefined if it does not run (any more). */
 export async function usageOf(host: Host, containerId: string): Promise<ContainerUsage | undefined> {
   const { engine } = host;
   const pid = (await inspectKnown(host, containerId).catch(() => undefined))?.State.Pid ?? 0;

@@ -17,7 +17,7 @@ import { shiftOwners } from './user-namespace.ts';
 export function createDockerVolumes(host: Host): Volumes {
   const { engine, images, log } = host;
   const directory = join(host.directory, 'runtime/volumes');
-  // The helper of a node without root has one directory only, so everything lies there.
+  // The helper of a node without root has only one directory, so everything is there.
   const pods = process.getuid?.() === 0 ? join(host.directory, 'kubelet/pods') : undefined;
   const files = createVolumeFiles(directory, pods);
   const memory = createMemoryVolumes(log);

@@ -11,7 +11,7 @@ function read(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // No such process, or not ours to look at: nothing is proven.
+    return ''; // No such process, or no permission to inspect it: nothing is proven.
   }
 }
 

@@ -45,7 +45,7 @@ export async function runCtr(socketPath: string, args: string[]): Promise<string
   return output;
 }
 
-/** Version 2 leaves an import to the server, unless it is told not to, and then tells only the first letters of a name. */
+/** By default version 2 leaves an import to the server, and then prints only the first letters of a name. */
 let second: Promise<boolean> | undefined;
 function isSecond(socketPath: string): Promise<boolean> {
   second ??= runCtr(socketPath, ['--version']).then((version) => version.includes('/v2 '));

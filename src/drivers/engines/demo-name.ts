@@ -1,6 +1,5 @@
 /** The image of the tour, which nodes make themselves. */
 
-/** The image of the tour, which nodes make themselves. */
 export const DEMO_IMAGE = 'kontiki/demo';
 
 export function isDemo(image: string): boolean {

@@ -53,7 +53,7 @@ class Helper {
       this.#said = (this.#said + chunk.toString('utf8')).slice(0, SAID_CHARACTERS_MAX);
     });
     this.#child.on('message', (message: ChildMessage, socket: Socket | undefined) => {
-      // The caller may have given up while the socket was on its way here.
+      // The caller may have given up while the socket was being passed here.
       const answer = this.#waiting.get(message.id);
       if (answer === undefined) socket?.destroy();
       else answer(socket ?? message.why ?? 'the connection could not be handed over');

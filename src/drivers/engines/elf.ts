@@ -1,6 +1,5 @@
 /** Static programs for Linux on x86-64, made here: no compiler and no registry is needed for them. */
 
-/** Static programs for Linux on x86-64, made here: no compiler and no registry is needed for them. */
 const ADDRESS = 0x400000n;
 const HEADERS = 120;
 

@@ -4,7 +4,7 @@ import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
 
 const CHUNK_BYTES = 64 * 1024;
-/** inotify may miss a rotation; look at least this often while following. */
+/** inotify may miss a rotation, so poll at least this often while following. */
 const POLL_MS = 250;
 const TAIL_LINES_MAX = 1_000_000;
 

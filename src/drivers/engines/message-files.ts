@@ -10,7 +10,6 @@ export function makeMessageFile(path: string): void {
   chmodSync(path, 0o666);
 }
 
-/** The termination message of a container: a file of the host that the container finds at a path of its own. */
 export function readMessageFile(path: string): string {
   let file: number | undefined;
   try {

@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 
-/** `isOwn`: the source lies in the node's data directory. */
+/** `isOwn`: the source is in the node's data directory. */
 export type BindMount = Omit<ContainerMount, 'volume'> & { isOwn?: boolean };
 
 export interface MountedFiles {

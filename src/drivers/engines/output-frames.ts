@@ -1,6 +1,5 @@
 /** Two outputs in one stream: frames of a head (which output, how long) and that many bytes, cut anywhere on their way. */
 
-/** Two outputs in one stream: frames of a head (which output, how long) and that many bytes, cut anywhere on their way. */
 export type OutputHandler = (chunk: Uint8Array, stream: 'stdout' | 'stderr') => void | Promise<void>;
 
 /** `isFirst`: a frame begins with this part. */

@@ -13,8 +13,8 @@ const CODE = Buffer.from(
 );
 
 /**
- * Makes the archive for `docker load`. By default the tag is the content's hash, so that a look at the tag tells whether the image
- * is there.
+ * Builds the archive for `docker load`. By default the tag is the content's hash, so the tag alone shows whether the image is
+ * present.
  */
 export async function pauseImage(name?: string): Promise<{ reference: string; archive: Buffer }> {
   const layer = await tarBytes([{ path: 'pause', type: 'file', content: staticProgram(CODE), mode: 0o755 }]);

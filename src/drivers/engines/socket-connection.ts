@@ -3,7 +3,6 @@ import type { Socket } from 'node:net';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { writeTo } from '../system/pipes.ts';
 
-/** A connection of the Runtime port over a socket. */
 export const DIAL_TIMEOUT_MS = 5000;
 
 /** Makes a connection of a socket; each of its directions ends by itself. */

@@ -7,7 +7,7 @@ const IN = { bytes: 0, packets: 1, errors: 2, dropped: 3 };
 const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
 
 /**
- * The traffic of a process's network; undefined: it has ended, or has no network of its own. `self`: the network of this
+ * The traffic of a process's network; undefined if it has ended, or has no network of its own. `self`: the network of this
  * process.
  */
 export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined {
@@ -23,7 +23,7 @@ export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined 
 export function parseTraffic(text: string): InterfaceTraffic[] {
   return text.split('\n').flatMap((line) => {
     const [, name = '', rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
-    // The host's ends of Pods' links are told by the Pods.
+    // The host's ends of the Pods' links are reported with the Pods.
     if (/^(?:$|lo$|veth|docker|kt[0-9a-f]{4})/.test(name)) return [];
     const columns = rest.trim().split(/\s+/).map(Number);
     const of = (places: typeof IN): InterfaceTraffic['received'] => ({

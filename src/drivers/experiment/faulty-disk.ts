@@ -6,7 +6,6 @@ import type { Leases } from './leases.ts';
 
 const DISK_LOOK_MS = 20;
 
-/** A disk that is slow, hangs or is full while an experiment says so. */
 export function withFaultyDisk(disk: Disk, leases: Leases): Disk {
   const open: Disk['open'] = async (path, options) => faulty(await disk.open(path, options), leases);
   // Members of the driver beyond the port stay as they are: its methods need their own object.

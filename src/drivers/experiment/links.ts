@@ -9,7 +9,7 @@ import type { Leases } from './leases.ts';
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
 const RETRANSMIT_MS = 200;
 const LINKS_LOOK_MS = 10;
-/** A link that gets nothing through for so long is given up, as by TCP's user timeout. */
+/** A link that gets nothing through for this long is given up, as by TCP's user timeout. */
 const CUT_MS_MAX = 5000;
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
 

@@ -16,8 +16,8 @@ const CONNECTIONS_MAX = 4096;
 /** The time after a start by which the ports of all Pods are open: other rules that an earlier process left can then go. */
 const SETTLED_MS = 2000;
 /**
- * The Pod's server is connected to this process, and never hears that a client has vanished: it is looked for here after so much
- * silence. Rarely, since a network that is away for ten seconds just then costs the connection.
+ * The Pod's server is connected to this process and cannot notice a vanished client, so keep-alives probe it after this much
+ * silence. They are rare, since a ten-second network outage at that moment drops the connection.
  */
 export const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 2 * 3_600_000 };
 

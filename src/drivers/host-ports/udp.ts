@@ -1,6 +1,6 @@
 /**
- * hostPort of UDP. An answer has to come from the address that the client asked, and a socket for all addresses does not tell which
- * that was: so each address of this machine has a socket of its own.
+ * UDP hostPorts. A reply must come from the address that the client used, and a wildcard socket does not show which that was,
+ * so each address of this machine has its own socket.
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';

@@ -9,7 +9,7 @@ import { type HttpHeaders, REPEATED } from '#src/base/ports/http.ts';
 const Headers = function () {} as unknown as new () => HttpHeaders;
 Headers.prototype = Object.create(null) as HttpHeaders;
 
-/** A message of node:http, or what node:http2 tells of a stream. */
+/** A message of node:http, or the equivalent fields of a node:http2 stream. */
 interface Received {
   headers: IncomingHttpHeaders;
   rawHeaders: string[];
@@ -25,7 +25,7 @@ function lowerCase(name: string): string {
   let found = lowered.get(name);
   if (found !== undefined) return found;
   found = name.toLowerCase();
-  // Names that somebody invents must not keep the usual ones out.
+  // Made-up names must not crowd out the usual ones.
   if (lowered.size >= LOWERED_MAX) lowered.clear();
   if (name.length <= LOWERED_CHARACTERS_MAX) lowered.set(name, found);
   return found;

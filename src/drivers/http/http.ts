@@ -94,7 +94,7 @@ function readByStream(socket: TLSSocket): void {
   if (socket.alpnProtocol === 'h2') return;
   const listener = (): void => undefined;
   socket.on('data', listener);
-  // The listener must not stay: after an upgrade it would take part in the reading.
+  // The listener must be removed, or it would consume data after an upgrade.
   socket.off('data', listener);
 }
 
@@ -224,7 +224,7 @@ interface ClientConnections {
   cutUntrusted(authorityPem: string): void;
 }
 
-/** The connections of clients that have shown a certificate: they are cut when it is withdrawn, or when nobody trusts its authority any more. */
+/** The connections of clients with a certificate. They are closed when it is withdrawn, or its CA is no longer trusted. */
 function createClientConnections(server: Http2SecureServer): ClientConnections {
   const open = new Set<TLSSocket>();
   server.on('secureConnection', (socket: TLSSocket) => {

@@ -16,7 +16,7 @@ export function serveStreams(
   handle: HttpServeOptions['handle'],
   began: () => () => void,
 ): void {
-  // Node has a listener of its own from the moment that somebody listens to 'request', which also tells of HTTP/1.1.
+  // Node adds its own listener as soon as there is one for 'request', which also fires for HTTP/1.1.
   server.removeAllListeners('stream');
   server.on('stream', (stream: ServerHttp2Stream, headers, flags, rawHeaders) => {
     stream.on('error', ignored); // The response's 'close' tells that the client is gone.
@@ -24,7 +24,7 @@ export function serveStreams(
     if (isRefused(stream, headers)) return;
     const request = requestOfStream(stream, headers, rawHeaders);
     const response = new Http2Response(request, stream);
-    // A body that nobody reads must not hold up the client, which sends all of it before it looks at the answer.
+    // An unread body must not block the client, which sends all of it before it reads the response.
     if ((flags & END_STREAM) === 0)
       stream.once('finish', () => void (stream.readableFlowing === null && stream.resume()));
     handle(request, response);

@@ -1,6 +1,6 @@
 /**
  * Ends idle connections of clients. A connection without requests ends after a while; one with a quiet stream, like a watch or a
- * followed log, lives as long as its client, which is pinged now and then.
+ * followed log, lives as long as its client, which is pinged periodically.
  */
 import type { Http2SecureServer, Http2Session, ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -16,10 +16,6 @@ export interface IdleTimes {
   pingMs: number;
 }
 
-/**
- * Ends idle connections of clients. A connection without requests ends after a while; one with a quiet stream, like a watch or a
- * followed log, lives as long as its client, which is pinged now and then.
- */
 export const IDLE_TIMES: IdleTimes = { idleMs: 90_000, pingMs: 15_000 };
 /** The kernel asks a silent machine from then on, ten times within ten seconds. */
 export const TCP_KEEPALIVE_MS = 30_000;

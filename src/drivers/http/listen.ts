@@ -1,4 +1,4 @@
-/** One listener for connections, with faults that say what is in the way. */
+/** One listener for connections, with faults that say why it cannot listen. */
 import type { Server } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 import type { HttpServeOptions } from '#src/base/ports/http.ts';

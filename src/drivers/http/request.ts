@@ -9,7 +9,10 @@ import { headersOf } from './headers.ts';
 
 type Body = IncomingMessage | ServerHttp2Stream;
 
-/** The other side of a connection. Parsing its certificate costs more than most requests, and so does each look through a session. */
+/**
+ * The other side of a connection. Parsing its certificate costs more than most requests, and so does each access through a
+ * session.
+ */
 interface Peer {
   remoteAddress: string;
   client: HttpClientIdentity | undefined;
@@ -139,7 +142,10 @@ export function requestOf(request: IncomingMessage): HttpRequest {
   return made({ method, url, headers, httpVersion: '1.1' }, peer, request);
 }
 
-/** The header with the client of a request that a helper of this server passes on. From anybody else it means nothing. */
+/**
+ * The header that names the client of a request forwarded by one of this server's helpers. It is ignored from any other
+ * sender.
+ */
 const PASSED_FOR = 'kontiki-passed-for';
 /** The connections of helpers. */
 const helpers = new WeakSet<Socket>();

@@ -1,7 +1,7 @@
 /**
- * The way from a helper of an HTTP server to that server: plain HTTP/1.1 over a Unix socket in a folder that only their user can open.
- * A request continues with its body, answer and upgrade as they come, and names its client (request.ts). The server believes that name: who can
- * open the folder can read the server's keys beside it, too.
+ * Forwards requests from an HTTP server's helper to that server: plain HTTP/1.1 over a Unix socket in a folder that only
+ * their user can open. Body, response and upgrade are streamed, and the request names its client (request.ts). The server
+ * trusts that name, since anyone who can open the folder can also read the server's keys beside it.
  */
 import { closeSync, constants, existsSync, openSync, rmSync } from 'node:fs';
 import {
@@ -37,7 +37,7 @@ const CONNECTIONS_KEPT = 256;
 /** Headers of a single connection, and an expectation that this server has met. */
 const OF_CONNECTION = new Set(['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade', 'expect']);
 
-/** A path holds 107 bytes, and data directories lie deep: on Linux it leads through the folder's own descriptor. */
+/** A socket path holds 107 bytes and data directories can be deep, so on Linux it goes through the folder's descriptor. */
 export async function listenForPassed(server: Server, folder: string): Promise<void> {
   const path = join(folder, NAME);
   rmSync(path, { force: true });

@@ -6,7 +6,6 @@ import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
 import { requestOf } from './request.ts';
 import { rawStreamOf, webSocketOf } from './upgraded-connections.ts';
 
-/** Upgrades of HTTP/1.1 connections: to a WebSocket, or to a stream of bytes. */
 export function plainAnswer(status: number, headers: HttpHeaders, body: Uint8Array): Buffer {
   const lines = [`HTTP/1.1 ${status} ${status === 101 ? 'Switching Protocols' : 'Refused'}`];
   for (const [name, value] of Object.entries(headers)) lines.push(`${name}: ${value}`);

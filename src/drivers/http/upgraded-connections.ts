@@ -42,14 +42,13 @@ export function webSocketOf(socket: WebSocket): HttpWebSocket {
     resume: () => socket.resume(),
     close(code, reason) {
       enqueue(0, () => socket.close(code, reason));
-      // A client that does not read the rest would hold the connection for ever.
+      // A client that does not read the rest would hold the connection forever.
       const timer = setTimeout(() => socket.terminate(), CLOSE_GRACE_MS);
       socket.once('close', () => clearTimeout(timer));
     },
   };
 }
 
-/** Connections that have left HTTP: a WebSocket, or a raw stream of bytes. */
 export function rawStreamOf(socket: Socket): RawStream {
   // The writes that wait share one listener: the streams of a connection may be many.
   const waiting: (() => void)[] = [];
@@ -72,7 +71,7 @@ export function rawStreamOf(socket: Socket): RawStream {
     resume: () => void socket.resume(),
     end: () => {
       socket.end();
-      // The other side has its time to read what is left, and no more.
+      // The other side gets a limited time to read what is left.
       const timer = setTimeout(() => socket.destroy(), RAW_END_GRACE_MS);
       socket.once('close', () => clearTimeout(timer));
     },

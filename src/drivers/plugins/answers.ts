@@ -75,7 +75,7 @@ function replaceAuthority(): Transform {
       }
       while (rest.length >= HEAD_BYTES) {
         const length = rest.readUIntBE(0, 3);
-        // The server refuses it: it is told of it by what there is.
+        // The server will refuse it, so it gets the bytes that there are.
         if (length > FRAME_BYTES_MAX) {
           this.push(rest);
           rest = Buffer.alloc(0);
@@ -103,7 +103,7 @@ function withAuthority(frame: Buffer): Buffer {
   return changed;
 }
 
-/** The position of the `:authority` value, with its length; undefined: it is the one that was sent before, or there is none. */
+/** The position of the `:authority` value, with its length; undefined if it is the one that was sent before, or there is none. */
 function authorityIn(block: Buffer, begin: number, end: number): { begin: number; end: number } | undefined {
   let at = begin;
   /** RFC 7541 §5.1 */

@@ -18,7 +18,6 @@ export interface PluginCalls {
   close: () => void;
 }
 
-/** Calls to plug-ins, each at its Unix socket. */
 export function createPluginCalls(): PluginCalls {
   const clients = new Map<string, Promise<Client>>();
 

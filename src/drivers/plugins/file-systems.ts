@@ -1,8 +1,8 @@
-/** Tells which file system is mounted at a path, from the kernel's table: a call to a file system that has failed may hang. */
+/** Finds the file system that is mounted at a path in the kernel's table, since a call to a failed file system may hang. */
 import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The table is read once for all Pods that ask within so many milliseconds. */
+/** The table is read once for all Pods that ask within this many milliseconds. */
 const FRESH_MS = 250;
 
 /**

@@ -72,7 +72,7 @@ export function createPluginFolder(directory: string): PluginFolder {
 }
 
 /**
- * The content of a note; undefined: it was forgotten in this moment, or a loss of power left it empty, and with that nothing is
+ * The content of a note; undefined if it was forgotten in this moment, or a loss of power left it empty, and with that nothing is
  * mounted.
  */
 async function noteIn(file: string): Promise<unknown> {

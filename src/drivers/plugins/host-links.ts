@@ -10,14 +10,10 @@ import { KUBELET_FOLDER } from './folder.ts';
 
 const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources', 'pods'];
 
-/** The target of a link; undefined: there is no link. */
+/** The target of a link; undefined if there is no link. */
 const linkText = (path: string): string | undefined =>
   lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
 
-/**
- * The only node of a machine can also be found where programs of the machine look for a kubelet: each folder that they use is
- * linked to that of the node. An existing folder stays, as it may belong to a kubelet.
- */
 export function linkFromHost(options: { directory: string; log: Log; hostFolder?: string }): void {
   const { directory, log, hostFolder = KUBELET_FOLDER } = options;
   const taken: string[] = [];

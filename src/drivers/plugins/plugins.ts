@@ -1,6 +1,6 @@
 /**
- * Plug-ins of this host over gRPC. A registrar (node-driver-registrar, or the driver itself) puts a socket into
- * `plugins_registry`; it says what it is, and is told whether it was taken.
+ * This host's gRPC plug-ins. A registrar (node-driver-registrar, or the driver itself) puts a socket into `plugins_registry`,
+ * describes the plug-in, and is notified whether it was accepted.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
@@ -28,7 +28,7 @@ const LOOK_MS = 1_000;
 const REGISTER_MS = 10_000;
 /** A plug-in that was refused, or did not answer, is asked again after this time. */
 const RETRY_MS = 10_000;
-/** Sockets that are looked at; more are no plug-ins. */
+/** The most sockets that are examined; further ones are ignored. */
 const SOCKETS_MAX = 256;
 
 interface Seen {
@@ -147,12 +147,12 @@ function isEmpty(folder: string): boolean {
   try {
     return !existsSync(folder) || readdirSync(folder).length === 0;
   } catch {
-    // Whoever reads on learns why.
+    // The next read reports the error.
     return false;
   }
 }
 
-/** The sockets by path, each with an identity that tells it from its successor. */
+/** The sockets by path, each with an identity that distinguishes it from its successor. */
 async function socketsIn(folder: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   if (isEmpty(folder)) return found;

@@ -1,4 +1,4 @@
-/** The address of a Unix socket has room for a short path only. */
+/** The address of a Unix socket holds only a short path. */
 import { open } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 

@@ -1,4 +1,4 @@
-/** Tells when containers and sandboxes of the process runtime have ended, from the files that their shims write. */
+/** Reports the exit of the process runtime's containers and sandboxes, from the files that their shims write. */
 import { type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
@@ -28,7 +28,6 @@ interface Events {
   forget(id: string): void;
 }
 
-/** Tells when containers and sandboxes of the process runtime have ended, from the files that their shims write. */
 export function createEvents(files: RuntimeFiles, log: Log): Events {
   const listeners = new Set<(event: RuntimeEvent) => void>();
   const reported = new Set<string>();

@@ -20,7 +20,6 @@ export interface Records {
   kill(containerId: string): void;
 }
 
-/** The sandboxes and containers of the process runtime, as their files say. */
 export function createRecords(files: RuntimeFiles): Records {
   const containerFile = (id: string): ContainerFile | undefined =>
     readJson<ContainerFile>(files.container(id, 'container.json'));

@@ -16,7 +16,6 @@ const SANDBOXES_MAX = 2000;
 
 export const newId = (): string => randomBytes(8).toString('hex');
 
-/** The sandboxes of the process runtime: with privileges a network namespace, and host ports in any case. */
 export function createSandboxes(
   options: ProcessRuntimeOptions,
   records: Records,

@@ -158,7 +158,7 @@ export async function attachTo(at: {
   };
 }
 
-/** Through the directory's own descriptor: the path of a socket holds 107 bytes, and data directories lie deep. */
+/** Goes through the directory's descriptor: a socket path holds 107 bytes, and data directories can be deep. */
 function connectTo(directory: string): Promise<Socket> {
   const opened = openSync(directory, constants.O_RDONLY | constants.O_DIRECTORY);
   return new Promise((resolve, reject) => {

@@ -31,7 +31,7 @@ const LINE_BYTES_MAX = 16 * 1024;
 const ATTACHED_MAX = 16;
 const FLUSH_MS = 2000;
 const ATTACH_FRAME_BYTES_MAX = 8 * 1024 * 1024;
-/** A client that reads nothing for so long is cut off: until then the container waits for it. */
+/** A client that reads nothing for this long is cut off: until then the container waits for it. */
 const ATTACH_STALL_MS = 30_000;
 
 /** The interval at which the directory is checked for its existence. Without it no node can ever find this container again. */
@@ -166,7 +166,7 @@ function startTimeOf(pid) {
 
 const isWanted = () => existsSync(`${directory}/spec.json`);
 
-/** The node's data directory was removed: its Pods are made anew elsewhere, and a second copy would run here for ever. */
+/** The node's data directory was removed. Its Pods are recreated elsewhere, and a second copy would run here forever. */
 function endAbandoned() {
   if (isWanted()) return;
   clearInterval(looking);
@@ -256,7 +256,7 @@ const outputs = Promise.all([collect(child.stdout, 'stdout'), collect(child.stde
 child.on('exit', (code, signal) => {
   const number = signal ? constants.signals[signal] : undefined;
   const exit = { exitCode: code ?? 128 + (number ?? 0), ...(number ? { signal: number } : {}) };
-  // Children of the container may hold its output open: do not wait for them for ever.
+  // Children of the container may hold its output open: do not wait for them forever.
   const patience = new Promise((resolve) => setTimeout(resolve, 500));
   void Promise.race([outputs, patience]).then(() => end(exit));
 });

@@ -66,7 +66,7 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Contai
     message: 'the process and its shim are gone (killed, or the host was restarted)',
   };
   try {
-    // Nobody else writes it any more. Found out again each time, the container would seem to end whenever its node starts.
+    // No shim writes it any more. If it were derived each time, the container would seem to exit whenever its node starts.
     writeJson(files.container(id, 'exit.json'), lost satisfies ExitFile);
   } catch (error) {
     throwUnlessGone(error); // The disk is full, or the container is being removed.

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 
-/** Processes looked at before other things may run: about 5 ms. */
+/** How many processes are examined before yielding: about 5 ms. */
 const LOOK_PROCESSES = 256;
 /** USER_HZ, the same on every Linux that Node runs on. */
 const TICK_MICROS = 10_000;
@@ -18,10 +18,6 @@ interface ProcessStat {
   ticks: number;
 }
 
-/**
- * The resources that the processes of containers use, from /proc. The processes of one container are found by their ancestry and
- * session.
- */
 export async function usageOf(containers: { containerId: string; pid: number }[]): Promise<ContainerUsage[]> {
   if (containers.length === 0) return [];
   const all = await readProcesses();

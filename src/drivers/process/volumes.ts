@@ -6,7 +6,6 @@ import { openHostPath } from '../volumes/host-path.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
 
-/** The volumes of Pods whose containers are processes of this host. */
 export const noImages = (): Fault =>
   new Fault('RUNTIME_UNSUPPORTED', 'this node runs programs of its host, and has no images', 'never');
 

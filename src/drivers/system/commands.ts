@@ -33,7 +33,7 @@ const faultOf = (program: string, args: readonly string[], said: string, error?:
   return new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${lines}`, 'later', error);
 };
 
-/** Run to its end; the standard output. Faults: DATAPLANE_COMMAND with what the program said. */
+/** Runs it to completion, and returns its standard output. Faults: DATAPLANE_COMMAND with the program's error output. */
 export async function run(program: string, args: string[], input = ''): Promise<string> {
   if (input.length <= SHELL_INPUT_MAX) return await runWith(program, args, input);
   const file = await namelessFile(input);
@@ -70,9 +70,7 @@ async function runWith(program: string, args: string[], input: Input): Promise<s
   return stdout;
 }
 
-/**
- * Runs a program from this process itself, which stands still meanwhile (shells.ts). This is for when no file can be written.
- */
+/** Spawns a program from this process itself, which blocks meanwhile (shells.ts). Used when no file can be written. */
 function runHere(program: string, args: string[], input: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const limits = { timeout: TIMEOUT_MS, maxBuffer: OUTPUT_BYTES_MAX };

@@ -1,12 +1,11 @@
-/** How long somebody outside may take to answer. */
+/** A timeout for external responses that tolerates pauses of this process. */
 
-/** How long somebody outside may take to answer. */
 const PARTS = 4;
 
 /**
- * Calls `end` after `ms`. On a busy machine this process may stand still for seconds, and then hears first of the time and only later of
- * an answer that came long ago. So the time is counted in parts, of which a standstill takes one, and what has arrived is read before
- * the end. Returns what ends the wait.
+ * Calls `end` after `ms`. On a busy machine this process may be paused for seconds, and then sees the timer before a response
+ * that arrived long ago. So the time is counted in slices, of which a pause takes one, and pending input is read before the
+ * end. Returns a function that cancels the wait.
  */
 export function waitFairly(ms: number, end: () => void): () => void {
   let left = PARTS;

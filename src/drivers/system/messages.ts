@@ -36,7 +36,7 @@ const fieldsOf = (text: string): Field[] =>
       return { name, number: Number(number), mark: mark as Field['mark'], type };
     });
 
-/** The services of a package, by their whole names. A message is looked at when the first one comes. */
+/** The services of a package, by their full names. A message type is prepared on its first use. */
 export function servicesOf(
   name: string,
   messages: Messages,
@@ -85,7 +85,7 @@ export function servicesOf(
     return content;
   }
 
-  /** Numbers of a list may come one after the other, without their tags. */
+  /** Numbers of a list may come one at a time, without their tags. */
   const isPacked = ({ wireType }: ProtobufReader, { type }: Field): boolean =>
     wireType === BYTES && type !== 'string' && !(type in messages);
   function readPacked(reader: ProtobufReader, into: Value[]): void {

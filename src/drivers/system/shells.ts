@@ -1,6 +1,6 @@
 /**
- * Small shells that start programs for this process. When it starts one by itself, the kernel copies the page tables of all its
- * memory, and the event loop stands still until the program has begun: with some hundred MB for a tenth of a second.
+ * Small shells that start programs for this process. When it forks itself, the kernel copies the page tables of all its
+ * memory, and the event loop blocks until the program has started: a tenth of a second with some hundred MB.
  */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -51,7 +51,7 @@ function scriptOf(command: string, given: Input, mark: string): string {
   return script.join('\n');
 }
 
-/** Ends with this process, which its input tells it; not with the terminal. Throws when there is no room for another process. */
+/** Exits with this process, when its input closes, and not with the terminal. Throws if no more processes can be created. */
 function startShell(): Shell {
   const child = spawn('/bin/sh', [], { stdio: ['pipe', 'pipe', 'pipe', 'pipe'], detached: true });
   const pipes = child.stdio as unknown as [Socket, Socket, Socket, Socket] | undefined;
@@ -79,7 +79,7 @@ function startShell(): Shell {
   };
   child.on('error', lost);
   child.on('exit', () => lost());
-  for (const pipe of [input, output, errors, control]) pipe.on('error', () => undefined); // Its end is told above.
+  for (const pipe of [input, output, errors, control]) pipe.on('error', () => undefined); // Its exit is handled above.
   const collect = (pipe: Socket, into: 'stdout' | 'stderr' | 'pid'): void => {
     pipe.setEncoding('latin1').on('data', (text: string) => {
       if (!current) return;
@@ -103,7 +103,8 @@ function startShell(): Shell {
           current = undefined;
           hold(false);
         };
-        // A program that the command has started may go on, and write into the answer of the next command: the shell is ended, too.
+        // A program that the command started may keep running, and write into the next command's output, so the shell is
+        // killed too.
         const kill = (why: string): void => {
           for (const pid of [Number(one.pid), child.pid ?? 0]) {
             try {

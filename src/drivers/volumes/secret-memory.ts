@@ -1,7 +1,7 @@
 /**
- * The memory in which the Secrets and tokens of a node's Pods lie: one tmpfs for all, so that a Pod costs no mount of its own. A disk that
- * is stolen or given away has none of them. Needs root on Linux; without it they are files in the data directory. The tmpfs is outside of
- * that directory, which can so be deleted when its node has been killed.
+ * The memory that holds the Secrets and tokens of a node's Pods: one tmpfs for all, so that a Pod needs no extra mount. A
+ * stolen or discarded disk has none of them. Needs root on Linux; without it they are files in the data directory. The tmpfs
+ * is outside that directory, so the directory can be deleted after its node was killed.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ export interface SecretMemory {
   folder(): Promise<string | undefined>;
 }
 
-/** Where the Secrets are whose other volumes lie in the folder `volumes`. */
+/** The folder for the Secrets of Pods whose other volumes are in `volumes`. */
 export const secretFolderOf = (volumes: string): string =>
   join(PLACE, createHash('sha256').update(resolve(volumes)).digest('hex').slice(0, ID_LENGTH));
 

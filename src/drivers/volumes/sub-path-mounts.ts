@@ -1,7 +1,7 @@
 /**
- * A container's mounts with a subPath. The engine is told a path, which it follows itself, later, and as root. So what
- * was opened safely is bound to a path that no container can write to; it is let go once the container has its own
- * mounts. A node without root cannot bind: there the engine gets the path as it was found.
+ * A container's mounts with a subPath. The engine gets a path, which it resolves itself, later and as root. So the safely
+ * opened file is bind-mounted to a path that no container can write to, and released once the container has its own mounts. A
+ * node without root cannot bind-mount, and gives the engine the path as it was found.
  */
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,11 +31,6 @@ export interface SubPaths {
   clear(podUid: string): Promise<void>;
 }
 
-/**
- * A container's mounts with a subPath. The engine is told a path, which it follows itself, later, and as root. So what
- * was opened safely is bound to a path that no container can write to; it is let go once the container has its own
- * mounts. A node without root cannot bind: there the engine gets the path as it was found.
- */
 export function createSubPaths(directory: string, log: Log): SubPaths {
   const bound = new Map<string, string[]>();
   const keys = new Map<string, string>();

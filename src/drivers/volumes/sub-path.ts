@@ -1,6 +1,6 @@
 /**
- * Opens paths inside a volume that containers write to: they may hold links that lead to the host. Each step is taken from the
- * directory that the step before has opened, as openat2(2) does with RESOLVE_BENEATH, so that no link can be put in the way
+ * Opens paths inside a volume that containers write to, and which may hold symlinks to the host. Each step starts from the
+ * directory that the previous one opened, as openat2(2) does with RESOLVE_BENEATH, so that no symlink can be swapped in
  * meanwhile (CVE-2021-25741).
  */
 import {

@@ -24,7 +24,7 @@ import { secretFolderOf } from './secret-memory.ts';
 import { showFiles } from './visible-files.ts';
 
 export interface VolumeFiles {
-  /** `memory`: where a volume that is new lies; absent: on the disk. */
+  /** `memory` is the tmpfs for a new volume; if absent, it is on the disk. */
   write(volume: { podUid: string; name: string; files: Record<string, VolumeFile>; memory?: string | undefined }): {
     hostPath: string;
   };
@@ -55,8 +55,8 @@ export const volumeFoldersOf = (dataDirectory: string, podUid: string): string[]
 const OF_CLAIM = 'pvc-';
 
 /**
- * `pods`: of the folder that other programs take for a kubelet's. There they look for the emptyDirs of Pods (KubeVirt, Velero), so
- * these lie there, with a link in `directory`. Absent: all is in `directory`.
+ * `pods` is the folder that other programs (KubeVirt, Velero) treat as a kubelet's. They look for the Pods' emptyDirs there,
+ * so these are stored there, with a link in `directory`. If absent, everything is in `directory`.
  */
 export function createVolumeFiles(directory: string, pods?: string): VolumeFiles {
   const foldersOf = (podUid: string): string[] => [
@@ -93,7 +93,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
       try {
         writeAll(join(root, version), files);
       } catch (error) {
-        // The next try is soon: on a full disk each would leave as much as there was room for.
+        // The next attempt comes soon, and on a full disk each would leave a partial file.
         rmSync(join(root, version), { recursive: true, force: true });
         throw error;
       }
