@@ -1,7 +1,7 @@
 /** The answers of the routes below /ui/api, for both the node and the page. Imports nothing. */
 
 export interface Trouble {
-  /** 'bad' needs somebody's attention; 'wait' may pass by itself. */
+  /** 'bad' needs attention; 'wait' may pass by itself. */
   severity: 'bad' | 'wait';
   kind: string;
   namespace?: string;
@@ -24,7 +24,7 @@ export interface Change {
   what: string;
 }
 
-/** CPU in thousandths of a core, memory in bytes, and the number of Pods. */
+/** CPU in millicores, memory in bytes, and the number of Pods. */
 export interface Room {
   cpu: number;
   memory: number;
@@ -147,12 +147,12 @@ export interface ChangedObject extends Found {
 /** What differs between two moments. */
 export interface ChangedThen {
   fromMs: number;
-  /** Nobody knows the objects of the time that was asked for: `fromMs` is the first known moment. */
+  /** The history does not reach back to the requested time; `fromMs` is the first known moment. */
   isShort?: boolean;
   untilMs: number;
   /** Since then the objects of any moment are known. */
   sinceMs: number;
-  /** What people have changed comes first. */
+  /** What users have changed comes first. */
   changed: ChangedObject[];
   /** The number of objects that came and went in between. */
   passed: number;

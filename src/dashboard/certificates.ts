@@ -35,8 +35,8 @@ type Facts = Pick<Served, 'dnsNames' | 'notBeforeMs' | 'notAfterMs'>;
 type Reader = (of: { ingresses: readonly Ingress[]; gateways: readonly Gateway[] }) => Promise<Served[]>;
 
 /**
- * `client` may read all Secrets. What is told of one is what everybody gets who opens the address, so that users need no right to read
- * the Secret.
+ * `client` may read all Secrets. Only what any TLS client would see is returned, so users need no permission to read the
+ * Secret.
  */
 export function createCertificateReader(of: { client: Client; clock: Clock; crypto: Crypto }): Reader {
   const { client, clock, crypto } = of;
@@ -46,7 +46,7 @@ export function createCertificateReader(of: { client: Client; clock: Clock; cryp
       const { data } = await client.get<Secret>(SECRETS, name, { namespace, resourceVersion: '0' });
       return crypto.describeCertificate(atob(data?.['tls.crt'] ?? ''));
     } catch (error) {
-      // A Secret that is missing, or holds no certificate, is told by the Events of the object.
+      // A Secret that is missing, or holds no certificate, is reported in the object's Events.
       if (isApiError(error) && error.status !== 404) throw error;
       return undefined;
     }

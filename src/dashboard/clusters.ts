@@ -1,6 +1,6 @@
 /**
  * Other clusters on the page. Those of the federation are reached through the API (`clusters/NAME/proxy`). Others by a kubeconfig that an
- * administrator has put into a Secret: who may read it can ask that cluster with it, and gets there what its user may do.
+ * administrator has put into a Secret: anyone who may read it can use that cluster with the kubeconfig's permissions.
  *   GET /ui/api/clusters     the clusters that the user can look at
  *   …   /ui/clusters/NAME/…  a request to the API of one with a kubeconfig
  */
@@ -17,7 +17,7 @@ import { answeredHeaders, passedOn } from '#src/server/apiserver/far-clusters.ts
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { OtherCluster } from './answers.ts';
 
-/** Only administrators write there, so nobody else can make a node ask a server of his choice. */
+/** Only administrators write there, so no other user can make a node contact an arbitrary server. */
 export const KUBECONFIGS = { namespace: 'kube-system', type: 'kontiki.io/kubeconfig', entry: 'kubeconfig' } as const;
 const ANSWER_MS_MAX = 30_000;
 const FAR_GROUP = 'cluster.karmada.io';

@@ -6,7 +6,7 @@
  *   POST /ui/logout       ends a session on all nodes; with a client certificate, all sessions of its owner
  *   GET  /ui/openid…      the company's login (openid.ts)
  *   …    /ui/clusters/…   other clusters on the page (clusters.ts)
- *   GET  /ui/api/overview troubles, recent changes and free room, from the objects that the user may list
+ *   GET  /ui/api/overview problems, recent changes and free capacity, from the objects that the user may list
  *   GET  /ui/api/find     finds objects by a part of their name
  *   GET  /ui/api/namespaces lists the namespaces in which the user may read something
  *   POST /ui/api/open     opens a port of a Pod in the browser (port-forwards.ts)
@@ -20,7 +20,7 @@
  *   GET  /ui/api/charts   the versions of a chart in the repositories of Helm that are named (charts.ts)
  *   GET  /ui/api/chart    the archive of one
  *   GET  /ui/api/members  the state of consensus, and the effect of losing a node; the user needs a role for this path
- * Owns: the routes below /ui. The page itself is in page/, a program of its own for browsers.
+ * Owns: the routes below /ui. The page itself is in page/, a separate program for browsers.
  * Imports: std, ports, api, client, registry, the apiserver's authentication.
  * Read next: sessions.ts, overview.ts.
  */

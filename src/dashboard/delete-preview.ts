@@ -24,7 +24,7 @@ export async function owned(
   for (const kind of ownedKinds(registry)) {
     if (namespace !== '' && !kind.namespaced) continue;
     const found = await lists.read(kind);
-    // Most objects belong to nobody. Objects in lists do not tell their kind.
+    // Most objects have no owner. List items do not name their kind.
     for (const object of found)
       if (object.metadata?.ownerReferences?.length) objects.push({ kind: kind.kind, metadata: object.metadata });
   }

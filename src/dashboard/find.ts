@@ -13,7 +13,7 @@ import { type Found } from './answers.ts';
 const FOUND_MAX = 60;
 /** Namespaces about which a webhook for permissions is asked. */
 const ASKED_MAX = 100;
-/** Kinds that people look for most often; they are listed first. */
+/** Kinds that users look for most often; they are listed first. */
 const FIRST = [
   'deployments',
   'statefulsets',
@@ -25,7 +25,7 @@ const FIRST = [
   'ingresses',
   'configmaps',
 ];
-/** Kinds whose objects come and go by themselves, so that nobody looks for them by name. */
+/** Kinds whose objects come and go by themselves, and are not searched for by name. */
 const NEVER = ['events', 'leases', 'endpointslices', 'endpoints', 'controllerrevisions'];
 
 const RULES = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectrulesreviews' };

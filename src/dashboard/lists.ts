@@ -45,7 +45,7 @@ export const OWN_IDENTITY: Identity = {
 
 export const ownLists = (registry: Registry): Lists => listsFor(registry, OWN_IDENTITY, '');
 
-/** The rows of each list in one answer. Nobody reads a page of more: people choose a namespace then. */
+/** The rows of each list in one response. With more, users choose a namespace. */
 const ROWS_MAX = 500;
 
 /** Cuts the lists of an answer; `cut` has the whole length of those that were longer. */

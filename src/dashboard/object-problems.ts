@@ -24,7 +24,7 @@ export interface Seen {
   replicaSets: ReplicaSet[];
   ingresses: Ingress[];
   autoscalers: HorizontalPodAutoscaler[];
-  /** Only those that tell of scaling, of nodes that left, and of certificates. */
+  /** Only those about scaling, nodes that left, and certificates. */
   events: Event[];
 }
 
@@ -156,7 +156,7 @@ const GATED = 'SchedulingGated';
 const gatesOf = ({ spec }: Pod): string =>
   `it waits for its scheduling gates: ${(spec?.schedulingGates ?? []).map(({ name }) => name).join(', ')}`;
 
-/** A scheduler tells of each Pod that it looks at, so that one without a word was looked at by nobody. */
+/** A scheduler reports on each Pod that it handles, so a Pod without any report has no scheduler. */
 export const untakenBy = ({ spec }: Pod): string => `no scheduler named ${spec?.schedulerName ?? ''} has picked it up`;
 
 function containerTrouble(pod: Pod, statuses: readonly ContainerStatus[], nowMs: number): PodTrouble | undefined {
@@ -247,7 +247,7 @@ function scalerTroubles({ autoscalers }: Seen): Trouble[] {
       return [{ severity, kind: 'HorizontalPodAutoscaler', namespace, name, state, reason: message, sinceMs }];
     };
     const active = findCondition(conditions, 'ScalingActive');
-    // A workload that somebody has scaled to nothing is not scaled on purpose.
+    // A workload that a user has scaled to zero is deliberately not autoscaled.
     if (active?.status === 'False' && active.reason !== 'ScalingDisabled')
       return trouble('ScalingActive', 'bad', 'NotScaling');
     if (findCondition(conditions, 'AbleToScale')?.status === 'False')

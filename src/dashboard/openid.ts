@@ -1,5 +1,5 @@
 /**
- * The company's login on the page: OpenID Connect with the authorization code and PKCE (RFC 7636), at the issuer whose tokens the API takes
+ * Single sign-on for the page: OpenID Connect with the authorization code and PKCE (RFC 7636), at the issuer whose tokens the API takes
  * (docs/access.md).
  *   GET /ui/openid        tells whether there is one
  *   GET /ui/openid/begin  leads to the issuer
@@ -19,7 +19,7 @@ import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import type { Opened } from './sessions.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
 
-/** People look for their phone, and change their password. */
+/** Users look for their phone, and change their password. */
 const ATTEMPT_SECONDS = 15 * 60;
 /** `__Host-`: browsers take it from this address alone, over TLS, and from no neighbour of its domain. */
 const COOKIE = '__Host-kontiki-openid';
@@ -30,10 +30,10 @@ const SECRET_BYTES = 32;
 const SCOPES = ['openid', 'profile', 'email'];
 
 export interface OpenId {
-  /** The host of the issuer, which people know; undefined: there is none. */
+  /** The host of the issuer, which users know; undefined if there is none. */
   readonly issuer: string | undefined;
   begin(request: HttpRequest, response: HttpResponse): Promise<void>;
-  /** Whatever goes wrong is told on the page. */
+  /** Any error is shown on the page. */
   back(request: HttpRequest, response: HttpResponse): Promise<void>;
 }
 
@@ -171,7 +171,7 @@ function redirect(response: HttpResponse, location: string, setCookie: string): 
   response.end();
 }
 
-/** A page of its own: a reason in the address could be anybody's text. */
+/** A separate page: a reason in the URL could be forged. */
 function refuse(response: HttpResponse, why: string): void {
   response.head(403, {
     ...{ 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store', 'set-cookie': cookie('', 0) },

@@ -1,6 +1,6 @@
 /**
- * GET /ui/api/overview: current troubles, the changes of the last hour, and free room, from the objects that the user may list.
- * The objects come from the node's cache; its views are closed when nobody has asked for a minute.
+ * GET /ui/api/overview: current problems, the changes of the last hour, and free capacity, from the objects that the user may
+ * list. The objects come from the node's cache; its views are closed after a minute without requests.
  */
 import { findKind } from '#src/api/kinds.ts';
 import { isConditionTrue, controllerOf, findCondition, type KubeObject } from '#src/api/object.ts';
@@ -131,8 +131,8 @@ const timeOf = ({ lastTimestamp, eventTime, metadata }: Omit<Event, 'involvedObj
 const SCALE = /^Scaled (?:up|down) replica set (\S+) from (\d+) to (\d+)$/;
 
 /**
- * The Events of a Deployment tell of each step by which one of its versions grows and another one shrinks. Somebody has scaled it if
- * afterwards the Pods of all versions together are more or fewer than before.
+ * A Deployment's Events report each step by which one of its versions grows and another shrinks. It was scaled if the total
+ * number of Pods differs afterwards.
  */
 function scalesIn({ events, deployments }: Seen): Change[] {
   const steps = events

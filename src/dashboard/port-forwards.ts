@@ -25,7 +25,7 @@ import { OWN_IDENTITY } from './lists.ts';
 import type { Door } from './answers.ts';
 import { isOwnCookie } from '#src/base/own-cookies.ts';
 
-/** A door that nobody has used for this time is closed. */
+/** A forwarded port that is unused for this long is closed. */
 const UNUSED_MS = 30 * 60_000;
 const PER_USER_MAX = 8;
 const ALL_MAX = 64;
@@ -290,7 +290,7 @@ const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
     return [one.slice(0, at).trim(), one.slice(at + 1)];
   });
 
-/** The Pod gets what the browser sent, without the keys of doors: one Pod has no business behind another's. */
+/** The Pod gets what the browser sent, without the access keys of forwarded ports: one Pod must not reach another's. */
 function headersFor(request: HttpRequest): HeaderList {
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
   const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isOwnCookie(name));

@@ -1,6 +1,6 @@
 /**
- * Sessions of people at the dashboard. `kontiki ui` shows a client certificate and gets a login that is valid for minutes; the browser
- * exchanges it once for a session. Each is signed with the cluster's key, so that every node accepts it, also when the node that gave it
+ * Sessions of users at the dashboard. `kontiki ui` shows a client certificate and gets a login that is valid for minutes; the browser
+ * exchanges it once for a session. Each is signed with the cluster's key, so that every node accepts it, even if the node that gave it
  * is gone. What ends before its time, a used login or a session after a sign-out, is in the store, and so ends on all nodes.
  */
 import { ApiError } from '#src/api/api-error.ts';
@@ -29,7 +29,7 @@ export interface Opened {
 export interface Sessions {
   /** @throws ApiError 401 without a certificate. */
   login(request: HttpRequest): Promise<Opened>;
-  /** A login for somebody whom an OpenID issuer knows. Its session ends with the ID token, at `untilMs`. */
+  /** A login for a user of an OpenID issuer. Its session ends with the ID token, at `untilMs`. */
   loginOf(identity: Identity, untilMs: number): Promise<Opened>;
   /** @throws ApiError 401 for a login that has expired or was used already. */
   open(login: string): Promise<Opened>;
@@ -48,7 +48,7 @@ export function createSessions(of: {
 }): Sessions {
   const { clock, random, registry } = of;
   const usedHere = new Set<string>();
-  /** Without a leader nothing can be written, and people need the page most. Then a login can be used once at each node. */
+  /** Without a leader nothing can be written, and users need the page most. Then a login can be used once at each node. */
   async function isFirstUse(login: Person): Promise<boolean> {
     if (usedHere.has(login.id)) return false;
     usedHere.add(login.id);

@@ -1,6 +1,6 @@
 /**
- * Reads a chart of Helm from its archive, and puts the values of a release over its own. It works in a browser: nobody else gets the archive.
- * Source: helm.sh/helm/v4, pkg/chart/loader and pkg/chart/common/util.
+ * Reads a Helm chart from its archive, and merges a release's values over its defaults. It runs in the browser, so the
+ * archive is not uploaded. Source: helm.sh/helm/v4, pkg/chart/loader and pkg/chart/common/util.
  * Read next: render.ts.
  */
 import { messageOf } from '#src/base/fault.ts';

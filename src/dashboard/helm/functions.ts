@@ -175,7 +175,7 @@ const OTHERS: Functions = {
     const seconds = time instanceof Struct ? time.fields['Unix'] : undefined;
     return typeof seconds === 'function' ? String(seconds() as bigint) : fail('expected a time');
   }),
-  // Helm gives no address either, unless it is told to.
+  // By default Helm returns no address either.
   getHostByName: typed([string], (_host: string) => ''),
 };
 

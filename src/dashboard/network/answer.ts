@@ -24,7 +24,7 @@ export interface ServiceNow {
   trouble?: string;
 }
 
-/** A way into the cluster: one host and path of an Ingress, or of a route of a Gateway. */
+/** An entry point of the cluster: one host and path of an Ingress, or of a Gateway's route. */
 export interface Way {
   by: Place;
   /** The Gateway through which a route is reached. */

@@ -65,14 +65,14 @@ function urlOf(of: {
 }): string | undefined {
   const { scheme, host, path, entry } = of;
   if (entry === undefined || host.includes('*')) return undefined;
-  // Those of a proxy are told in this order: HTTP, HTTPS.
+  // A proxy lists them in this order: HTTP, HTTPS.
   const port = entry.ports?.[scheme === 'https' ? 1 : 0]?.port ?? USUAL[scheme];
   return addressOfPage({ scheme, host: host || addressText({ ...entry, ports: [] }), port, path });
 }
 
 function addressOfPage(of: { scheme: Scheme; host: string; port: number; path: string }): string | undefined {
   const { scheme, host, port, path } = of;
-  // Where the path is a pattern, the start of the site is what people can open.
+  // Where the path is a pattern, the start of the site is what users can open.
   const plain = /^\/[\w./~%-]*$/.test(path) ? path : '/';
   const text = `${scheme}://${host}${port === USUAL[scheme] ? '' : `:${port}`}${plain}`;
   return /^[\w.:[\]-]+$/.test(host) && URL.canParse(text) ? text : undefined;
@@ -129,7 +129,7 @@ function troubleOf(route: AnyRoute, parent: ParentReference, gateway: Gateway | 
   const own = route.status?.parents?.find(
     ({ parentRef }) => parentRef.name === parent.name && parentRef.sectionName === parent.sectionName,
   );
-  // Who sees one namespace only may not see the Gateway; the route itself tells whether it is served.
+  // A user of one namespace may not see the Gateway; the route's own status says whether it is served.
   if (own === undefined)
     return gateway === undefined ? `There is no Gateway ${parent.name} that you may see.` : 'No controller serves it.';
   const refused = ['Accepted', 'ResolvedRefs']

@@ -1,4 +1,4 @@
-/** Services with their endpoints, and the reason if nobody answers. Pure. */
+/** Services with their endpoints, and the reason if none is ready. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { isReady } from '#src/api/pod-state.ts';
@@ -9,7 +9,6 @@ import type { ServiceNow } from './answer.ts';
 /** The endpoints of one Service that the page lists. */
 const ENDPOINTS_MAX = 20;
 
-/** Services with their endpoints, and the reason if nobody answers. Pure. */
 export function servicesNow(of: {
   services: readonly Service[];
   slices: readonly EndpointSlice[];

@@ -126,7 +126,7 @@ export function createPast(options: PastOptions): Past {
     return ranges;
   }
 
-  /** Returns the life of a namespace to which the user's view of this kind is limited; undefined: it is not limited. */
+  /** Returns the life of a namespace to which the user's view of this kind is limited; undefined if it is not limited. */
   function limitsOf(identity: Identity): (kind: Kind, namespace: string) => NamespaceLife | undefined {
     const isUnlimited = new Map<Kind, boolean>();
     return (kind, namespace) => {
@@ -254,7 +254,7 @@ function changeOf(
   return { ...common, what: isAnew ? 'made anew' : 'changed', ...changes };
 }
 
-/** What people have done comes before what followed from it, and the newest first. */
+/** What users have done comes before what followed from it, and the newest first. */
 function byImportance(a: ChangedObject, b: ChangedObject): number {
   const rank = ({ isOwned, isStatus }: ChangedObject): number => Number(isOwned) + Number(isStatus);
   return rank(a) - rank(b) || b.lastMs - a.lastMs;
@@ -287,7 +287,7 @@ function objectsThen(
   return objects;
 }
 
-/** Nobody reads more of one object in a list; the whole difference is a click away. */
+/** The most fields of one object in a list; the full diff is a click away. */
 const FIELDS_MAX = 4;
 const TEXT_CHARS_MAX = 80;
 /** They differ after every change. */
@@ -302,7 +302,7 @@ export interface FieldChanges {
   isStatus: boolean;
 }
 
-/** `entries`: those of a Secret that have other values, which nobody knows any more. */
+/** `entries` are the keys of a Secret whose values changed; the values themselves are not recorded. */
 export function fieldChanges(before: KubeObject, after: KubeObject, entries: readonly string[] = []): FieldChanges {
   const found: ChangedField[] = entries.map((name) => ({ path: `data.${name}` }));
   compare(before, after, '', found);
@@ -332,7 +332,7 @@ function compare(before: unknown, after: unknown, path: string, found: ChangedFi
   found.push({ path, ...(from !== undefined && { from: cut(from) }), ...(to !== undefined && { to: cut(to) }) });
 }
 
-/** Containers, variables, ports and conditions have names, by which people know them. */
+/** Containers, variables, ports and conditions have names, by which users know them. */
 function compareLists(before: unknown[], after: unknown[], path: string, found: ChangedField[]): void {
   const names = ['name', 'type', 'key'].find((field) =>
     [...before, ...after].every((one) => isMap(one) && typeof one[field] === 'string'),

@@ -1,8 +1,8 @@
 /**
- * Tells the telemetry process of this node what each object was before it changed (src/telemetry/objects/). Nothing happens while objects
- * are written: every few seconds the changes are read from the store's own history, and of several changes of one object the first counts.
- * After a restart it continues where it was. When the store has given up changes that were not told, the history starts over; then other
- * nodes know more.
+ * Sends this node's telemetry process the previous version of each changed object (src/telemetry/objects/). Writes are not
+ * slowed: every few seconds the changes are read from the store's own history, and of several changes to one object the first
+ * counts. After a restart it resumes where it was. If the store has compacted changes that were not sent, the history starts
+ * over; other nodes then know more.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -17,14 +17,14 @@ import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
 
 const EVERY_MS = 5_000;
-/** An idle cluster renews leases only: that nothing else has changed is told this often. */
+/** An idle cluster only renews leases; the absence of other changes is reported this often. */
 const CALM_MS = 30_000;
 /** A busy store soon gives up its history, so it is read more often. */
 const BUSY_EVERY_MS = 1_000;
 const BUSY_CHANGES = 2_000;
-/** Other work gets its turn after so many objects. */
+/** Yields to other work after this many objects. */
 const A_TURN = 100;
-/** The most text of one message, and of all messages about one round. Of what is beyond, only the change is told. */
+/** The size limit of one message, and of all messages of one round. Beyond it, only the fact of a change is sent. */
 const MESSAGE_CHARS_MAX = 1024 * 1024;
 const ROUND_CHARS_MAX = 16 * 1024 * 1024;
 const QUEUE_BYTES_MAX = 8 * 1024 * 1024;
@@ -58,20 +58,20 @@ export interface RecorderOptions {
 interface Change {
   revision: number;
   before: Value | undefined;
-  /** Undefined: it was deleted. */
+  /** Undefined if it was deleted. */
   after: Value | undefined;
 }
 
 export function createRecorder({ clock, log, view, moments, ask }: RecorderOptions): Recorder {
-  /** The round that runs now. Whoever asks meanwhile gets the one after it. */
+  /** The running round. A caller that arrives meanwhile gets the next one. */
   let running: Promise<number> | undefined;
-  /** The revision up to which all changes are told. Undefined: the process has to be asked. */
+  /** The revision up to which all changes are sent; undefined until the process has been asked. */
   let known: number | undefined;
   let reportedMs = -Infinity;
 
   const send = (question: string, body: unknown): Promise<unknown> => ask(question, body, { timeoutMs: ASK_MS_MAX });
 
-  /** The revision up to which everything is told, after a new beginning if need be. */
+  /** The revision up to which everything is sent, after starting over if necessary. */
   async function sentRevision(): Promise<number> {
     const { revision, compactedRevision } = view();
     if (known !== undefined && known >= compactedRevision && known <= revision) return known;
@@ -160,7 +160,7 @@ async function changesIn(
       if (isLast) watch.cancel();
       for (const event of (await coming) ?? []) {
         if (NOT_KEPT.test(event.key)) continue;
-        // Of a Secret the names of its entries are told. What else the store encrypts is told to nobody.
+        // For a Secret only the names of its keys are sent. Other encrypted objects are not sent at all.
         const opened = event.key.startsWith(SECRETS) ? watch.readable?.(event) : undefined;
         note(changes, opened ?? event);
       }
@@ -178,7 +178,7 @@ function note(changes: Map<string, Change>, event: StoreEvent): void {
   else known.after = after;
 }
 
-/** Undefined: nothing has changed that anybody would look for. */
+/** Undefined if nothing of interest has changed. */
 function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | undefined {
   if (before === undefined) return after === undefined ? undefined : { text: null };
   if (isSealed(before) || (after !== undefined && isSealed(after))) return { text: null, unkept: 'encrypted' };
@@ -214,7 +214,7 @@ export function withoutValues<T extends KubeObject>(secret: T): T {
 
 const decoder = new TextDecoder();
 
-/** The object as JSON, without managedFields: they are half of it, and nobody reads them. */
+/** The object as JSON without managedFields, which are half of its size and of no interest here. */
 function textOf(value: Value): string {
   const cut = skimManagedFields(value);
   if (cut === undefined) return decoder.decode(value.bytes);
@@ -223,7 +223,7 @@ function textOf(value: Value): string {
 
 const plain = (text: string): string => text.replace(/"resourceVersion":"\d*"/, '').replace(HEARTBEATS, '');
 
-/** The wall-clock time of each revision, as exactly as the store's moments tell it. */
+/** The wall-clock time of each revision, as precisely as the store's timestamps allow. */
 function timesOf(moments: readonly { atMs: number; revision: number }[], clock: Clock): (revision: number) => number {
   const aheadMs = clock.wallMs() - clock.monotonicMs();
   return (revision) => {

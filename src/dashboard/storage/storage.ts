@@ -19,7 +19,7 @@ export type StorageView = (identity: Identity, namespace: string) => Promise<Sto
 export function createStorage(options: {
   registry: Registry;
   objects: Objects;
-  /** Undefined: it is no replicated volume. */
+  /** Undefined if it is no replicated volume. */
   copiesOf?: (volume: PersistentVolume) => CopiesNow | undefined;
 }): StorageView {
   const { registry, objects, copiesOf = () => undefined } = options;
