@@ -19,7 +19,7 @@ interface Command {
   /** Each way to call it, with the flags that it reads. */
   forms: readonly Form[] | (() => Promise<readonly Form[]>);
   run: (args: string[], keepCode?: KeepCode) => Promise<number>;
-  /** The command changes nothing, so it can end as soon as nobody reads its output any more (`| head`). */
+  /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
   looks?: true;
 }
 
@@ -360,17 +360,17 @@ export async function describeCommands(): Promise<{ name: string; summary: strin
   return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
 }
 
-/** Names that other programs have taught people to type. */
+/** Names that other programs have taught users to type. */
 const OTHER_NAMES: Record<string, string> = { '--version': 'version', '-v': 'version', '--help': 'help', '-h': 'help' };
 
 const OF_KUBECTL = ['apply', 'cordon', 'delete', 'describe', 'drain', 'exec', 'get', 'uncordon'];
 
-/** Where to find what people look for here and belongs to another command or to kubectl. */
+/** Where to find what users look for here and belongs to another command or to kubectl. */
 function elsewhere(name: string): string {
   return OF_KUBECTL.includes(name) ? `; use 'kubectl ${name}'` : '';
 }
 
-/** The command that runs only looks. */
+/** Whether the running command is read-only. */
 let isLooking = false;
 
 function whenUnread(error: NodeJS.ErrnoException): void {
@@ -378,7 +378,7 @@ function whenUnread(error: NodeJS.ErrnoException): void {
   if (isLooking) process.exit(ENDED_BY_SIGPIPE);
 }
 
-/** Nobody may read the output any more (`| head`). A command that changes something then goes on to its end without a word. */
+/** The output may be closed early (`| head`). A command that changes something then finishes silently. */
 function outliveReaders({ looks }: Command): void {
   isLooking = looks === true;
   for (const output of [process.stdout, process.stderr])

@@ -576,7 +576,7 @@ kontiki 0.2.0+94ec2c3, serves Kubernetes v1.36.0+kontiki.0.2.0.94ec2c3, command 
   },
 };
 
-/** The calls in the example of a command, as people type them. */
+/** The calls in the example of a command, as users type them. */
 export function callsOf(command: string): string[] {
   const lines = EXAMPLES[command]?.text.split('\n') ?? [];
   return lines.flatMap((line) => (line.startsWith('$ ') ? [line.slice(2)] : []));

@@ -17,15 +17,15 @@ const MODULE = /\.(ts|js)$/;
 /** Changes when a package changes. */
 const LOCK = 'package-lock.json';
 /**
- * Variable with which a node tells the processes beside it where its own program lies: they are of the same sources then, and need not
- * look through all of them, which takes 11 MB.
+ * The variable in which a node passes its bundle's location to its companion processes. They then run the same sources, and
+ * need not scan them all, which takes 11 MB.
  */
 export const OF_NODE = 'KONTIKI_JOINED';
 /** The whole program in one file, for a node. The other commands read only the files that they need. */
 export const WHOLE = 'whole.cjs';
 /**
- * Commands that lie together in one file: Node takes longer to find and link forty small ones than such a command takes for its work.
- * Those that people type again and again have a smaller file of their own, since each of them reads all of it.
+ * Commands that are bundled in one file: Node takes longer to find and link forty small modules than such a command takes to
+ * run. The most frequent ones have a smaller bundle of their own, since each run reads the entire file.
  */
 export const QUICK: Readonly<Record<string, readonly string[]>> = {
   quick: ['status', 'why', 'logs', 'changes', 'version'],
@@ -75,7 +75,7 @@ export function quickFile(command: string): string | undefined {
 /** The file that says of which modules a joined file was made. */
 export const madeOf = (file: string): string => file.replace(/\.cjs$/, '.json');
 
-/** Only the modules in the file are looked at: one that was added is in use as soon as another one names it. */
+/** Only the bundle's own modules are checked: a new one is used only once another imports it. */
 function folderWith(file: string): string | undefined {
   if (!existsSync(JOINED)) return undefined;
   const released = join(JOINED, RELEASED);

@@ -86,7 +86,7 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
 /** The names of the volumes that were made for the namespace. They go with their claims, also in a class that retains volumes. */
 async function releaseVolumes(api: Api, namespace: string): Promise<string[]> {
   const { items } = await api.get<{ items: PersistentVolume[] }>(VOLUMES);
-  // A volume that somebody else made is never touched.
+  // A volume that the check did not create is never touched.
   const own = items.filter(
     ({ metadata, spec }) =>
       spec?.claimRef?.namespace === namespace && metadata.name?.endsWith(spec.claimRef.uid ?? '/'),

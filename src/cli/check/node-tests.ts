@@ -117,7 +117,7 @@ async function dnsAddressOf({ api }: Run): Promise<string> {
   return services.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIP ?? '';
 }
 
-/** A port that has answered must stop answering, while the port that the policy allows goes on. */
+/** A port that has answered must stop answering, while the port that the policy allows keeps working. */
 async function policy(subject: Subject): Promise<Result | void> {
   const { run, site } = subject;
   if (site.userspace !== undefined) return notMeasured(`NetworkPolicies need nftables (${site.userspace})`);

@@ -108,7 +108,7 @@ export interface Answer {
   isSkipped?: boolean;
 }
 
-/** Has a Pod ask from its own network. The way there is the API's proxy, so it needs neither logs nor exec. */
+/** Sends a request from a Pod's own network. It goes through the API's proxy, so it needs neither logs nor exec. */
 export async function askFrom(run: Run, pod: string, questions: readonly Question[]): Promise<Answer[]> {
   const path = `${pathOf(run, 'pods')}/${pod}:${OPEN_PORT}/proxy/${run.key}`;
   const said = await run.api.text('POST', path, questions).catch((error: unknown) => {

@@ -65,7 +65,7 @@ function get({ host, port, expected }) {
   });
 }
 
-/** Asks the servers of the Pod's resolv.conf. With `only`, asks nobody unless the first server is one of these. */
+/** Queries the servers in the Pod's resolv.conf. With `only`, it does nothing unless the first server is one of these. */
 async function resolve({ name: asked, expected, only }) {
   const { Resolver } = process.getBuiltinModule('node:dns/promises');
   const resolver = new Resolver({ timeout: WAIT_MS, tries: 1 });

@@ -15,7 +15,7 @@ export interface Site {
   index: number;
   address: string;
   machine: string | undefined;
-  /** Why the node has no nftables rules, in its own words; undefined: it has them. */
+  /** Why the node has no nftables rules, in its own words; undefined if it has them. */
   userspace: string | undefined;
   hasEngine: boolean;
   /** Why no Pod is tried there; undefined: the node is ready. */

@@ -5,7 +5,7 @@ import { credentialsIn } from '../local/user-kubeconfig.ts';
 
 type Fields = Record<string, unknown>;
 
-/** What is wrong with the other settings is told later, by those who know them. Faults: CONFIG_INVALID. */
+/** Errors in the other settings are reported later, by the code that reads them. Faults: CONFIG_INVALID. */
 export function withAccessFiles(settings: unknown): unknown {
   const caFile = inlined(
     settings,

@@ -1,4 +1,4 @@
-/** `kontiki access`: makes, lists and withdraws kubeconfigs, of administrators and of people with a role. */
+/** `kontiki access`: makes, lists and withdraws kubeconfigs, of administrators and of users with a role. */
 import { readFileSync } from 'node:fs';
 import type { AccessView } from '#src/cluster/access.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';

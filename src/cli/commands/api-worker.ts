@@ -32,7 +32,7 @@ export async function apiWorkerCommand(): Promise<number> {
   process.on('message', (message, connection) =>
     worker.take(message as ToWorker, connection as Connection | undefined),
   );
-  // The server has ended. It is told by the server's end, not by signals, which a terminal sends to both.
+  // The server has exited. This process follows that, not signals, which a terminal sends to both.
   process.on('disconnect', () => void worker.stop().then(() => finished.resolve(0)));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
   spareMemory();

@@ -40,7 +40,7 @@ export async function checkCommand(args: string[]): Promise<number> {
 
   const interruption = new AbortController();
   let exitCode: number | undefined;
-  // Further signals do nothing: people press Ctrl-C again, and npm passes on what the terminal has sent already.
+  // Further signals do nothing: users press Ctrl-C again, and npm passes on what the terminal has sent already.
   const interrupt = (signal: NodeJS.Signals): void => {
     if (exitCode === undefined && signal !== 'SIGHUP')
       console.error('kontiki check: interrupted; removing its objects');

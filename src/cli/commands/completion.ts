@@ -50,7 +50,7 @@ function fishCompletion(commands: readonly CommandDescription[]): string {
 
 function linesOf({ command, task, flags, names }: Way): string[] {
   const at = `complete -c kontiki -n '__kontiki_at ${command}${task === undefined ? '' : ` ${task}`}'`;
-  // Which of several names comes next is not told apart: there is one kind for all of them.
+  // The position among several names is not distinguished: one kind serves for all of them.
   const offer = names.find(({ of }) => of !== 'nothing');
   return [
     ...(offer === undefined ? [] : [`${at} ${offersOf(offer)}`]),

@@ -80,8 +80,8 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
 }
 
 /**
- * The node stands still while its containers are removed, or it would start them again. (The kernel lets process 1 continue, whose containers
- * end with it.) This command says all that it has to say before the node ends, and ends first.
+ * The node is paused while its containers are removed, or it would restart them. (The kernel does not pause process 1, whose
+ * containers exit with it.) This command prints all its output and exits before the node does.
  */
 async function endContainer(directory: string, pid: number, keep: boolean): Promise<number> {
   // A node that is left standing still would neither serve nor end.

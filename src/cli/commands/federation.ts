@@ -101,7 +101,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     askAny(layout, shape, { method: 'POST', path: `${PATH}/${what}`, body, timeoutMs: TIMEOUT_MS });
   const [name = ''] = flags.positionals;
 
-  // Before it is begun, since a cluster that nobody can join has to be moved first.
+  // Checked first, since a cluster that others cannot reach has to change its address before it starts one.
   const isAddressed = flags.values['address'] !== undefined;
   if (!isJson && !isAddressed && (task === 'init' || task === 'invite') && isOnLoopback(shape))
     console.error(asTyped(LOOPBACK));
@@ -122,7 +122,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     console.log(isJson ? JSON.stringify(accepted) : tableOf([['ACCEPTED', 'NAMESPACE', 'FROM'], ...rows]));
     return 0;
   }
-  // Only people read it, and before it is done.
+  // Only users read it, and before it is done.
   if (!isJson && (task === 'init' || task === 'join')) console.error(asTyped(AGREEMENT));
   const decided = (): object => {
     const { namespace, from, name: called } = flags.values;
@@ -210,9 +210,9 @@ function show(status: FederationStatus, isJson: boolean): number {
   return leader === undefined ? 1 : 0;
 }
 
-/** What this cluster shows of the others may have changed since; undefined: it is current. */
+/** What this cluster shows of the others may have changed since; undefined if it is current. */
 function ageOf({ stateAgeMs, members }: Extract<FederationStatus, { isMember: true }>): string | undefined {
-  // A node of an earlier release does not tell it.
+  // A node of an earlier release does not report it.
   const isKnown = stateAgeMs !== undefined;
   if (!isKnown || members.length < 2 || (stateAgeMs !== null && stateAgeMs <= STATE_AGE_MS_MAX)) return undefined;
   const since =
@@ -254,7 +254,7 @@ export async function federationRelayCommand(): Promise<number> {
       finished.resolve(1);
     });
   });
-  // The node has ended. It is told by the node's end, not by signals, which a terminal sends to both.
+  // The node has exited. This process follows that, not signals, which a terminal sends to both.
   process.on('disconnect', () => {
     void succession.then((one) => one.outlive(relay)).then(() => finished.resolve(0));
   });

@@ -28,7 +28,7 @@ export async function ingressCommand(): Promise<number> {
     else if (helper !== undefined) helper.take(message as ToHelper, server).catch(fail);
     else (proxy ??= createIngressProxy(send, ended)).take(message as ToProxy).catch(fail);
   });
-  // The node has ended. It is told by the node's end, not by signals, which a terminal sends to both.
+  // The node has exited. This process follows that, not signals, which a terminal sends to both.
   process.on('disconnect', () => {
     if (helper !== undefined) helper.end();
     else if (proxy === undefined) ended();

@@ -11,7 +11,7 @@ import { layoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
-/** A healthy node answers within some ms, and somebody waits for this command. */
+/** A healthy node answers within milliseconds, and a user is waiting. */
 const ANSWER_MS = 2000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 

@@ -134,7 +134,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
 const TIMEOUT_MS = 15_000;
 
 /**
- * `kontiki join-token`: prints the token that another node needs to join. Any node can give it, also when the machine of the
+ * `kontiki join-token`: prints the token that another node needs to join. Any node can give it, even if the machine of the
  * first node is lost.
  */
 export async function joinTokenCommand(args: string[]): Promise<number> {

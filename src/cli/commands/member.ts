@@ -171,8 +171,8 @@ function membersOf(shape: Shape, { leader, voice, answers, silent, older, troubl
 }
 
 /**
- * The state of a member. The leader's view comes first, but its last news can be older than the end of a member that no longer
- * answers anybody.
+ * The state of a member. The leader's view takes precedence, but may be older than the death of a member that no longer
+ * answers.
  */
 function stateOf(seen: {
   isLeader: boolean;

@@ -22,7 +22,7 @@ export interface NamedRole {
 
 const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
-/** Lines for people; the commands among them can be typed as they stand. */
+/** Lines for users; the commands among them can be typed as they stand. */
 export function remedyFor(
   { user }: { user: string; groups: readonly string[] },
   asked: Asked,

@@ -38,7 +38,6 @@ const HIDDEN: Secret = {
   },
 };
 
-/** `kontiki net why https://NAME/PATH`: reads what the table of the proxies is made of, and has it explained. */
 export const isUrl = (text: string): boolean => /^https?:\/\//i.test(text);
 
 const list = async <T extends KubeObject>(get: Get, path: string): Promise<T[]> =>
@@ -127,7 +126,7 @@ const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': HIDDEN_PEM } };
 export async function readGateways(get: Get): Promise<GatewayObjects> {
   const list = async <T extends KubeObject>(resource: string, kind: string, version = 'v1'): Promise<T[]> => {
     const items = await listOrNone<T>(get, `/apis/${GROUP}/${version}/${resource}`);
-    // The items of a list do not name their kind, by which routes are told apart.
+    // List items do not name their kind, which is needed to distinguish routes.
     return items.map((one) => ({ ...one, kind }));
   };
   const [classes, gateways] = await Promise.all([

@@ -20,7 +20,7 @@ export async function leaderOf(directory: string, { clusterId }: Identity): Prom
     // A cluster that was restored from a backup accepts the same certificates.
     return leader?.clusterId === clusterId ? leader.name : undefined;
   } catch {
-    return undefined; // A damaged kubeconfig must not stand in the way of a recovery.
+    return undefined; // A damaged kubeconfig must not block a recovery.
   }
 }
 

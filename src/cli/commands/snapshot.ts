@@ -203,7 +203,7 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
   }
 }
 
-/** Refuses an incomplete log: a backup without acknowledged writes would seem good until somebody needs it. */
+/** Refuses an incomplete log: a backup without acknowledged writes would seem good until it is needed. */
 function checkWhole(path: string, log: ReadLog): void {
   if (log.repairTo !== undefined) throw notWhole(path, `${missingOf(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);

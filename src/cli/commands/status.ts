@@ -184,7 +184,7 @@ function lineOf(name: string, view: View): NodeLine {
     pid: answer?.pid ?? null,
     address: address === undefined ? '-' : `https://${address}`,
     ...indexesOf(answer, leader),
-    // A removed node does not hear that it was.
+    // A removed node may not learn of its removal.
     ready: isOlder ? null : !removed && (answer?.ready ?? false),
     unready: removed
       ? "it was removed from the cluster; 'kontiki join TOKEN@HOST:PORT --anew' on its machine rejoins it with its volumes"

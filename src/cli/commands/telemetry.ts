@@ -25,7 +25,7 @@ export async function telemetryCommand(): Promise<number> {
     finished.resolve(1);
   };
   process.on('message', (message) => void telemetry.take(message as ToTelemetry).catch(fail));
-  // The node has ended. It is told by the node's end, not by signals, which a terminal sends to both.
+  // The node has exited. This process follows that, not signals, which a terminal sends to both.
   process.on('disconnect', () => void telemetry.take({ type: 'end' }).catch(fail));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
   spareMemory();

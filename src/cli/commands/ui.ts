@@ -18,7 +18,7 @@ const LOGIN = { method: 'POST', path: '/ui/login', body: undefined, timeoutMs: T
 const LOGOUT = { ...LOGIN, path: '/ui/logout' };
 /** The first of them that is there opens an address in the browser of the desktop. */
 const OPENERS = ['xdg-open', 'open'];
-/** Leads the browser on. The command line of a program is readable for everybody on the machine, this file only for its owner. */
+/** A file that redirects the browser. Any user of the machine can read a command line, but only the owner can read this file. */
 const DOOR = 'ui-login.html';
 
 export const FLAGS = {
@@ -40,7 +40,7 @@ export async function uiCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-/** For somebody who has lost a browser, or its session. */
+/** For a user who has lost a browser, or its session. */
 async function signOut(data: string, kubeconfig: unknown): Promise<number> {
   const layout = layoutOf(data);
   if (typeof kubeconfig === 'string') await openKubeconfig(kubeconfig).post(LOGOUT.path);

@@ -63,7 +63,7 @@ const LOCAL = fileURLToPath(new URL('../../../cluster-config/local.yaml', import
 const NODES = { min: 1, max: 9 };
 const PORTS = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODES.max };
 
-/** A file of people, read like flags. Faults: CONFIG_INVALID. */
+/** A file of users, read like flags. Faults: CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
   const read = readSettings(path, 'the file') ?? {};
   if (typeof read === 'object' && !Array.isArray(read)) return read as Record<string, unknown>;
@@ -333,7 +333,7 @@ function takenPorts(layout: Layout, shape: Shape): { port: number; use: string }
 }
 
 /**
- * Aborted by the first Ctrl-C or SIGTERM. Later signals do nothing: people press Ctrl-C again, and npm may pass on a signal that
+ * Aborted by the first Ctrl-C or SIGTERM. Later signals do nothing: users press Ctrl-C again, and npm may pass on a signal that
  * the terminal has sent already. The nodes do not belong to the terminal, so they would continue if this process ended before them.
  */
 function untilSignal(): AbortSignal {
@@ -349,7 +349,7 @@ async function unlessInterrupted<T>(signal: AbortSignal, work: () => Promise<T>)
   });
   interrupted.catch(() => undefined); // An interruption after the start is no failure.
   const working = work();
-  working.catch(() => undefined); // Nobody waits for the start after an interruption.
+  working.catch(() => undefined); // After an interruption nothing awaits the start.
   return await Promise.race([working, interrupted]);
 }
 

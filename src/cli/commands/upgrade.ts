@@ -107,7 +107,7 @@ async function plan(args: string[]): Promise<number> {
   return await showPlan(layout, readCluster(layout), { release, isJson: flags.values['json'] === true });
 }
 
-/** Faults: CLI_UNHEALTHY tells what is wrong with the cluster, and what that means for the upgrade. */
+/** Faults: CLI_UNHEALTHY says what is wrong with the cluster, and what that means for the upgrade. */
 async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Promise<void> {
   let last: string | undefined;
   try {
@@ -154,7 +154,10 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 
-/** The way to start the node again: by its unit, or as `kontiki up --host` and `kontiki join` have started it. Faults: CLI_NO_RESTART, KEY_FILE. */
+/**
+ * How to restart the node: through its unit, or as `kontiki up --host` and `kontiki join` started it. Faults: CLI_NO_RESTART,
+ * KEY_FILE.
+ */
 async function restarterOf({ directory }: Layout, program: string): Promise<() => Promise<void>> {
   const pid = await holderPidOf(directory);
   const unit: Unit | undefined = pid === undefined ? undefined : await unitOf(pid);
@@ -202,7 +205,7 @@ type Running =
 
 /**
  * What the node of this machine says of itself: a server by its API, an agent by a file, since it has no right to ask the cluster.
- * Undefined: it does not run, or does not answer.
+ * Undefined if it does not run, or does not answer.
  */
 async function runningNode(layout: Layout): Promise<Running | undefined> {
   const agent = agentStatusIn(layout.directory);

@@ -30,7 +30,7 @@ export const TASKS = {
 
 /** While a copy is filled. */
 const FILL_POLL_MS = 2000;
-/** Nobody waits longer for a copy to which nothing comes. */
+/** The command stops waiting for a copy that makes no progress for this long. */
 const STILL_MS = 5 * 60_000;
 
 export async function volumeCommand(args: string[]): Promise<number> {

@@ -24,7 +24,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
   const directory = resolve(positionals[0]!);
   // Threads inherit both from the one that starts them, and those that write and sync files start with the first such work.
   try {
-    // Whoever writes to a volume waits for this process, as for the threads of the kernel that it stands for.
+    // Every write to a volume waits for this process, as it would for the kernel's I/O threads.
     setPriority(constants.priority.PRIORITY_HIGH);
   } catch {
     // Some containers do not allow it.
@@ -41,7 +41,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
     answerFor: (agent) => answerFor(volumes, agent),
     gone: () => finished.resolve('gone'),
   });
-  // Nobody reads it when the node has ended.
+  // Nothing reads it once the node has exited.
   process.stderr.on('error', () => undefined);
   try {
     await volumes.start(await inherit());
@@ -66,9 +66,9 @@ export async function volumesCommand(args: string[]): Promise<number> {
 const PR_SET_IO_FLUSHER = 57;
 
 /**
- * Where memory is short, the kernel lets a process wait until the data of others is written. This process would wait for itself, and with it
- * all who write to its volumes: seen where both were in one control group of the old kind (cgroup-v1/memory.rst) that was nearly full.
- * Returns false where the kernel cannot be told, as without the capability SYS_RESOURCE.
+ * Under memory pressure, the kernel throttles a process until others' dirty data is written. This process would then wait for
+ * itself, and block all writers of its volumes; that was seen with both in one nearly full cgroup v1 (cgroup-v1/memory.rst).
+ * Returns false if the exemption cannot be set, as without the capability SYS_RESOURCE.
  */
 function neverWaitsForItself(): boolean {
   try {
@@ -79,7 +79,7 @@ function neverWaitsForItself(): boolean {
   }
 }
 
-/** The bytes that the old kind of control groups allows this process; undefined: there is none, or no limit. */
+/** The bytes that the old kind of control groups allows this process; undefined if there is none, or no limit. */
 function oldMemoryLimit(): number | undefined {
   try {
     const group = /^\d+:(?:[^:]+,)?memory(?:,[^:]+)?:(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];

@@ -42,7 +42,6 @@ const TAIL = `  for ((i = from; i < COMP_CWORD; i++)); do
 complete -F _kontiki kontiki
 `;
 
-/** Completion for bash. It works without the package bash-completion. */
 export function bashCompletion(commands: readonly CommandDescription[]): string {
   const names = [...commands.map(({ name }) => name), 'help'];
   return [

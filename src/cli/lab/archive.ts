@@ -26,7 +26,7 @@ import { readTextFile } from '#src/host/user-files.ts';
 const ARCHIVE_BYTES_MAX = 1024 ** 3;
 const DIFFERENCES_TOLD = 10;
 const RESULTS = 'results.json';
-/** The experiment's files lie in this folder of the archive, as they lie beside each other here. */
+/** The archive's folder for the experiment's files, which keep their relative paths. */
 const FILES = 'files';
 
 /** All files that the experiment uses, itself included, and the modules that its modules import. */

@@ -1,6 +1,6 @@
 /**
- * The exercises of `kontiki lab course`, in order. Each has a task, a file to begin with, and a judge who plays the hand-in in a world
- * that a seed draws, so that nobody can write for known faults.
+ * The exercises of `kontiki lab course`, in order. Each has a task, a starter file, and a grader that runs the submission
+ * with faults drawn from a seed, so that a solution cannot target known faults.
  */
 import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
@@ -157,7 +157,7 @@ safety: { profile: hostile, seeds: 20 }
   },
 };
 
-/** What a protocol must survive, in order: whoever fails one is told of that, and the rest would say the same. */
+/** What a protocol must survive, in order. Only the first failure is reported, since the later trials would repeat it. */
 const TRIALS: readonly { what: string; world: string; isUnder?: string }[] = [
   { what: 'nothing fails', world: 'duration: 3s' },
   { what: 'the leader dies again and again', world: 'duration: 12s\nfaults: [{ every: 3s, kill: leader }]' },

@@ -24,7 +24,10 @@ const WORKLOAD_SETTINGS = {
   gpuWeight: { min: 0, max: 100, tier: 'scheduler' },
 } as const;
 
-/** `onFile` is told of each file that the experiment names. Faults: UsageError when the file cannot be read, LAB_FILE with all of its mistakes. */
+/**
+ * `onFile` is called for each file that the experiment names. Faults: UsageError if the file cannot be read, LAB_FILE with
+ * all its mistakes.
+ */
 export async function experimentFrom(path: string, onFile?: (path: string) => void): Promise<Experiment> {
   let text: string;
   try {
@@ -59,7 +62,7 @@ export function experimentIn(path: string, text: string, onFile?: (path: string)
 /** An experiment on a controller, or one of its findings. Faults: UsageError. */
 export const isControllerFile = (path: string): boolean => isAboutController(namedText(path));
 
-/** The absolute path of a file that the experiment at `path` names; undefined: there is none. */
+/** The absolute path of a file that the experiment at `path` names; undefined if there is none. */
 export function fileBeside(path: string, name: string): string | undefined {
   const found = resolve(dirname(path), name);
   // An installed package contains JavaScript instead of TypeScript.

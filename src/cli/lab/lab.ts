@@ -227,7 +227,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 class EarlyEnd {
   signal: number | undefined;
   onEnd: (() => void) | undefined;
-  /** Real nodes are to be ended first, however often somebody presses. */
+  /** Real nodes are stopped first, however often the user presses Ctrl-C. */
   isPatient = false;
   #atMs = 0;
   readonly #end = (_name: NodeJS.Signals, number: number): void => {

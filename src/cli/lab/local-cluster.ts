@@ -114,7 +114,7 @@ export class LocalCluster {
     });
   }
 
-  /** Each fault ends by itself, whatever becomes of this process. Returns the id by which `changed` knows it. */
+  /** Each fault ends by itself, even if this process dies. Returns the id by which `changed` knows it. */
   async happen({ kind, lastsMs, amount }: PlannedFault, nodes: readonly string[]): Promise<number> {
     const id = (this.#faults += 1);
     const untilMs = Date.now() + Math.min(lastsMs, LEASE_MS_MAX);

@@ -1,5 +1,5 @@
 /**
- * `kontiki lab run --target local`: plays the runs of an experiment on real processes of this machine, one after the other. Both
+ * `kontiki lab run --target local`: plays the runs of an experiment on real processes of this machine, one at a time. Both
  * runs of a pair have the same faults and requests, but times are real, so delays differ.
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -111,7 +111,7 @@ export async function playLocally(
   try {
     await Promise.race([play(), ended]);
   } finally {
-    // After an early end there is nothing left, and `down` would wait for ever.
+    // After an early end there is nothing left, and `down` would wait forever.
     await Promise.race([cluster?.down(), ended]);
   }
   return outcomes;
@@ -166,7 +166,7 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
       }
     }
   })();
-  faults.catch(() => undefined); // The error is thrown below: the load goes on meanwhile, and the cluster must be removed.
+  faults.catch(() => undefined); // The error is thrown below: the load continues meanwhile, and the cluster must be removed.
   await load.play(world, seed);
   await faults;
   const endMs = Date.now();

@@ -1,5 +1,5 @@
 /**
- * Coordinates the restarts of killed nodes with the end of their experiment. Each restart is a process of its own (restart.ts),
+ * Coordinates the restarts of killed nodes with the end of their experiment. Each restart is a separate process (restart.ts),
  * and must not start a node after the others have been ended. So it writes a mark before it checks that the experiment still
  * runs, and the end of the experiment waits until all marks are gone.
  */

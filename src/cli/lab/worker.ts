@@ -7,14 +7,14 @@ import { Player } from './player.ts';
 const SIGN_OF_LIFE_MS = 1000;
 
 const player = new Player();
-/** When the parent has ended, nobody needs the answer. */
+/** If the parent has exited, the result is not needed. */
 const tell = (message: object): void => {
   if (process.connected) process.send?.(message, () => undefined);
 };
 let isWarm = false;
 /**
- * Saves compiled modules for the next start after the first run only. At its exit Node would also save the modules of the
- * experiment, which are thousands because they are read anew for each run.
+ * Saves the compile cache after the first run only. At exit Node would also save the experiment's modules, which are
+ * thousands because they are reloaded for each run.
  */
 const answer = (message: object): void => {
   tell(message);
@@ -25,7 +25,7 @@ process.on('message', ({ run, shrinks }: { run: Run; shrinks: boolean }) => {
   if (shrinks) void player.shrink(run).then((shrunk) => answer({ shrunk }));
   else void player.play(run).then((outcome) => answer({ outcome }));
 });
-// Ctrl-C reaches this process, too; the parent decides what becomes of the run.
+// Ctrl-C reaches this process too; the parent decides what happens to the run.
 process.on('SIGINT', () => undefined);
 // A normal exit would save the other modules, too.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));

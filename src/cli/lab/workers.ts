@@ -13,8 +13,8 @@ import { COMPILE_CACHE } from '../local/processes.ts';
 const SILENCE_MS_MAX = 20_000;
 
 /**
- * The number of runs after which a worker is replaced. It reads the modules of the experiment anew for each run, and Node never
- * frees them.
+ * The number of runs after which a worker is replaced. It reloads the experiment's modules for each run, and Node never frees
+ * them.
  */
 const READINGS_MAX = 500;
 

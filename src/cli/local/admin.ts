@@ -121,7 +121,7 @@ export interface Asked {
   odd: ReadonlyMap<string, string>;
 }
 
-/** A node with an empty data directory begins a cluster of its own unless it is told to join one. */
+/** A node with an empty data directory starts its own cluster unless it is configured to join one. */
 const STRANGER =
   "the node there belongs to another cluster; it may have restarted without its data; see 'A lost disk' in docs/repair.md";
 /** A node whose clock is wrong takes a valid certificate for one that has expired or is not yet valid. */
@@ -224,8 +224,8 @@ export async function bestFirst(layout: Layout, shape: Shape): Promise<ShapeNode
 export const NEAR_MS = 300;
 
 /**
- * Like `bestFirst`, for requests that go on to the next node only when one fails. If the first node knows a leader, no other has to be
- * greeted, which takes as long as the rest of a request, or waited for, if its machine has no power.
+ * Like `bestFirst`, for requests that try the next node only when one fails. If the first node knows a leader, no other needs
+ * a handshake, which takes as long as the rest of a request, or times out if its machine is off.
  */
 async function* oneByOne(layout: Layout, shape: Shape): AsyncGenerator<ShapeNode> {
   const [first] = shape.nodes;

@@ -1,4 +1,4 @@
-/** What became of the scheduled backups, as the cluster keeps it (docs/operations.md). */
+/** The status of scheduled backups, as the cluster records it (docs/operations.md). */
 import { humanDuration } from '#src/api/human-duration.ts';
 import {
   type ClusterSettings,
@@ -18,7 +18,7 @@ const ANSWER_MS_MAX = 3000;
 
 export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
 
-/** Undefined: there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
+/** Undefined if there is no schedule, or the node does not answer. `node`: the leader, or another one that answers. */
 export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
@@ -55,7 +55,7 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
     goodAt === undefined
       ? `backup: none has succeeded yet${then}`
       : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
-    // Nothing else tells of it before somebody needs a backup.
+    // Nothing else reports it before a backup is needed.
     ...(goodAt === undefined
       ? []
       : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),

@@ -110,7 +110,7 @@ export function copyDurably(path: string, copy: string): void {
     cpSync(path, aside, {
       recursive: true,
       verbatimSymlinks: true,
-      // A node that was killed leaves its sockets, which nobody could copy.
+      // A killed node leaves its sockets behind, which cannot be copied.
       filter: (source) => !OF_CONTAINERS.some((name) => source === join(path, name)) && !lstatSync(source).isSocket(),
     });
     syncTree(aside);

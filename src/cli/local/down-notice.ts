@@ -9,7 +9,6 @@ import type { Layout } from './layout.ts';
 const NOTE = '.down';
 const LOOK_MS = 500;
 
-/** Tells an `up` in the foreground that `kontiki down` in another terminal has ended its cluster. */
 export async function noteDown({ directory }: Layout): Promise<void> {
   try {
     await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);

@@ -35,8 +35,8 @@ export interface EndedNode {
 }
 
 /**
- * Removes everything that can be removed, and prints the rest as errors. True when nothing is left. `isHeld`: the node stands still and has
- * its lock.
+ * Removes everything that can be removed, and prints the rest as errors. Returns true if nothing is left. `isHeld`: the node
+ * is paused and holds its lock.
  */
 export async function removeRemains(nodes: readonly EndedNode[], { isHeld = false } = {}): Promise<boolean> {
   /** By cluster. */

@@ -26,7 +26,7 @@ const TAIL_BYTES = 64 * 1024;
  * cheaper, but a node then takes more memory and its pauses are much longer. To read a snapshot takes longer with it, too: all that a
  * snapshot consists of stays, and is copied in any case.
  * The old generation may grow to 96 MB before its first collection, which would otherwise happen while a node starts, and again in
- * the first moments of a new leader, when everybody waits for it.
+ * the first moments of a new leader, when all clients wait for it.
  * Young objects collected by one thread make no difference to a write or a GET. TurboFan after a fifth of the calls makes the first GETs
  * of a node a sixth quicker, but its start costs a third more processor time, and its first writes a sixth. A start without any optimizing
  * compiler, or without Sparkplug, takes as long as with them: what their threads save, the main one needs.
@@ -138,7 +138,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   try {
     await writeClusterFile(layout.pid(node), JSON.stringify(record));
   } catch (error) {
-    // Without its pid file nobody would find the process again.
+    // Without its pid file the process could not be found again.
     child.kill('SIGKILL');
     const message = `node ${node} was not started, since ${layout.pid(node)} cannot be written: ${messageOf(error)}`;
     throw new Fault('CLI_SPAWN', message, 'later', error);

@@ -25,10 +25,6 @@ export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null)
   return parseTimes(settingsOf(layout, name).times);
 }
 
-/**
- * Lets a node of a local cluster with an empty data directory join through a running node. This applies to the first node, too:
- * with the settings of its first start it would begin another cluster at the same addresses.
- */
 export const hasData = (layout: Layout, { name }: ShapeNode): boolean =>
   existsSync(`${layout.data(name)}/identity.json`);
 

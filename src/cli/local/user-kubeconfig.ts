@@ -41,7 +41,7 @@ export interface Credentials {
 
 /**
  * The kubeconfigs that a command reads, by the rules of kubectl: that of `--kubeconfig`, or those of KUBECONFIG, or `~/.kube/config`.
- * Undefined: the command asks the cluster of `--data`, or the one that lies here.
+ * Undefined: the command asks the cluster of `--data`, or the local one.
  */
 export function kubeconfigsOf({ values }: Pick<Flags, 'values'>): string[] | undefined {
   const { kubeconfig, data } = values;

@@ -26,10 +26,6 @@ export interface View {
   survival: string | null;
 }
 
-/**
- * Collects what commands know about a cluster: the reports of the nodes that answer, and the leader's view of all members. One
- * node that answers is enough for that.
- */
 export async function viewOf(layout: Layout, shape: Shape): Promise<View> {
   const asked = await askAll(layout, shape);
   const answers = new Map([...asked.answers].map(([name, answer]) => [shape.partial ? answer.name : name, answer]));

@@ -1,7 +1,7 @@
 /**
- * `kontiki join … --anew`: the node of this machine joins a cluster again, after its membership has ended or its cluster started over elsewhere.
- * The volumes of Pods stay where they are, and so do its containers. What it had of its membership is put aside, not removed: it may
- * be the last copy of something.
+ * `kontiki join … --anew`: this machine's node rejoins a cluster, after its removal or after the cluster was restored
+ * elsewhere. Its volumes and containers stay. Its old membership data is moved aside, not deleted: it may be the last copy of
+ * something.
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Findings as people read them: what was measured, what it means, what changes it. */
+/** Findings as users read them: what was measured, what it means, what changes it. */
 import type { Finding } from '#src/cluster/findings.ts';
 import { listOf } from '#src/cluster/voters.ts';
 import { asTyped } from '../self.ts';

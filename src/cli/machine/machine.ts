@@ -1,6 +1,6 @@
 /**
- * This machine as one node of a cluster of several machines: `kontiki up --host` begins one, `kontiki join` joins one. The node goes
- * on in the background. Its data directory also holds its settings, so that a later start needs no flags.
+ * This machine as one node of a cluster of several machines: `kontiki up --host` starts one, and `kontiki join` joins one.
+ * The node runs in the background. Its data directory also holds its settings, so that a later start needs no flags.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -88,7 +88,7 @@ export async function startMachine(directory: string, settings?: Settings): Prom
   const pid = await spawnServer(layout, node);
   const status = await (isAgent ? untilAgentRuns(layout, node, { pid, isFirst }) : untilReady(layout, node)).catch(
     async (error: unknown) => {
-      // A first start that fails, for example with an expired token, must not be in the way of the next one.
+      // A failed first start, for example with an expired token, must not block the next one.
       if (settings !== undefined && !isThere(join(layout.directory, IDENTITY))) {
         await endProcess(layout, node, STOP_GRACE_MS);
         rmSync(layout.settings(node), { force: true });
@@ -184,7 +184,7 @@ async function untilReady(layout: Layout, node: string): Promise<NodeStatus> {
     const shape = readCluster(layout);
     const [own] = shape.nodes;
     const { answers } = await askAll(layout, { ...shape, nodes: own === undefined ? [] : [own] });
-    // A first node may be ready a moment before the cluster knows its address, which the next machine is told.
+    // A first node may be ready a moment before the cluster knows its address, which the next machine needs.
     return [...answers.values()].find(({ ready, name, apis }) => ready && apis?.[name] !== undefined);
   });
 }

@@ -1,4 +1,4 @@
-/** Examines this machine before its node starts. Only what cannot work is refused; all else is told. */
+/** Examines this machine before its node starts. Only what cannot work is refused; the rest gives warnings. */
 import { createServer } from 'node:net';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Finding } from '#src/cluster/findings.ts';

@@ -91,7 +91,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
     ),
     ...nodes.flatMap(({ folder, data, settings, log }) => [
       add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
-      // Written anew, since a comment may hold a token, too.
+      // Serialized again, since a comment may hold a token too.
       add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettings(settings), secrets))),
       add(
         `${folder}/command-line.txt`,

@@ -47,7 +47,7 @@ export function coreChoice(given: string): CoreChoice {
 
 /** A program that is silent for longer than this hangs. Time in which it waits for a processor does not count. */
 const ANSWER_MS = 10_000;
-/** Most answers come long before the first look at the program's processor time. */
+/** Most responses arrive long before the program's processor time is first checked. */
 const LOOK_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
@@ -55,7 +55,7 @@ const NAP_MS = 0.05;
 const NAP_MS_MAX = 1;
 /** After a look the program is known to be slow. Short naps would add up to the processor time after which a worker counts as hung. */
 const SLOW_NAP_MS = 10;
-/** Of what a program has said on its way out. */
+/** How much of a program's last output is kept. */
 const LAST_WORDS = 300;
 const WORDS_MAX = 1024 * 1024;
 
@@ -163,7 +163,7 @@ class Line {
     this.#from = openSync(from, O_RDONLY | O_NONBLOCK);
     this.#words = openSync(words, 'w+');
     const theirs = [openSync(to, 'r'), openSync(from, 'w')];
-    // The names are not needed any more, and nobody has to clean up after a process that is killed.
+    // The names are no longer needed, and a killed process then leaves nothing to clean up.
     rmSync(folder, { recursive: true });
     const [program = '', ...more] = run;
     this.#process = spawn(program, more, { stdio: [...theirs, this.#words] });

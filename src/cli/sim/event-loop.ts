@@ -5,7 +5,7 @@ import { KONTIKI } from '../self.ts';
 import type { SimOptions } from './options.ts';
 import type { SeedOutcome } from './totals.ts';
 
-/** Events between two looks at the real world (signals, output). */
+/** The events between two turns of the real event loop (signals, output). */
 const stepsPerTurn = 20_000;
 /** A core that is a program makes events slow, most of all on a busy machine, and a worker must still give its signs of life. */
 const turnMsMax = 500;
@@ -72,7 +72,7 @@ export function settled(): Promise<void> {
 function settleWaiting(): void {
   isTurning = true;
   try {
-    // One after the other: what follows from the first has settled before the second goes on.
+    // Sequentially: the consequences of the first have settled before the second continues.
     for (let i = 0; i < settledPerTurn && waiting.length > 0; i += 1) {
       waiting.shift()?.();
       runMicrotasks();

@@ -4,7 +4,6 @@ import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import type { SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
 
-/** The options of `kontiki sim` for its seeds. */
 export const TIERS = ['nodes', 'consensus', 'federation'] as const;
 
 /** The options for one seed. */
@@ -20,6 +19,6 @@ export interface SimOptions {
   core?: CoreChoice;
   /** A planted mistake of the tier of federations. */
   mistake?: SiteMistake | undefined;
-  /** Tells what happened in the run; only in the tier of federations. */
+  /** Prints what happened in the run; only in the tier `federation`. */
   story?: boolean;
 }

@@ -33,7 +33,7 @@ export function judge({
   const spare = lossesSurvived(leader.replica, troubles);
   const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;
   if (!isFit) return { ...known, trouble: survivalNow(leader.replica, troubles) };
-  // A standby that is gone keeps nobody from going on.
+  // A missing standby does not block the upgrade.
   const behind = leader.replica.learners.filter((id) => {
     const its = leader.replica.progress[id];
     return its !== undefined && its.lastContactMs <= LIVE_MS && !its.caughtUp;

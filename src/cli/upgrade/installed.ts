@@ -20,7 +20,7 @@ const PACKAGE_HOME = '/usr/lib/kontiki';
 const INSTALL_MS = 300_000;
 
 interface Installed {
-  /** The command that people call. */
+  /** The command that users call. */
   file: string;
   form: Release['form'];
 }

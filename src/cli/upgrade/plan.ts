@@ -1,4 +1,4 @@
-/** `kontiki upgrade --plan`: what an upgrade of all machines, one after the other, would do. It changes nothing. */
+/** `kontiki upgrade --plan`: what an upgrade of all machines, one at a time, would do. It changes nothing. */
 import type { Finding } from '#src/cluster/findings.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';

@@ -14,7 +14,6 @@ const DEBIAN: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' 
 /** The first start of a new file unpacks it. */
 const RUN_MS = 180_000;
 
-/** A release as a file: the one executable, or the Debian package. What it says of itself, and whether it runs here. */
 export interface Release {
   path: string;
   form: 'executable' | 'package';

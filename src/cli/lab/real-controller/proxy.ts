@@ -125,7 +125,7 @@ export class ApiProxy {
     await (info.isResource && info.verb === 'watch' ? this.#watch(reading) : this.#read(reading));
   }
 
-  /** A write goes on when the instance has hung up: it is under way, as in a network. */
+  /** A write continues after the instance has disconnected, as it would in a network. */
   async #write({ asked, info, resource, response }: Passing, body: Buffer): Promise<void> {
     const { gate, upstream } = this.#setup;
     const { verb, subresource } = info;

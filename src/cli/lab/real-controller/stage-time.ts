@@ -1,6 +1,6 @@
 /**
- * The time of an experiment on real processes. It stands still while the controller, the node or this process waits for a
- * processor or a disk, so a busy machine makes a run longer and not different.
+ * The clock of an experiment on real processes. It pauses while the controller, the node or this process waits for a
+ * processor or a disk, so a busy machine makes a run longer but not different.
  */
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
 import type { Time } from '#src/lab/controllers/stage.ts';
