@@ -13,7 +13,14 @@ import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts
 export const QUIET_CLASS = 'kontiki-rehearsal';
 
 /** Kinds that are reachable from outside, or that act by themselves. */
-const EXCLUDED_KINDS = new Set(['ingresses', 'cronjobs', 'jobs', 'daemonsets', 'horizontalpodautoscalers', 'networkpolicies']);
+const EXCLUDED_KINDS = new Set([
+  'ingresses',
+  'cronjobs',
+  'jobs',
+  'daemonsets',
+  'horizontalpodautoscalers',
+  'networkpolicies',
+]);
 /** Any other volume type, including one that Kubernetes adds later, may hold the original's data. */
 const OWN_VOLUMES = new Set([
   ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],

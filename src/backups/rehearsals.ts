@@ -127,7 +127,10 @@ export async function rehearse(
 }
 
 /** A node that does not enforce NetworkPolicies, if there is one. */
-async function nodeWithoutPolicies(client: Client, dataplane: Pick<Dataplane, 'capabilities'>): Promise<string | undefined> {
+async function nodeWithoutPolicies(
+  client: Client,
+  dataplane: Pick<Dataplane, 'capabilities'>,
+): Promise<string | undefined> {
   if ((await dataplane.capabilities()).mode === 'userspace') return 'this node';
   const { items } = await client.list<Node>(NODES, { isLean: true });
   return items.find(({ metadata }) => metadata.annotations?.[SUBNETS] === '')?.metadata.name;

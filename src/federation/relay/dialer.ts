@@ -114,7 +114,11 @@ export class Dialer {
   }
 
   /** `isWanted` is false if another attempt won; the Service must not get a needless connection. */
-  async #dial({ address, authorityPem }: Candidate, head: Head, isWanted: () => boolean): Promise<TLSSocket | undefined> {
+  async #dial(
+    { address, authorityPem }: Candidate,
+    head: Head,
+    isWanted: () => boolean,
+  ): Promise<TLSSocket | undefined> {
     const colon = address.lastIndexOf(':');
     const known = `${address} ${authorityPem}`;
     const session = this.#sessions.get(known);

@@ -143,7 +143,11 @@ export async function refuse(writer: LocalWriter, federation: Federation, body: 
 }
 
 /** A cluster that rejoined has a new certificate, and only the administrator can confirm that it is the same cluster. */
-async function acceptNewCertificate({ client, term }: LocalWriter, federation: Federation, cluster: string): Promise<void> {
+async function acceptNewCertificate(
+  { client, term }: LocalWriter,
+  federation: Federation,
+  cluster: string,
+): Promise<void> {
   const certificate = certificateFor(federation, cluster);
   await trustAgain({ client, term }, cluster, authorOf(cluster, certificate));
   for (const resource of [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS]) {

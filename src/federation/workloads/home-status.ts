@@ -33,7 +33,10 @@ export class HomeStatus {
       const placement = shared.placements.get(key);
       const object = objects.get(key);
       if (record.home !== federation.self || placement === undefined || object === undefined) continue;
-      if (placement.shares[federation.self] === undefined && isTtlExpired(object, this.#context.options.clock.wallMs())) {
+      if (
+        placement.shares[federation.self] === undefined &&
+        isTtlExpired(object, this.#context.options.clock.wallMs())
+      ) {
         await errors.apart('end', key, () => this.#remove(writer, key, object));
         continue;
       }

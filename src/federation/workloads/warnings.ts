@@ -40,7 +40,9 @@ export class Warnings {
     for (const [key, copy] of due.slice(0, CHECKS_MAX)) {
       this.#checks.set(key, { atMs: nowMs, warnings: await this.#warningsOf(copy) });
     }
-    return new Map([...this.#checks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])));
+    return new Map(
+      [...this.#checks].flatMap(([key, { warnings }]) => (warnings.length === 0 ? [] : [[key, warnings]])),
+    );
   }
 
   async #warningsOf({ metadata = {}, spec }: Selecting): Promise<ShareWarning[]> {

@@ -185,7 +185,8 @@ export class Home {
     for (const [client, { silentSinceMs }] of this.#sessions)
       if (silentSinceMs !== undefined && nowMs - silentSinceMs > SESSION_MS) this.#forget(client);
     this.#leases.tick(nowMs);
-    while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS) this.#failed.shift()!.answer();
+    while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS)
+      this.#failed.shift()!.answer();
     if (nowMs < this.#graceUntilMs) return;
     this.#awaited.clear();
     this.#endGrace();

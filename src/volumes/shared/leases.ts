@@ -65,7 +65,8 @@ export class Leases {
   grant(client: string, nodes: readonly bigint[]): boolean {
     const single = this.#single.get(client);
     if (single === undefined || nodes.some((node) => this.#wanted.has(node))) return false;
-    if (this.#contended.size > 0 && nodes.some((node) => (this.#contended.get(node) ?? client) !== client)) return false;
+    if (this.#contended.size > 0 && nodes.some((node) => (this.#contended.get(node) ?? client) !== client))
+      return false;
     for (const node of nodes) {
       const known = this.#holders.get(node);
       if (known === undefined) this.#holders.set(node, single);

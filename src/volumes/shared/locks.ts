@@ -167,7 +167,10 @@ export class LockTable {
   #waitsFor(wish: Lock, person: string, seen = new Set<string>()): boolean {
     const holders = (this.#held.get(wish.file) ?? []).filter(
       (lock) =>
-        lock.kind === 'fcntl' && !isSameOwner(lock, wish) && (lock.isExclusive || wish.isExclusive) && overlap(lock, wish),
+        lock.kind === 'fcntl' &&
+        !isSameOwner(lock, wish) &&
+        (lock.isExclusive || wish.isExclusive) &&
+        overlap(lock, wish),
     );
     return holders.some((holder) => {
       const name = ownerKeyOf(holder);

@@ -370,7 +370,8 @@ export class SharedMount {
           return;
         }
     }
-    const isHomeless = this.#disconnectedSinceMs !== undefined && performance.now() - this.#disconnectedSinceMs > HOME_MS;
+    const isHomeless =
+      this.#disconnectedSinceMs !== undefined && performance.now() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
