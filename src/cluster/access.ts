@@ -1,7 +1,7 @@
 /**
  * The certificates that open the API for people and tools: each is recorded when it is made, and can be withdrawn. A withdrawn one
  * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
- * Read next: node/ground.ts (refuses them).
+ * Read next: node/shared-parts.ts (refuses them).
  */
 import { Fault } from '#src/base/fault.ts';
 import { pemsIn } from '#src/base/pem.ts';

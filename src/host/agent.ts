@@ -1,6 +1,6 @@
 /**
  * One agent on a real machine: a process with the drivers that Pods need, and no others.
- * Read next: world.ts, running.ts, within.ts, src/node/agent/agent.ts.
+ * Read next: world.ts, running.ts, in-process-telemetry.ts, src/node/agent/agent.ts.
  */
 import { join, resolve } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
@@ -14,7 +14,7 @@ import { writeClusterFile } from './cluster-files.ts';
 import { AGENT_STATUS, noteAddresses } from './last-addresses.ts';
 import { spareMemory } from './spare-memory.ts';
 import { runToEnd } from './running.ts';
-import { createWithin } from './within.ts';
+import { createWithin } from './in-process-telemetry.ts';
 import { worldOf, writerOf, type HostOptions } from './world.ts';
 import { keepProblemsFile } from './problems-file.ts';
 

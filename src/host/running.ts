@@ -8,7 +8,7 @@ import { flushCompileCache } from 'node:module';
 import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { END_PODS_MS, endingOf } from '#src/node/ending.ts';
+import { END_PODS_MS, endingOf } from '#src/node/shutdown-steps.ts';
 import { giveWay } from './low-priority.ts';
 
 /** From the signal to the end, whatever hangs: well before `kontiki down` (STOP_GRACE_MS), or a supervisor, kills this process. */

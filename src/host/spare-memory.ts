@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
-import { giveBackMemory } from './give-back.ts';
+import { giveBackMemory } from './release-memory.ts';
 
 /** A start leaves about 20 MB of garbage. It is collected as soon as the process was idle for so long. */
 const FIRST_LOOK_MS = 2500;

@@ -22,7 +22,7 @@ import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveCarried } from '#src/server/apiserver/carried.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
-import { heardNow } from './hearing.ts';
+import { heardNow } from './peer-liveness.ts';
 
 /** The state of an agent that belonged to the cluster before a recovery or restore. */
 const AWAITED =

@@ -34,7 +34,7 @@ import { createMetricsRoutes } from './metrics-routes.ts';
 import { createWhy } from './why.ts';
 import { serversOf } from './companions.ts';
 import type { Allied } from './federation.ts';
-import { agentOf, type Ground } from './ground.ts';
+import { agentOf, type Ground } from './shared-parts.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
 

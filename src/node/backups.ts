@@ -10,7 +10,7 @@ import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 import type { ServerVolumes } from './volumes.ts';
 import { coverageOf, type Coverage } from '#src/backups/coverage.ts';
 import { rehearse, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';

@@ -14,7 +14,7 @@ import { createPodAnswers } from '#src/telemetry/pods.ts';
 import { logSettingsWith } from '#src/telemetry/settings.ts';
 import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
 import { apiAddressOf } from './config.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
 import { createOwnMetricApis, type OwnMetricApis } from './own-metric-apis.ts';
 import { versionInfo } from './version.ts';

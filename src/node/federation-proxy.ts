@@ -30,7 +30,7 @@ import { reachOf } from '#src/federation/workloads/acceptance.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 
 const PATH = 'proxy';
 const BY_LEADER = 'federation.proxy';

@@ -15,7 +15,7 @@ import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 
 const TABLE_KEY = '/kontiki/federation/relay';
 const LOOK_MS = 1_000;

@@ -25,7 +25,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { FarFlow, AskedPort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
 import type { ServicesPart } from './federation-services.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 import { versionOf } from './version.ts';
 import type { Asked, Why } from './why.ts';

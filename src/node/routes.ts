@@ -23,7 +23,7 @@ import type { Rotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
 import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { Examiner } from './examination.ts';
-import { heardNow } from './hearing.ts';
+import { heardNow } from './peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Sealing } from '#src/server/registry/sealing/sealing.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';

@@ -13,7 +13,7 @@ import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { AgentDoor, AgentView } from './agents.ts';
 import { clockAheadMs } from './clock-watch.ts';
-import type { DiskRoom } from './disk-room.ts';
+import type { DiskRoom } from './disk-space.ts';
 import type { Health, HealthReport, MemberState } from './health/health.ts';
 
 const READY_LAG_MAX_ENTRIES = 1000;

@@ -31,7 +31,7 @@ import { volumeNamed } from '#src/volumes/names.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { Ground } from './ground.ts';
+import type { Ground } from './shared-parts.ts';
 import type { NodeOptions } from './options.ts';
 import { createVolumeNotices } from './volume-notices.ts';
 

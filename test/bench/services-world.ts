@@ -5,7 +5,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
-import { rulesetText } from '#src/drivers/dataplane/ruleset.ts';
+import { rulesetText } from '#src/drivers/dataplane/service-nftables.ts';
 import { createProxy } from '#src/network/proxy.ts';
 import { createRules, serviceRules } from '#src/network/service-rules.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';

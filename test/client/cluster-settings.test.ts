@@ -7,7 +7,7 @@ import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { dataOf, readSettings, SECTIONS, SETTINGS, type Section } from '#src/client/cluster-settings.ts';
-import { SETTINGS_CHECKS } from '#src/node/ground.ts';
+import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
 import { giveManifests } from '#src/server/registry/default-objects.ts';
 import { FILE, fileText, OBJECTS } from '#test/scripts/settings-kind.ts';
 import { refusal } from '#test/server/registry/admission/support.ts';

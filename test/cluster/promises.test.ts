@@ -8,7 +8,7 @@ import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import { survivalOf } from '#src/cluster/voters.ts';
 import type { RunningNode } from '#src/lab/sim/consensus/group-state.ts';
-import { fullDisk } from '#src/node/disk-room.ts';
+import { fullDisk } from '#src/node/disk-space.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';

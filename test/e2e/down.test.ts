@@ -6,7 +6,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
-import { tableName } from '#src/drivers/dataplane/ruleset.ts';
+import { tableName } from '#src/drivers/dataplane/service-nftables.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { background, canMakeNetns, eventually, isRoot, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { policyRuleset } from '#src/drivers/dataplane/policy-ruleset.ts';
+import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
 import { connectedPods, podPolicies, type PolicyFacts } from '#src/network/policy-rules.ts';
 import type { PodPolicy } from '#src/base/ports/dataplane.ts';
 

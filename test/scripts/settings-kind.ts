@@ -1,7 +1,7 @@
 /**
  * Writes cluster-config/manifests/settings.jsonl: the kind that has the settings of the whole cluster, and its only object. Run it after
  * a change of the tables here: `node test/scripts/settings-kind.ts`. The schema has names, types and what `kubectl explain` says; values
- * are judged by SETTINGS_CHECKS (src/node/ground.ts), which know more and say it better.
+ * are judged by SETTINGS_CHECKS (src/node/shared-parts.ts), which know more and say it better.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -7,7 +7,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 import { announceToNeighbours } from './arp.ts';
-import { tableName } from './ruleset.ts';
+import { tableName } from './service-nftables.ts';
 
 /** A machine whose node process has died has it for this long beside the one that has taken over. Clients of both are served. */
 export const ADDRESS_SECONDS = 10;

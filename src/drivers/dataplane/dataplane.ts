@@ -1,7 +1,7 @@
 /**
  * The data plane driver: picks what this process may do. Root with ip, nft and nsenter: routed
  * veths and nftables. Otherwise: addresses of the engine or of loopback, and a userspace proxy.
- * Read next: routed.ts, ruleset.ts (the table as text), leftovers.ts.
+ * Read next: routed.ts, service-nftables.ts (the table as text), leftovers.ts.
  */
 import { hash, randomBytes } from 'node:crypto';
 import { messageOf } from '#src/base/fault.ts';

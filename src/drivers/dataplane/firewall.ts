@@ -8,7 +8,7 @@ import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
 import { familiesOf } from './family.ts';
-import { PASSING_MARK, tableName } from './ruleset.ts';
+import { PASSING_MARK, tableName } from './service-nftables.ts';
 
 /** The tables of iptables, whose chains Docker and ufw use. */
 const IPTABLES = 'ip filter';

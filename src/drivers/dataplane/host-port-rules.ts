@@ -10,8 +10,8 @@ import { messageOf } from '#src/base/fault.ts';
 import { placesOf, type HostPortPlaces } from '../host-ports/listen-addresses.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, inFamily, IPV4, IPV6, isOfRange, type Family } from './family.ts';
-import { policyTableName } from './policy-ruleset.ts';
-import { DNS_PORT, loopbackChains, tableName } from './ruleset.ts';
+import { policyTableName } from './network-policy-nftables.ts';
+import { DNS_PORT, loopbackChains, tableName } from './service-nftables.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_APPLIED: ProblemKind = {

@@ -9,9 +9,9 @@ import { deviceOf, devicePrefix, tunnelOf, wireguardOf } from './devices.ts';
 import { closeForwarding } from './firewall.ts';
 import { hostPortTableName } from './host-port-rules.ts';
 import { createOwnership } from './ownership.ts';
-import { policyTableName } from './policy-ruleset.ts';
+import { policyTableName } from './network-policy-nftables.ts';
 import { removeRoutes } from './routes.ts';
-import { tableName } from './ruleset.ts';
+import { tableName } from './service-nftables.ts';
 
 interface Programs {
   ip: string;

@@ -4,9 +4,9 @@ import type { Log } from '#src/base/ports/log.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, familyOf } from './family.ts';
 import type { HostPortProgram } from './host-port-rules.ts';
-import { policyRuleset, policyTableName } from './policy-ruleset.ts';
+import { policyRuleset, policyTableName } from './network-policy-nftables.ts';
 import { reportRestored } from './restored.ts';
-import { isMissing } from './ruleset.ts';
+import { isMissing } from './service-nftables.ts';
 
 interface PolicyProgram {
   apply(network: NodeNetwork, policies: readonly PodPolicy[]): Promise<void>;

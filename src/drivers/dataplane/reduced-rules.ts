@@ -3,7 +3,7 @@
  * a rare feature, or one bad object, would take all Services down.
  */
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
-import type { TableForm } from './ruleset.ts';
+import type { TableForm } from './service-nftables.ts';
 
 /** Each check starts nft. One refused Service among 10,000 takes about 30. */
 const CHECKS_MAX = 100;

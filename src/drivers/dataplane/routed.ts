@@ -26,7 +26,7 @@ import { createWireguard, type Wireguard } from './wireguard.ts';
 import { createServiceFamilies } from './service-families.ts';
 import { createPolicyProgram } from './policy-program.ts';
 import { createFirewallWatch } from './firewall-watch.ts';
-import { tableName } from './ruleset.ts';
+import { tableName } from './service-nftables.ts';
 import { createPodView, selfTestService } from './self-test.ts';
 import { attempt, observe } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';

@@ -9,7 +9,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
 import { basicOf } from './reduced-rules.ts';
-import { disarmText, isMissing } from './ruleset.ts';
+import { disarmText, isMissing } from './service-nftables.ts';
 import { createServiceListeners } from './service-listeners.ts';
 
 const PROXIED: ProblemKind = {

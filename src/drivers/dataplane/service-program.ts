@@ -13,7 +13,7 @@ import { run } from '../system/commands.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { reduce, reduced, type Reduction } from './reduced-rules.ts';
 import { reportRestored } from './restored.ts';
-import { changeText, isMissing, rulesetText, stampText, tableName, type TableForm } from './ruleset.ts';
+import { changeText, isMissing, rulesetText, stampText, tableName, type TableForm } from './service-nftables.ts';
 import { ServiceTable } from './service-table.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';

@@ -32,7 +32,7 @@ import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import type { AgentReport, Servers } from '../agent-report.ts';
 import { firstStartSucceeded } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';
-import { END_PODS_MS, endingOf } from '../ending.ts';
+import { END_PODS_MS, endingOf } from '../shutdown-steps.ts';
 import type { Health, HealthReport } from '../health/health.ts';
 import { type Links, openLinks, prepareNetwork } from '../links.ts';
 import { createMemberGuard } from '../member-guard.ts';

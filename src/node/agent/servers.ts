@@ -15,7 +15,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Relative, Wire } from '#src/consensus/wire/wire.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
-import { heardNow } from '../hearing.ts';
+import { heardNow } from '../peer-liveness.ts';
 
 const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;

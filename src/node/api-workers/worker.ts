@@ -20,7 +20,7 @@ import { createSealing } from '#src/server/registry/sealing/sealing.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
-import { registryOf } from '../ground.ts';
+import { registryOf } from '../shared-parts.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
 import { logOf } from '#src/base/log.ts';
 import { createProblemSender, type ProblemMessage } from '#src/base/problem-relay.ts';

@@ -10,7 +10,7 @@ import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Counted } from '#src/base/metrics.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { NodeConfig } from '../config.ts';
-import type { Ground } from '../ground.ts';
+import type { Ground } from '../shared-parts.ts';
 import type { HostFacts } from '../options.ts';
 import { leaderlessAt } from '../status.ts';
 import { versionInfo } from '../version.ts';

@@ -1,6 +1,6 @@
 /**
  * The state of a volume's writer: the record, its copies, and the operations in flight. These files change it: operations.ts
- * (requests and their order), copies.ts (connected and excluded copies), marks.ts (what is in sync, and what each copy
+ * (requests and their order), copies.ts (connected and excluded copies), marks-and-resync.ts (what is in sync, and what each copy
  * lacks), takeover.ts (until it serves). They call each other only in this order; work that an earlier one leaves for a later
  * one sets `isDue`, and writer.ts runs it.
  */

@@ -211,7 +211,7 @@ export function settleFlushes(core: Core, nowMs: number): void {
   for (const flush of flushes) settle(core, flush, nowMs);
 }
 
-/** A copy was excluded, and the others do not have a newer mark than it yet. marks.ts starts one. */
+/** A copy was excluded, and the others do not have a newer mark than it yet. marks-and-resync.ts starts one. */
 function lacksMark(core: Core, { request }: Operation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;

@@ -5,7 +5,7 @@
 import type { Core, Peer } from './core.ts';
 import { firstMark, type FromCopy } from './messages.ts';
 import { end, release } from './operations.ts';
-import { beginMark } from './marks.ts';
+import { beginMark } from './marks-and-resync.ts';
 import { greet, beat, mayLackAll } from './copies.ts';
 
 /** The marks of this generation are in use already: the record is older than the copies, as after a restore of the cluster. */

@@ -18,7 +18,7 @@ import {
   type WriterRecord,
   type WriterState,
 } from './core.ts';
-import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks.ts';
+import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks-and-resync.ts';
 import { answerLeased, ask, begin, done, end, forget, settleAll } from './operations.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 

@@ -15,7 +15,7 @@ import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { findTools } from '#src/drivers/dataplane/routed.ts';
-import { rulesetText } from '#src/drivers/dataplane/ruleset.ts';
+import { rulesetText } from '#src/drivers/dataplane/service-nftables.ts';
 import type { Dataplane, NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
 import { runInShell, WAITING_MAX } from '#src/drivers/system/shells.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';

@@ -11,7 +11,7 @@ import { createStore, type Store } from '#src/consensus/store/store.ts';
 import { createFeed, FedReader, type Feed, type ToFed } from '#src/node/api-workers/feed.ts';
 import { createApiWorkers, usualApiWorkers } from '#src/node/api-workers/workers.ts';
 import type { ToWorker } from '#src/node/api-workers/worker.ts';
-import type { Ground } from '#src/node/ground.ts';
+import type { Ground } from '#src/node/shared-parts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Companions } from '#src/base/ports/companions.ts';
 import { memoryLog } from '#test/support/memory-log.ts';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SETTINGS_CHECKS } from '#src/node/ground.ts';
+import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { core, LIMIT_RANGES, object, pod, PODS, refusal, type Loose } from './support.ts';
 

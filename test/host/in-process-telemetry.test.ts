@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 
 const SCRIPT = `
-import { createWithin } from '#src/host/within.ts';
+import { createWithin } from '#src/host/in-process-telemetry.ts';
 const within = createWithin(process.argv[1]);
 process.on('uncaughtException', (error) => console.log(within.hasFailed(error) ? 'spared' : 'ends', error.message));
 let isOver = false;

@@ -1,6 +1,6 @@
 /**
- * The work around encrypted objects (registry/sealing): the leader gives them their form, and each node removes logs and snapshots
- * that have an older one.
+ * A node's work for encryption at rest, which src/server/registry/sealing/sealing.ts implements: the leader re-encrypts objects,
+ * and each node removes logs and snapshots with older versions.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';

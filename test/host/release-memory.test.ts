@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { giveBackMemory, unchangedFiles } from '#src/host/give-back.ts';
+import { giveBackMemory, unchangedFiles } from '#src/host/release-memory.ts';
 
 const mapping = (head: string, { anonymous = 0, swap = 0 } = {}): string =>
   [head, 'Size: 8 kB', 'Rss: 8 kB', `Anonymous: ${anonymous} kB`, 'AnonHugePages: 0 kB', `Swap: ${swap} kB`].join('\n');

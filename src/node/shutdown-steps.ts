@@ -1,6 +1,6 @@
 /**
- * The end of a node, step by step. Each step has a bound, so that one that hangs (a disk, a program of the machine) costs its own time
- * only; at level `debug` the log says how long each took.
+ * Shuts a node down step by step. Each step has a timeout, so that one that hangs (a disk, a host program) does not block the
+ * others; at level `debug` the log says how long each took.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

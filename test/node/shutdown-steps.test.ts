@@ -1,6 +1,6 @@
 /** A step of a node's end that fails or hangs costs its own time only. */
 import test from 'ava';
-import { endingOf } from '#src/node/ending.ts';
+import { endingOf } from '#src/node/shutdown-steps.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

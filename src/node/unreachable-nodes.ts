@@ -16,7 +16,7 @@ import type { Client } from '#src/client/client.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { UNANSWERED } from '#src/network/node-facts.ts';
-import { heardNow } from './hearing.ts';
+import { heardNow } from './peer-liveness.ts';
 
 const METHOD = 'cluster.hears';
 const LOOK_MS = 250;

@@ -11,7 +11,7 @@
 import { createHash } from 'node:crypto';
 import type { NodeNetwork, PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
 import { inFamily, IPV4, type Family } from './family.ts';
-import { DNS_PORT, ownAddressOnly, tableName } from './ruleset.ts';
+import { DNS_PORT, ownAddressOnly, tableName } from './service-nftables.ts';
 
 const COMMENT_CHARACTERS_MAX = 120;
 
