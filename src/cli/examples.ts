@@ -164,7 +164,7 @@ federation world: led by amsterdam; 1 more cluster may fail
 $ kontiki federation place --region eu --zone b
 berlin: region eu, zone b
 $ kontiki federation accept --namespace pay
-the namespace pay takes part in the federation world
+the namespace pay is shared with the federation world
 $ kontiki federation accepts
 ACCEPTED             NAMESPACE   FROM
 ordinary workloads   pay         all

@@ -136,7 +136,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
 function lostMessage(wire: Wire, before: string, now: string): string {
   const places = wire.states().map((peer) => `${peer.name}=${peer.address}`);
   return (
-    `this node moved from ${before} to ${now}, and finds no other where it was (${places.join(', ')}); ` +
+    `this node moved from ${before} to ${now}, and reaches no peer at its known address (${places.join(', ')}); ` +
     "if those have moved too, start each node once with their new addresses: --peers NAME=HOST:PORT,… or the setting 'peers'"
   );
 }

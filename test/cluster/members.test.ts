@@ -199,7 +199,8 @@ test('all members move at once: told where the others are, they find each other 
   const isReported = (name: string): boolean =>
     cluster
       .node(name)
-      .process?.log.lines.some(({ message }) => /finds no other where it was .*--peers/.test(message)) === true;
+      .process?.log.lines.some(({ message }) => /reaches no peer at its known address .*--peers/.test(message)) ===
+    true;
   await stage.until('each says what to do', () => cluster.nodes.every(({ name }) => isReported(name)), 60_000);
   for (const { name } of cluster.nodes) cluster.crash(name, 'process');
   for (const { config } of cluster.nodes) config.peers = peers;

@@ -196,7 +196,7 @@ class ServiceRounds {
     if (this.#unaccepted.has(text)) return;
     this.#unaccepted.add(text);
     const { name = '' } = namespace.metadata ?? {};
-    const message = `${text}; it is not found here, since this namespace does not take part in the federation; '${acceptCommand({ namespace: name })}' changes that`;
+    const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${acceptCommand({ namespace: name })}' changes that`;
     const subject = { ...namespace, apiVersion: 'v1', kind: 'Namespace' };
     this.#recorder.record(subject, { type: 'Warning', reason: 'NotAccepted', message });
   }

@@ -190,7 +190,7 @@ export class Acceptance {
     const isOrdinary =
       namespace !== undefined && !isNew && (await this.#missing([need], this.#anybody(true, home))) === undefined;
     if (isOrdinary)
-      return `the namespace ${namespace} of cluster ${self} does not take part in the federation; '${acceptCommand({ namespace })}' there changes that`;
+      return `the namespace ${namespace} of cluster ${self} is not shared with the federation; '${acceptCommand({ namespace })}' there changes that`;
     const reason = why === undefined ? '' : `: ${why}`;
     return `cluster ${self} does not accept ${what} from cluster ${home}${reason}; '${acceptCommand({ need, from: home })}' there allows it`;
   }

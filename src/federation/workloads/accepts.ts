@@ -98,7 +98,7 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
   }
   if (what === undefined && from === undefined) {
     await openNamespace(writer, namespace!, federation);
-    return { message: `the namespace ${namespace} takes part in the federation ${federation.name}` };
+    return { message: `the namespace ${namespace} is shared with the federation ${federation.name}` };
   }
   const { role, description } = roleFor(writer, asked);
   if (role.rules !== undefined) await apply(writer, role);

@@ -222,7 +222,7 @@ export class Publisher {
     const ageMs = federation.reader.ageMs();
     if (ageMs === undefined || ageMs > PLACEMENT_WAIT_MS) return 'no majority of the clusters has placed it';
     const leader = federation.members().find(({ isLeader }) => isLeader);
-    if (leader === undefined) return 'no cluster leads the federation now, and nobody places it';
+    if (leader === undefined) return 'no cluster leads the federation now, so it cannot be placed';
     return `cluster ${leader.name}, which leads the federation, has not placed it; its log says why`;
   }
 

@@ -165,7 +165,7 @@ export class Rounds {
       await installKinds(writer, [...(await this.#options.definitions()), ...ROLES]);
       await nameCluster(writer, this.#federation);
       for (const name of await openAtFirst(writer, this.#federation, this.#federation.reader.local())) {
-        const message = `takes part in the federation, since other clusters run something in it; 'kontiki federation refuse --namespace ${name}' ends that`;
+        const message = `is shared with the federation, since other clusters run something in it; 'kontiki federation refuse --namespace ${name}' ends that`;
         this.#note({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }, 'Normal', 'TakesPart', message);
       }
       this.#hasKinds = true;

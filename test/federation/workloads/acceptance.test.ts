@@ -250,7 +250,7 @@ test('a namespace that was there takes part when its cluster agrees, and then on
   const { status } = await a.run(a.admin.get<KubeObject & { status: object }>(BINDINGS, 'db-secret', { namespace }));
   t.regex(
     JSON.stringify(status),
-    /does not take part in the federation; 'kontiki federation accept --namespace pay' there/,
+    /is not shared with the federation; 'kontiki federation accept --namespace pay' there/,
   );
 
   const federation = b.federation;
