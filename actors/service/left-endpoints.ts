@@ -1,4 +1,7 @@
-/** Deletes the Endpoints of a deleted Service that have no owner, such as those that a user wrote. The garbage collector has the others. */
+/**
+ * Deletes the ownerless Endpoints of a Service that a server of an earlier release has deleted, during an upgrade. Newer servers
+ * delete both together (src/server/registry/service-endpoints.ts).
+ */
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
@@ -21,9 +24,11 @@ export function deleteLeftEndpoints(context: ControllerContext): ControlLoop {
       });
     },
   });
-  services.onChange((type, { metadata: { namespace = '', name = '' } }) => {
+  services.onChange((type, { metadata: { namespace = '', name = '', resourceVersion } }) => {
     const left = type === 'DELETED' ? endpoints.get(namespace, name)?.metadata : undefined;
-    if (left !== undefined && (left.ownerReferences ?? []).length === 0) loop.look(`${namespace}/${name}/${left.uid}`);
+    if (left === undefined || (left.ownerReferences ?? []).length > 0) return;
+    // Endpoints that were written after the deletion are meant for the next Service of this name.
+    if (Number(left.resourceVersion) < Number(resourceVersion)) loop.look(`${namespace}/${name}/${left.uid}`);
   });
   return loop;
 }

@@ -12,6 +12,7 @@ import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
 import type { Plan } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { alreadyExists, generatedNameTaken } from './refusals.ts';
+import { deleteEndpointsOf } from './service-endpoints.ts';
 import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
 
 export function encode(draft: Draft): Plan {
@@ -68,13 +69,14 @@ function planChanged(draft: Draft, old: NamedObject): Plan {
   if (!isWritten(draft)) return unchanged;
   const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
   if (isFinished(kind, result)) {
+    const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
     // An update answers with what it has made of the object, a delete with the object as it was, or a Pod with its marks.
     return {
       ...unchanged,
       outcome: 'removed',
       object: draft.object ?? (isPodKind(kind) ? result : old),
-      conditions,
-      operations: removalOf(draft, old),
+      conditions: [...conditions, ...(endpoints?.conditions ?? [])],
+      operations: [...removalOf(draft, old), ...(endpoints?.operations ?? [])],
     };
   }
   const put: Operation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };

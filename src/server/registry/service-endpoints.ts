@@ -1,0 +1,32 @@
+/**
+ * The removal of a Service deletes the Endpoints of its name in the same transaction. No controller could do that reliably: Endpoints
+ * without a Service may be waiting for it, so a controller that missed the deletion cannot tell that they are left over.
+ */
+import { findKind, type Kind } from '#src/api/kinds.ts';
+import { controllerOf, formatTime } from '#src/api/object.ts';
+import { ENDPOINTS } from '#src/api/resources.ts';
+import type { Transaction } from '#src/base/store/command.ts';
+import type { Draft } from './admission/attributes.ts';
+import { releaseQuota } from './admission/resource-quota.ts';
+import { splitAroundRevision } from './bytes.ts';
+import { objectKey } from './keys.ts';
+import { type NamedObject, objectOf } from './raw.ts';
+
+const KIND = findKind(ENDPOINTS) as Kind;
+
+/** Endpoints with a finalizer are only marked. Those that the Service controls are left to the garbage collector. */
+export function deleteEndpointsOf(at: Pick<Draft, 'core' | 'view'>, { metadata: service }: NamedObject): Transaction {
+  const key = objectKey(KIND, service.namespace, service.name ?? '');
+  const value = at.view.get(key);
+  if (value === undefined) return { conditions: [{ type: 'absent', key }], operations: [] };
+  const endpoints = objectOf(KIND, value);
+  const { metadata } = endpoints;
+  if (controllerOf(endpoints)?.uid === service.uid || metadata.deletionTimestamp !== undefined)
+    return { conditions: [], operations: [] };
+  const conditions: Transaction['conditions'] = [{ type: 'modRevision', key, revision: value.modRevision }];
+  const nowMs = at.core.clock.wallMs();
+  if ((metadata.finalizers ?? []).length === 0)
+    return { conditions, operations: [{ type: 'delete', key }, ...releaseQuota(at, KIND, endpoints, nowMs)] };
+  const marked = { ...metadata, deletionTimestamp: formatTime(nowMs), deletionGracePeriodSeconds: 0 };
+  return { conditions, operations: [{ type: 'put', key, ...splitAroundRevision({ ...endpoints, metadata: marked }) }] };
+}
