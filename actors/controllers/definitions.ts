@@ -7,6 +7,7 @@ import { CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { dependentsOfKinds } from './kind-dependents.ts';
 
 export const CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
 /** Objects looked at and deleted at a time. */
@@ -15,6 +16,9 @@ export const CLEANUP_LOT_OBJECTS = 500;
 const CLEANUP_LOTS_MAX = 20;
 /** Objects that finalizers hold are looked at again after this. */
 export const CLEANUP_AGAIN_MS = 5_000;
+/** An empty definition waits so long for the garbage collector, whose deletions may be refused, and looks again after this. */
+export const DEPENDENTS_WAIT_MS = 30_000;
+const DEPENDENTS_AGAIN_MS = 250;
 
 interface Definition extends KubeObject {
   spec?: { group?: string; names?: { plural?: string } };
@@ -28,6 +32,9 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
    * The places in the lists where the next turn continues: objects that finalizers hold must not hide the others behind them.
    */
   const places = new Map<string, string>();
+  const hasDependents = dependentsOfKinds(informers);
+  /** By name: when a definition was first found empty. */
+  const emptySinceMs = new Map<string, number>();
   const handle = async (name: string, term: number): Promise<void> => {
     const definition = definitions.get(undefined, name);
     const { deletionTimestamp, finalizers = [] } = definition?.metadata ?? {};
@@ -39,15 +46,23 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
       return;
     }
     places.delete(name);
+    // Once the kind is not served, the garbage collector cannot tell that an owner of that kind is gone.
+    const waitedMs = clock.monotonicMs() - emptySinceMs.getOrInsert(name, clock.monotonicMs());
+    if (waitedMs < DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
+      loop.lookAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));
+      return;
+    }
     const rest = finalizers.filter((finalizer) => finalizer !== CLEANUP_FINALIZER);
     const metadata = { ...definition.metadata, finalizers: rest };
     await client.update(CUSTOM_RESOURCE_DEFINITIONS, { ...definition, metadata }, { term });
   };
 
+  const kindsOf = ({ spec }: Definition) =>
+    client.kinds().filter((one) => one.group === spec?.group && one.resource === spec.names?.plural);
+
   /** Deletes the objects of a definition, and returns how many are still there. */
   const empty = async (definition: Definition, term: number): Promise<number> => {
-    const { group, names } = definition.spec ?? {};
-    const kind = client.kinds().find((one) => one.group === group && one.resource === names?.plural);
+    const [kind] = kindsOf(definition);
     // Never served, so never filled.
     if (kind?.custom === undefined) return 0;
     const name = definition.metadata?.name ?? '';
@@ -94,7 +109,8 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     handle,
   });
   definitions.onChange((type, { metadata }) => {
-    if (type !== 'DELETED' && metadata?.deletionTimestamp !== undefined) loop.look(metadata.name ?? '');
+    if (type === 'DELETED') emptySinceMs.delete(metadata?.name ?? '');
+    else if (metadata?.deletionTimestamp !== undefined) loop.look(metadata.name ?? '');
   });
   return loop;
 }

@@ -1,0 +1,26 @@
+/** Finds the objects that name a custom kind as their owner. */
+import type { Kind } from '#src/api/kinds.ts';
+import type { KubeObject } from '#src/api/object.ts';
+import type { Informer } from '#src/client/informer.ts';
+import type { MetadataOnly } from '#src/client/cache.ts';
+import type { Informers } from './informers.ts';
+
+/** The function tells whether the garbage collector still has work for owners of these versions of one kind. It reads all copies. */
+export function dependentsOfKinds(informers: Informers): (versions: readonly Kind[]) => boolean {
+  const copies = new Set<Informer<MetadataOnly>>(informers.collected.map(({ informer }) => informer));
+  informers.custom.follow((_kind, informer) => {
+    copies.add(informer);
+    return () => void copies.delete(informer);
+  });
+  return (versions) => {
+    const isDependent = ({ metadata: { ownerReferences, deletionTimestamp, namespace } = {} }: KubeObject): boolean =>
+      deletionTimestamp === undefined &&
+      ownerReferences?.some((owner) =>
+        versions.some(
+          ({ apiVersion, kind, namespaced }) =>
+            owner.kind === kind && owner.apiVersion === apiVersion && (!namespaced || namespace !== undefined),
+        ),
+      ) === true;
+    return copies.values().some((copy) => copy.list().some(isDependent));
+  };
+}
