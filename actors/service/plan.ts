@@ -6,7 +6,7 @@ import { labelMapMatcher } from '#src/api/selectors.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Note } from '../plan.ts';
 import { planEndpoints } from './endpoints.ts';
-import { triggerTimeOf, withTriggerTime } from './trigger-time.ts';
+import { laggingTriggerTime, triggerTimeOf, withTriggerTime } from './trigger-time.ts';
 import { wantsZoneHints, zoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -93,12 +93,13 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const first = wanted.filter(({ addressType }) => addressType === primary);
   const older = planEndpoints(service, first, endpoints);
   const written = [...create, ...update];
+  const areSlicesDone = written.length === 0 && remove.length === 0;
   const time = written.length === 0 ? undefined : triggerTimeOf(service, existing.filter(isOwn), written, pods);
   return {
     create: create.map((slice) => withTriggerTime(slice, time)),
     update: update.map((slice) => withTriggerTime(slice, time)),
     remove,
-    endpoints: older && withTriggerTime(older, time),
+    endpoints: older && withTriggerTime(older, areSlicesDone ? laggingTriggerTime(first, endpoints) : time),
     ...(notes.length > 0 && { notes }),
   };
 }

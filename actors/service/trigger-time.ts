@@ -1,7 +1,7 @@
 /** The annotation from which proxies measure how long a change of a Pod took to reach them. Pure. */
 import { findCondition, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
+import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isReady } from '#src/api/pod-state.ts';
 
 export const TRIGGER_TIME = 'endpoints.kubernetes.io/last-change-trigger-time';
@@ -26,6 +26,16 @@ export function triggerTimeOf(
     .filter((pod) => written.has(pod.metadata.uid) && shown.get(pod.metadata.uid) !== isReady(pod))
     .flatMap((pod) => findCondition(pod.status?.conditions, 'Ready')?.lastTransitionTime ?? [])
     .toSorted()[0];
+}
+
+/** The time for Endpoints that are behind their slices, as when a leader has stopped between the two writes. */
+export function laggingTriggerTime(
+  slices: readonly EndpointSlice[],
+  endpoints: Endpoints | undefined,
+): string | undefined {
+  const revisionOf = (object?: { metadata: ObjectMeta }): number => Number(object?.metadata.resourceVersion ?? 0);
+  const [newest] = slices.toSorted((a, b) => revisionOf(b) - revisionOf(a));
+  return revisionOf(newest) > revisionOf(endpoints) ? newest?.metadata.annotations?.[TRIGGER_TIME] : undefined;
 }
 
 export function withTriggerTime<T extends { metadata: ObjectMeta }>(object: T, time: string | undefined): T {
