@@ -214,7 +214,9 @@ export async function openAtFirst(
     if (!applied || home === undefined || home === self || namespace === '-' || type.endsWith(RBAC)) continue;
     used.set(namespace, (used.get(namespace) ?? new Set()).add(home));
   }
-  if (await isUnused(writer, 'default')) await openNamespace(writer, 'default', federation);
+  // A leader may have stopped between the two bindings.
+  if ((await isUnused(writer, 'default')) || (await isOpenToAll(writer, 'default', name)))
+    await openNamespace(writer, 'default', federation);
   const { items } = await client.list(NAMESPACES);
   const opened = items.flatMap(({ metadata }) => (used.has(metadata?.name ?? '') ? [metadata?.name ?? ''] : []));
   for (const namespace of opened) await openNamespace(writer, namespace, federation, [...used.get(namespace)!]);
@@ -260,6 +262,12 @@ async function isUnused({ client }: LocalWriter, namespace: string): Promise<boo
     if (items.some(({ metadata }) => !GIVEN.has(metadata?.name ?? ''))) return false;
   }
   return true;
+}
+
+async function isOpenToAll({ client }: LocalWriter, namespace: string, federation: string): Promise<boolean> {
+  const all = groupOf(federation);
+  const { items } = await client.list<RoleBinding>(ROLE_BINDINGS, { namespace, fieldSelector: `metadata.name=${all}` });
+  return items.some(({ subjects = [] }) => subjects.some(({ kind, name }) => kind === 'Group' && name === all));
 }
 
 /** Whether this cluster's users have objects in a namespace that another cluster created. */
