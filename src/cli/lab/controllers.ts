@@ -3,9 +3,10 @@
  * each finding. Given such a file, it plays that one fault again.
  * Read next: src/lab/controllers/controllers.ts, finding-files.ts.
  */
-import { dirname, resolve } from 'node:path';
+import { readdirSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { messageOf } from '#src/base/fault.ts';
+import { Fault, messageOf } from '#src/base/fault.ts';
 import { examine, type Trial, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
 import type { ControllerExperiment, Variant } from '#src/lab/controllers/experiment.ts';
@@ -13,7 +14,7 @@ import { readControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Invariant } from '#src/lab/controllers/run.ts';
 import type { Target } from '#src/lab/controllers/stage.ts';
 import { storyOf } from '#src/lab/controllers/steps.ts';
-import { allowanceLines, faultRows, findingLines, surpriseOf } from '#src/lab/controllers/text.ts';
+import { allowanceLines, doubtLines, faultRows, findingLines, surpriseOf } from '#src/lab/controllers/text.ts';
 import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
 import { tableOf } from '../help.ts';
@@ -50,8 +51,14 @@ export async function controllersCommand(path: string, flags: Flags, signal: Abo
 export function controllerExperimentFrom(path: string): ControllerExperiment {
   return readControllerExperiment(path, namedText(path), {
     ...{ directory: resolve(dirname(path)), builtIns: BUILT_INS },
-    ...{ locate: (name) => fileBeside(path, name), read: namedText },
+    ...{ locate: (name) => fileBeside(path, name), read: namedText, manifestsIn },
   });
+}
+
+function manifestsIn(path: string): string[] | undefined {
+  if (!statSync(path).isDirectory()) return undefined;
+  const names = readdirSync(path).filter((name) => /\.(ya?ml|json)$/.test(name));
+  return names.toSorted().map((name) => join(path, name));
 }
 
 async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise<number> {
@@ -80,10 +87,11 @@ async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise
       const verdicts = own.map(({ verdict }) => verdict);
       const surprise = verdicts.map((verdict) => surpriseOf(variant, verdict)).find((one) => one !== undefined);
       isAsExpected &&= surprise === undefined;
-      const title = experiment.variants.length > 1 ? `${experiment.name}, ${variant.name}` : experiment.name;
+      const title = titleOf(experiment, variant);
       print(summaryOf(title, verdicts, performance.now() - startedMs));
       print(`\n${tableOf(faultRows(variant, verdicts))}\n`);
-      for (const line of [...shownLines(found, files), ...allowanceLines(verdicts)]) print(line);
+      for (const line of [...shownLines(found, files), ...doubtLines(verdicts), ...allowanceLines(verdicts)])
+        print(line);
       const usual = found.length === 0 ? 'no finding' : `findings as expected, with ${variant.expect.join(', ')}`;
       print(`${surprise === undefined ? '✔' : '✘'} ${title}: ${surprise ?? usual}\n`);
     }
@@ -91,6 +99,9 @@ async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise
   const isWritten = await writeAll(outputs, { json: () => `${JSON.stringify({ name: experiment.name, results })}\n` });
   return isWritten && isAsExpected ? 0 : 1;
 }
+
+const titleOf = ({ name, variants }: ControllerExperiment, variant: Variant): string =>
+  variants.length > 1 ? `${name}, ${variant.name}` : name;
 
 function summaryOf(title: string, verdicts: readonly Verdict[], tookMs: number): string {
   const sum = (of: (verdict: Verdict) => number): number => verdicts.reduce((total, one) => total + of(one), 0);
@@ -161,7 +172,7 @@ async function withTargets<T>(
   const trialOf = async (variant: Variant, seed: number): Promise<Trial> => ({
     ...{ ...common, invariants, variant, seed, story: storyOf(experiment, variant) },
     target: await targetOf(variant),
-    ...(flags.values['quiet'] === true ? {} : { onRun: progressOf(variant.name) }),
+    ...(flags.values['quiet'] === true ? {} : { onRun: progressOf(titleOf(experiment, variant)) }),
   });
   try {
     return await play(trialOf);
@@ -177,7 +188,7 @@ function simulator(subject: Parameters<typeof simulatedTarget>[0]['subject'], si
 async function moduleOf(path: string): Promise<ControllerModule> {
   const { default: start } = await imported(path);
   if (typeof start === 'function') return start as ControllerModule;
-  throw new UsageError(
+  throw wrongFile(
     `${path} has no default export that is a function; write 'export default function start({ client, informer })'`,
   );
 }
@@ -186,16 +197,18 @@ async function invariantsOf(path: string | undefined): Promise<Record<string, In
   if (path === undefined) return {};
   const functions = Object.entries(await imported(path)).filter(([, one]) => typeof one === 'function');
   if (functions.length > 0) return Object.fromEntries(functions) as Record<string, Invariant>;
-  throw new UsageError(`${path} exports no function; an invariant is 'export function name({ objects })'`);
+  throw wrongFile(`${path} exports no function; an invariant is 'export function name({ objects })'`);
 }
 
 async function imported(path: string): Promise<Record<string, unknown>> {
   try {
     return (await import(pathToFileURL(path).href)) as Record<string, unknown>;
   } catch (error) {
-    throw new UsageError(`${path} cannot be loaded: ${messageOf(error)}`);
+    throw wrongFile(`${path} cannot be loaded: ${messageOf(error)}`);
   }
 }
+
+const wrongFile = (message: string): Fault => new Fault('LAB_FILE', message, 'never');
 
 function progressOf(name: string): NonNullable<Trial['onRun']> {
   let toldMs = performance.now();

@@ -31,7 +31,11 @@ export class Discovery {
       else if (cluster.time.nowMs() < endMs) await cluster.time.sleep(RETRY_MS);
       else {
         const what = apiVersion === undefined ? `'${word}'` : `'${word}' in ${apiVersion}`;
-        throw new Fault('LAB_STORY', `the cluster has no kind ${what}; put its definition under 'setup'`, 'never');
+        throw new Fault(
+          'LAB_STORY',
+          `the cluster has no kind ${what}; check the name, or put its definition first in 'setup'`,
+          'never',
+        );
       }
     }
     return this.#found.get(key)!;

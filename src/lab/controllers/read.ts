@@ -37,6 +37,8 @@ export interface Surroundings {
   /** The absolute path of a file that the experiment names; undefined: there is none. */
   locate(name: string): string | undefined;
   read(path: string): string;
+  /** The manifest files in a folder, by name; undefined: the path is no folder. */
+  manifestsIn(path: string): string[] | undefined;
 }
 
 /** Other experiments have none of these fields. The file of a finding has the last one. */
@@ -206,12 +208,18 @@ function ignoredOf(field: Field): Ignored {
   };
 }
 
-/** Files and manifests, alone or in a list. */
+/** Files, folders and manifests, alone or in a list. */
 function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
   return field.items().flatMap((item) => {
     const path = item.isMap ? undefined : fileOf(item, around);
     if (!item.isMap && path === undefined) return [];
-    const documents = documentsOf(item, () => (path === undefined ? yamlOf(item) : around.read(path)));
+    const files = path === undefined ? [] : (around.manifestsIn(path) ?? [path]);
+    if (path !== undefined && files.length === 0)
+      item.fail(`is ${item.told}, a folder without .yaml, .yml or .json files`);
+    const documents =
+      path === undefined
+        ? documentsOf(item, () => yamlOf(item))
+        : files.flatMap((file) => documentsOf(item, () => around.read(file)));
     const objects = documents.flatMap((one) => {
       const { kind, items } = (one ?? {}) as { kind?: unknown; items?: unknown };
       return kind === 'List' && Array.isArray(items) ? (items as unknown[]) : one === null ? [] : [one];

@@ -12,6 +12,8 @@ const POLL_MS = 100;
 const SETUP_QUIET_MS = 500;
 const SETUP_MS_MAX = 60_000;
 const MERGE = 'application/merge-patch+json';
+/** A misspelled field would be dropped, and the story would test less than it says. */
+const STRICT = 'fieldValidation=Strict';
 const ROOM = { cpu: '64', memory: '256Gi' };
 const PROPAGATION = { background: 'Background', foreground: 'Foreground', orphan: 'Orphan' };
 
@@ -81,8 +83,10 @@ class Player {
         for (const object of step.objects) await this.#apply(object);
         return;
       case 'patch':
-        for (const path of await this.#paths(step.target))
-          await this.#ask('PATCH', step.subresource ? `${path}/${step.subresource}` : path, step.patch, MERGE);
+        for (const path of await this.#paths(step.target)) {
+          const whole = step.subresource ? `${path}/${step.subresource}` : path;
+          await this.#ask('PATCH', `${whole}?${STRICT}`, step.patch, MERGE);
+        }
         return;
       case 'scale':
         return this.take({
@@ -110,7 +114,7 @@ class Player {
   async #apply(object: KubeObject): Promise<void> {
     const { apiVersion, kind = '', metadata: { namespace = 'default', name = '' } = {} } = object;
     const resource = await this.#discovery.find(this.#cluster, kind, apiVersion);
-    const path = `${pathOf(resource, namespace, name)}?fieldManager=story&force=true&fieldValidation=Strict`;
+    const path = `${pathOf(resource, namespace, name)}?fieldManager=story&force=true&${STRICT}`;
     // A manifest that was read from a cluster has these, and an apply would be refused for them.
     const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
     await this.#ask('PATCH', path, { ...object, metadata }, 'application/apply-patch+yaml');

@@ -32,13 +32,17 @@ export function faultText(fault: PlannedFault): string {
 
 export function differenceText({ object, field, expected, found }: Difference): string {
   const short = (text: string): string =>
-    text.length > VALUE_CHARACTERS_MAX ? `${text.slice(0, VALUE_CHARACTERS_MAX)}…` : text;
+    (text.length > VALUE_CHARACTERS_MAX ? `${text.slice(0, VALUE_CHARACTERS_MAX)}…` : text).replaceAll('\n', '\\n');
   if (expected === '' && !object.includes('/')) return `${object} ${field}: ${found}`;
   if (Object.hasOwn(COUNTED, field)) return `${object}: ${found} ${COUNTED[field]}, without faults ${expected}`;
   return `${object} ${field}: ${short(found)}, without faults ${short(expected)}`;
 }
 
-export function findingLines({ fault, faultStep, step, differences }: Finding, steps: readonly string[]): string[] {
+export function findingLines(
+  { fault, faultStep, step, differences: all }: Finding,
+  steps: readonly string[],
+): string[] {
+  const differences = all.filter((one) => !repeatsCount(one, all));
   const stepText = (at: number): string => `step ${at}${steps[at] === undefined ? '' : ` (${steps[at]})`}`;
   const more = differences.length - DIFFERENCES_SHOWN;
   return [
@@ -47,6 +51,15 @@ export function findingLines({ fault, faultStep, step, differences }: Finding, s
     ...differences.slice(0, DIFFERENCES_SHOWN).map((difference) => `    ${differenceText(difference)}`),
     ...(more > 0 ? [`    and ${more} more`] : []),
   ];
+}
+
+/** An object that is missing or extra was also created or deleted less or more often. That needs no line of its own. */
+function repeatsCount(difference: Difference, all: readonly Difference[]): boolean {
+  const { object, field } = difference;
+  if (field !== 'created' && field !== 'deleted') return false;
+  const excess = ({ found, expected }: Difference): number => Number(found) - Number(expected);
+  const sign = field === 'created' ? 1 : -1;
+  return all.some((one) => one.object === object && one.field === 'count' && excess(one) === sign * excess(difference));
 }
 
 /** One row for each kind of fault, over all seeds. */
@@ -62,6 +75,19 @@ export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): st
       count(kind, ({ unconfirmed }) => unconfirmed.map(({ fault }) => fault)),
       count(kind, ({ notReached }) => notReached),
     ]),
+  ];
+}
+
+/** The runs that neither passed nor gave a finding. */
+export function doubtLines(verdicts: readonly Verdict[]): string[] {
+  const unconfirmed = verdicts.flatMap(({ unconfirmed: all, steps }) => all.map((one) => findingLines(one, steps)));
+  const [unreached] = verdicts.flatMap(({ notReached }) => notReached);
+  const [first = '', ...rest] = unconfirmed[0] ?? [];
+  return [
+    ...(first === '' ? [] : [`unconfirmed, since a second run did not show it; the first is ${first}`, ...rest]),
+    ...(unreached === undefined
+      ? []
+      : [`not reached, since the write or event did not happen again; the first is '${unreached.what}'`]),
   ];
 }
 
