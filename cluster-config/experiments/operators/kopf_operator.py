@@ -4,6 +4,7 @@ import hashlib
 import os
 import secrets
 import ssl
+import time
 
 import aiohttp
 import kopf
@@ -12,6 +13,7 @@ MISTAKE = os.environ.get('MISTAKE')
 DATABASES = '/apis/example.com/v1/namespaces/default/databases'
 SECRETS = '/api/v1/namespaces/default/secrets'
 CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
+MERGE = 'application/merge-patch+json'
 # A write that failed may have been applied all the same, so only another look tells what is left to do.
 ERRORS = kopf.ErrorsMode.PERMANENT if MISTAKE == 'gives-up' else kopf.ErrorsMode.TEMPORARY
 
@@ -20,6 +22,7 @@ ERRORS = kopf.ErrorsMode.PERMANENT if MISTAKE == 'gives-up' else kopf.ErrorsMode
 async def connect(settings, **_):
     global session
     settings.posting.enabled = False
+    settings.background.instant_exit_timeout = 1
     login = kopf.login_with_kubeconfig(settings=settings)
     tls = ssl.create_default_context(cadata=base64.b64decode(login.ca_data).decode())
     headers = {'Authorization': f'Bearer {login.token}'}
@@ -44,7 +47,7 @@ async def is_current(name, uid):
 
 
 @kopf.on.create('example.com', 'databases', errors=ERRORS, backoff=0.1)
-async def create(name, uid, spec, patch, **_):
+async def create(name, uid, spec, **_):
     if not await is_current(name, uid):
         return
     secret = await ask('GET', f'{SECRETS}/{name}')
@@ -52,7 +55,9 @@ async def create(name, uid, spec, patch, **_):
         return
     secret = secret or await create_secret(name)
     await ensure_config_map(name, uid, spec)
-    patch.status['checksum'] = hashlib.sha256(secret['data']['password'].encode()).hexdigest()
+    status = {'checksum': hashlib.sha256(secret['data']['password'].encode()).hexdigest()}
+    # Not through `patch.status`: kopf marks the object as handled first, and a crash in between would lose the status.
+    await ask('PATCH', f'{DATABASES}/{name}/status', {'metadata': {'uid': uid}, 'status': status}, MERGE)
 
 
 async def create_secret(name):
@@ -87,3 +92,9 @@ else:
     async def delete(name, uid, **_):
         if await is_current(name, uid):
             await ask('DELETE', f'{SECRETS}/{name}')
+
+    # When the answer to the patch that adds the finalizer is lost, kopf 1.45 calls no handler until the object changes again.
+    @kopf.timer('example.com', 'databases', idle=3, interval=3)
+    async def wake(annotations, patch, **_):
+        if 'kopf.zalando.org/last-handled-configuration' not in annotations:
+            patch.metadata.annotations['kopf.zalando.org/touch-dummy'] = str(time.time())  # kopf removes it again.

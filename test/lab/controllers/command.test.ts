@@ -1,11 +1,12 @@
 /** `kontiki lab run` with a controller: mistakes in the file, the verdict, and the replay of a finding. */
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
 import { labCommand } from '#src/cli/lab/lab.ts';
+import { isLong } from '#test/lab/sim/seeds.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kt-controllers-'));
 test.after.always(() => rmSync(folder, { recursive: true, force: true }));
@@ -62,12 +63,28 @@ test.serial('manifests in the file are read as kubectl reads them', (t) => {
   t.is(JSON.stringify(story[0]?.type === 'patch' && story[0].patch), '{"mode":256,"is":true}');
 });
 
+test.serial('a folder stands for its manifests, in the order of their names', (t) => {
+  mkdirSync(join(folder, 'install'));
+  const experiment = fileWith(`${ALL}${SLEEP}setup: install`);
+  fileWith('not a manifest', 'install/README.md');
+  t.throws(() => controllerExperimentFrom(experiment), { message: /a folder without \.yaml/ });
+  for (const name of ['b.json', 'a.yaml'])
+    fileWith(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name } }), `install/${name}`);
+  t.deepEqual(
+    controllerExperimentFrom(experiment).setup.map(({ metadata }) => metadata?.name),
+    ['a.yaml', 'b.json'],
+  );
+});
+
 test.serial('a step that fails without any fault is an error that names the step', async (t) => {
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ delete: deploy/web }]`)), {
     message: 'step 1 (delete deploy/web): the API answers 404: deployments.apps "web" not found',
   });
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ wait: Pod/web, timeout: 1s }]`)), {
     message: 'step 1 (wait Pod/web): Pod/web does not exist after 1s',
+  });
+  await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ patch: ns/default, with: { spce: {} } }]`)), {
+    message: /^step 1 \(patch ns\/default\): .*unknown field "spce"/,
   });
 });
 
@@ -81,6 +98,7 @@ test.serial('a finding names fault, write and difference, and replays until the 
     /crash: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
   t.is(first.code, 1);
   t.regex(first.text, said);
+  t.notRegex(first.text, /red-token: 0 created/);
   t.regex(first.text, /✘ teams: 2 of 4 runs with a fault differ/);
 
   const file = join(findings, readdirSync(findings).toSorted()[0]!);
@@ -92,4 +110,14 @@ test.serial('a finding names fault, write and difference, and replays until the 
   t.deepEqual(await lab('run', file), { code: 0, text: '✔ the run shows no difference now\n' });
   const damaged = fileWith(readFileSync(file, 'utf8').replace('"crash"', '"crush"'), 'damaged.json');
   await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
+});
+
+const SIMULATED = fileURLToPath(
+  new URL('../../../cluster-config/experiments/operators/simulated.yaml', import.meta.url),
+);
+const WHICH = isLong ? ['--seeds', '20'] : ['--variant', 'no-finalizer'];
+
+test.serial('the example operator ends in the simulator as its experiment expects', async (t) => {
+  const { code, text } = await lab('run', SIMULATED, '--findings', join(folder, 'simulated'), ...WHICH);
+  t.is(code, 0, text);
 });
