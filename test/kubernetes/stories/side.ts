@@ -19,6 +19,8 @@ export interface ViewOptions {
   /** Kinds that are not compared. */
   hides?: string[];
   shows?: string[];
+  /** Nobody looks at this side, so its changes and its history are not followed. */
+  isUnobserved?: boolean;
 }
 
 /** What happened to the Pods since the last look. */
@@ -114,6 +116,7 @@ export class Side {
     if (kind === 'Event') return void this.#events.set(metadata.uid, object);
     this.uids.set(`${kind}/${metadata.name}`, metadata.uid);
     this.#learnNames(object);
+    if (this.#options.isUnobserved) return;
     const text = isGone ? 'gone' : JSON.stringify(this.#plain(object, '', object));
     if (this.#texts.get(metadata.uid) !== text) this.changedAtMs = this.cluster.time.nowMs();
     this.#texts.set(metadata.uid, text);

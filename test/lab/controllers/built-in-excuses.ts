@@ -1,48 +1,72 @@
 /** The differences that built-in controllers may show under a fault. Each says exactly what it covers, and why. */
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
+import type { FaultKind } from '#src/lab/controllers/experiment.ts';
 import type { Excuse } from '#src/lab/controllers/run.ts';
 
 interface Accepted {
-  story: RegExp;
-  /** Matches `Kind/name field`. */
+  story: string;
+  faults: readonly FaultKind[];
+  /** Matches `Kind/name field: found`. */
   what: RegExp;
   reason: string;
 }
 
+/** After these, a new leader goes on without the memory of the old one. */
+const IN_MID_STEP: readonly FaultKind[] = ['crash', 'leader-change', 'second-instance'];
+const NEW_LEADER: readonly FaultKind[] = [...IN_MID_STEP, 'stale-state'];
+
 const ACCEPTED: readonly Accepted[] = [
   {
-    story: /^autoscaler-keeps-bounds$/,
-    what: /^HorizontalPodAutoscaler\/\S+ status\.(desiredReplicas|lastScaleTime)$/,
+    story: 'autoscaler-keeps-bounds',
+    faults: [...IN_MID_STEP, 'lost-answer'],
+    what: /^HorizontalPodAutoscaler\/\S+ status\.(desiredReplicas|lastScaleTime): /,
     reason: 'as in Kubernetes, a scale whose status was not written is not reported later while there are no metrics',
   },
   {
-    story: /^daemonset-/,
-    what: /^Pod\/\S+ metadata\.annotations\.kontiki\/earlier-ends$/,
+    story: 'daemonset-on-delete-and-failure',
+    faults: IN_MID_STEP,
+    what: /^Pod\/\S+ metadata\.annotations\.kontiki\/earlier-ends: \(absent\)$/,
     reason:
       'between a failed Pod and its successor, the count for the back-off is only in memory; in Kubernetes it always is',
   },
   {
-    story: /^endpoints-mirrored$/,
-    what: /^Endpoints\/\S+ (count|deleted)$/,
-    reason:
-      'open: hand-written Endpoints stay if the leader changes just as their Service is deleted; one transaction should delete both',
+    story: 'endpoints-node-is-deleted',
+    faults: [...IN_MID_STEP, 'missed-state'],
+    what: /^Endpoint(s|Slice)\/\S+ metadata\.annotations\.\S+\/last-change-trigger-time: \(absent\)$/,
+    reason: 'the Pod was deleted before its failure was seen, and a deletion has no known time',
   },
   {
-    story: /^volume-external-provisioner$/,
-    what: /^Pod\/\S+ (spec\.nodeName|metadata\.labels\.topology\.kubernetes\.io\/zone)$/,
+    story: 'preemption-nomination-is-lost',
+    faults: IN_MID_STEP,
+    what: /^Pod\/\S+\/first status\.nominatedNodeName: |^Pod\/\S+ status\.conditions\[PodScheduled\]\.message: 0\/1 nodes /,
+    reason: 'a displaced Pod whose status was not written keeps its nomination until the victim is gone',
+  },
+  {
+    story: 'volume-external-provisioner',
+    faults: IN_MID_STEP,
+    what: /^Pod\/\S+ (spec\.nodeName|metadata\.labels\.topology\.kubernetes\.io\/zone): (\S+-a|north)$/,
     reason: 'the volume of this story fits both nodes, and a new scheduler may take the other one',
   },
   {
-    story: /^volume-protection$/,
-    what: /^Pod\/\S+ status\.conditions\[PodScheduled\]\.message$/,
+    story: 'volume-external-provisioner',
+    faults: ['missed-state'],
+    what: /^Pod\/\S+ status\.conditions\[PodScheduled\]\./,
+    reason: 'the scheduler saw the Pod before its claim, and the condition stays until the Pod is bound',
+  },
+  {
+    story: 'volume-protection',
+    faults: NEW_LEADER,
+    what: /^Pod\/\S+\/late status\.conditions\[PodScheduled\]\.message: 0\/1 nodes /,
     reason: 'a new scheduler tries a waiting Pod at once, and so has a newer reason why it waits',
   },
 ];
 
 export function excuseFor(name: string): Excuse {
   const usual = excusesOf([]);
-  return (difference, fault) =>
-    usual(difference, fault) ??
-    ACCEPTED.find(({ story, what }) => story.test(name) && what.test(`${difference.object} ${difference.field}`))
-      ?.reason;
+  const own = ACCEPTED.filter(({ story }) => story === name);
+  return (difference, fault) => {
+    const text = `${difference.object} ${difference.field}: ${difference.found}`;
+    const accepted = own.find(({ faults, what }) => faults.includes(fault.kind) && what.test(text));
+    return usual(difference, fault) ?? accepted?.reason;
+  };
 }

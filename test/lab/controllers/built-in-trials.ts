@@ -68,18 +68,34 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict
   });
 }
 
-/** Takes `count` places of each story: those whose sort of write and fault the stories before have had least often. */
-export function rarestFirst(count: number): Choice {
+/** The controller that makes a write, or the resource of an event, with the kind of fault. */
+export const meetingOf = ({ kind, what }: PlannedFault): string =>
+  `${kind} ${kind === 'missed-state' ? what.split(' ')[1] : (/ by (\S+)$/.exec(what)?.[1] ?? '')}`;
+
+/**
+ * Takes `count` places of each story: those whose sort of write and fault the stories before have had least often. `seed` chooses
+ * among equals. With `meetsAll` it takes more, until each controller of the story has met each kind of fault in some story.
+ */
+export function rarestFirst(count: number, { seed = 0, meetsAll = false } = {}): Choice {
   const played = new Map<string, number>();
+  const met = new Set<string>();
   const sortOf = ({ kind, what }: PlannedFault): string => `${kind} ${what.split(' ').toSpliced(2, 1).join(' ')}`;
-  const timesOf = (fault: PlannedFault): number => played.get(sortOf(fault)) ?? 0;
   return (planned) => {
-    const left = planned.toSorted((a, b) => hash(JSON.stringify(a)) - hash(JSON.stringify(b)));
-    return Array.from({ length: Math.min(count, left.length) }, () => {
+    const left = planned
+      .map((fault) => ({ fault, sort: sortOf(fault), order: hash(`${seed} ${JSON.stringify(fault)}`) }))
+      .toSorted((a, b) => a.order - b.order);
+    const timesOf = ({ sort }: { sort: string }): number => played.get(sort) ?? 0;
+    const chosen: PlannedFault[] = [];
+    const take = (one: (typeof left)[number]): void => {
+      chosen.push(one.fault);
+      played.set(one.sort, timesOf(one) + 1);
+      met.add(meetingOf(one.fault));
+    };
+    while (chosen.length < count && left.length > 0) {
       const rarest = left.reduce((best, one) => (timesOf(one) < timesOf(best) ? one : best));
-      left.splice(left.indexOf(rarest), 1);
-      played.set(sortOf(rarest), timesOf(rarest) + 1);
-      return rarest;
-    });
+      take(left.splice(left.indexOf(rarest), 1)[0]!);
+    }
+    for (const one of meetsAll ? left : []) if (!met.has(meetingOf(one.fault))) take(one);
+    return chosen;
   };
 }

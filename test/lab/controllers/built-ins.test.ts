@@ -1,17 +1,22 @@
 /**
  * Our own controllers, the restore and the federation's placement under the laboratory's faults. `npm test` plays a few places.
- * `test:long` plays all stories at all places, or at KONTIKI_PLACES of each.
+ * `test:long` plays a sample of each story from the day's seed. KONTIKI_PLACES is its size; `all` takes about an hour.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { Verdict } from '#src/lab/controllers/controllers.ts';
+import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { findingLines } from '#src/lab/controllers/text.ts';
+import { BUILT_INS } from '#src/lab/sim/controllers/programs.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
-import { ALL_STORIES, type Choice, rarestFirst, tryBuiltIns } from './built-in-trials.ts';
+import { ALL_STORIES, type Choice, meetingOf, rarestFirst, tryBuiltIns } from './built-in-trials.ts';
 import { SITES, tryFederation } from './federation-trial.ts';
 import { tryRestore } from './restore-trial.ts';
 
-const places = Number(process.env['KONTIKI_PLACES'] ?? Infinity);
-const long = rarestFirst(places);
+const { KONTIKI_PLACES: places = '8', KONTIKI_PROPERTY_SEED: seed = '0' } = process.env;
+const long = rarestFirst(places === 'all' ? Infinity : Number(places), { seed: Number(seed), meetsAll: true });
+/** They write only Events, which no verdict rests on, or only during an upgrade. */
+const WITHOUT_PLACES = ['event-expiry', 'left-endpoints'];
+const met = new Set<string>();
 const choiceOf = (count: number): Choice => (isLong ? long : rarestFirst(count));
 
 function passes(t: ExecutionContext, { findings, steps, played }: Verdict): void {
@@ -20,10 +25,20 @@ function passes(t: ExecutionContext, { findings, steps, played }: Verdict): void
     [],
   );
   t.true(played.length > 0);
+  for (const fault of played) met.add(meetingOf(fault));
 }
 
 for (const name of isLong ? ALL_STORIES.keys() : ['job-completions'])
   test.serial(`${name} ends the same under faults`, async (t) => passes(t, await tryBuiltIns(name, choiceOf(6))));
+
+if (isLong)
+  test.serial('each controller has met each kind of fault at a write of its own', (t) => {
+    const atWrites = FAULT_KINDS.filter((kind) => kind !== 'missed-state');
+    t.deepEqual(
+      BUILT_INS.filter((name) => !atWrites.every((kind) => met.has(`${kind} ${name}`))),
+      WITHOUT_PLACES,
+    );
+  });
 
 test.serial('a restore and its undo end the same under faults', async (t) => passes(t, await tryRestore(choiceOf(1))));
 
@@ -32,8 +47,33 @@ for (const site of isLong ? SITES : SITES.slice(0, 1))
     passes(t, await tryFederation(site, choiceOf(2))),
   );
 
-test.serial('a deletion in the foreground reaches dependents that do not block it, also under faults', async (t) => {
-  const choose: Choice = (planned) =>
-    planned.filter(({ kind, what }) => kind === 'second-instance' && what.endsWith('by garbage-collector'));
-  passes(t, await tryBuiltIns('garbage-foreground-not-blocking', choose));
-});
+/** Places that have shown a fault: a title, the story, and the places as `KIND WHAT`. */
+const FOUND: [string, string, RegExp][] = [
+  [
+    'a deletion in the foreground reaches dependents that do not block it',
+    'garbage-foreground-not-blocking',
+    /^second-instance .* by garbage-collector$/,
+  ],
+  [
+    'a deleted definition takes the dependents of its objects',
+    'garbage-definition-is-deleted',
+    /^missed-state DELETED gadgets/,
+  ],
+  ['Endpoints get the trigger time of their slices', 'node-reports-not-ready', /^crash update endpointslices/],
+];
+
+for (const [title, story, place] of FOUND)
+  test.serial(`${title}, also under faults`, async (t) =>
+    passes(t, await tryBuiltIns(story, (planned) => planned.filter(({ kind, what }) => place.test(`${kind} ${what}`)))),
+  );
+
+test.serial("a crash during a cluster's first setup leaves `default` with both of its bindings", async (t) =>
+  passes(
+    t,
+    await tryFederation('berlin', (planned) =>
+      planned.filter(
+        ({ kind, what }) => kind === 'crash' && /^patch rolebindings\S+ kontiki:federation:world$/.test(what),
+      ),
+    ),
+  ),
+);

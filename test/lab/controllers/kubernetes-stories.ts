@@ -28,7 +28,11 @@ export function storyFrom(name: string, story: Compared): Story {
       await cluster.send('POST', pathOf(widgets.kind), widgets);
     },
     async play(scene) {
-      const steps = new JudgedSteps(name, story, { ours: clusterOf(scene), real: {}, namespace: NAMESPACE });
+      const steps = new JudgedSteps(
+        name,
+        { ...story, isUnobserved: true },
+        { ours: clusterOf(scene), real: {}, namespace: NAMESPACE },
+      );
       steps.endStep = (title) => scene.endStep(title);
       await steps.create(object('Namespace', '~'));
       await steps.until('ServiceAccount/default', exists);
