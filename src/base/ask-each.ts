@@ -1,6 +1,6 @@
 /** Asks many nodes the same question, a few at a time. */
 
-/** So many answers are awaited at a time, and are in memory besides those that have come. */
+/** The most requests in flight at a time. Their responses take memory in addition to those already received. */
 const AT_ONCE = 32;
 
 /** One question to many nodes. Those that do not answer delay the others no longer than the question's own time limit. */

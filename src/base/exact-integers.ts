@@ -41,7 +41,7 @@ export function isInt64(value: unknown): value is number | bigint {
 const decoder = new TextDecoder();
 
 /**
- * JSON that this program wrote, with exact integers. Costs JSON.parse and a look at every sixteenth byte. `without`: bytes to
+ * JSON that this program wrote, with exact integers. Costs JSON.parse and a check of every sixteenth byte. `without`: bytes to
  * leave out, a whole member with its comma.
  */
 export function parseExactJson(bytes: Uint8Array, without?: { from: number; to: number }): unknown {

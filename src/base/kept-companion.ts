@@ -1,4 +1,4 @@
-/** Keeps a process beside the node running: one that ends is started again after a growing pause. */
+/** Keeps a companion process running: when it exits, it is restarted with backoff. */
 import { messageOf } from './fault.ts';
 import { createLoop } from './loop.ts';
 import type { Clock, Timer } from './ports/clock.ts';
@@ -26,7 +26,7 @@ export interface KeptCompanion {
   readonly state: 'stopped' | 'waiting' | 'running' | 'ended';
 }
 
-/** A process beside the node that is kept running. One that ends is started again, and is told all again. */
+/** A companion process that is kept running. When it exits, it is restarted and gets all its configuration again. */
 export function keepCompanion(options: {
   companions: Companions;
   clock: Clock;

@@ -141,7 +141,7 @@ class Reader {
     const own = new Set<string>();
     for (const { key, value } of pairs) {
       if (isScalar(key) && isPlain(key) && key.source === '<<') {
-        // Unlike the YAML specification, Go's library lets a merge replace the entries that stand before it.
+        // Unlike the YAML specification, Go's library lets a merge replace the preceding entries.
         const merged = { __proto__: null } as unknown as Record<string, unknown>;
         this.#merge(merged, value);
         Object.assign(result, merged);

@@ -1,6 +1,6 @@
 /**
  * The one rule for addresses that a user can name (docs/access.md lists the fields). Behind a local address are programs of the
- * machine or of its provider, which trust whoever can reach them. Pure; `src/drivers/trust.ts` applies it to names.
+ * machine or of its provider, which trust anyone who can reach them. Pure; `src/drivers/trust.ts` applies it to names.
  */
 import { ipv4Number, ipv6Number } from './ip-numbers.ts';
 

@@ -13,11 +13,11 @@ export interface Loop {
    * nothing while the loop runs.
    */
   start(firstMs?: number): void;
-  /** No other round begins. One that is under way ends by itself, and its failure is not told. */
+  /** No further round starts. A running one finishes, and its failure is not reported. */
   stop(): void;
   /**
-   * The next round begins after this time, if it would not come earlier. So many calls cause one round, and cannot put it off. A
-   * round that is under way is followed by another. Does nothing while the loop is stopped.
+   * The next round begins after this time, if it would not come earlier. Many calls thus cause one round, and cannot postpone
+   * it. A round that is under way is followed by another. Does nothing while the loop is stopped.
    */
   soon(delayMs?: number): void;
 }

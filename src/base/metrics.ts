@@ -92,7 +92,7 @@ export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
   const families = new Map<string, Family>();
   const collectors: (() => void)[] = [];
   const order: Family['order'] = [];
-  /** What `counted` has told. */
+  /** The values that `counted` has already reported. */
   const reported = new Map<Series, Pick<Series, 'value' | 'count' | 'buckets'>>();
 
   const register = (family: Omit<Family, 'series' | 'order'>): Metric => {

@@ -1,6 +1,6 @@
 /**
  * Regular expressions in RE2's syntax and in time linear in the text: patterns and texts come from users, and one that
- * backtracks could hold the event loop for ever.
+ * backtracks could block the event loop forever.
  */
 import { RE2JS, RE2JSException } from 're2js';
 
@@ -26,7 +26,7 @@ export interface Regexp {
   /** The leftmost match from an offset on; of several the one that Perl would take. @throws RegexpProblem as `test`. */
   find(text: string, from?: number): Match | undefined;
   /**
-   * Matches at the beginning of the text. Returns the whole match, then its groups; '' stands for a group that took no part.
+   * Matches at the beginning of the text. Returns the whole match, then its groups; a group that did not participate is ''.
    * @throws RegexpProblem as `test`.
    */
   groups(text: string): string[] | undefined;

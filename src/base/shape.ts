@@ -51,8 +51,8 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 }
 
 /**
- * The fields of settings that people write. Each has a check, and says what it must be. `hidden`: what was written there by mistake may
- * be a password, and is not repeated.
+ * The fields of user-written settings. Each has a check and a description of valid values. `hidden`: a wrong value may be a
+ * password, so it is not echoed.
  */
 export type Fields = Readonly<
   Record<string, readonly [check: Check, want: string | ((value: unknown) => string), hidden?: 'hidden']>
@@ -60,7 +60,7 @@ export type Fields = Readonly<
 
 const GIVEN_CHARS_MAX = 200;
 
-/** `place` stands before the names of fields. @throws Error that names the field, its value and what is right. */
+/** `place` prefixes the field names. @throws Error that names the field, its value and what is right. */
 export function requireFields(place: string, value: unknown, fields: Fields): void {
   const known = Object.keys(fields).join(', ');
   if (!isRecord(value))

@@ -10,8 +10,8 @@ interface Clock {
 export const SLICE_MS = 4;
 
 /**
- * `if (slices.isOver(bytes)) await slices.next();` after each piece. Units limit a slice where the clock stands still (virtual
- * time), milliseconds where pieces cost more than expected.
+ * `if (slices.isOver(bytes)) await slices.next();` after each piece. Units limit a slice where the clock does not advance
+ * (virtual time), milliseconds where pieces cost more than expected.
  */
 export class Slices {
   readonly #clock: Clock;

@@ -1,4 +1,4 @@
-/** Parses a YAML file that people write and that holds one document: settings, an experiment, a static Pod. */
+/** Parses a user-written YAML file with one document: settings, an experiment, a static Pod. */
 import { isScalar, LineCounter, parseAllDocuments, parseDocument, type Document } from 'yaml';
 
 export interface YamlDocument {

@@ -22,10 +22,10 @@ export interface Found {
   value: number;
 }
 
-/** What functions need to know beside their arguments. */
+/** The context that functions get in addition to their arguments. */
 export interface Surroundings {
   nowMs: number;
-  /** The address at which people find Prometheus; '' when nobody has set it. */
+  /** The external URL of Prometheus; '' if it is not set. */
   externalUrl: string;
   query: (text: string) => readonly Found[];
   /** Runs the template that `define` gave a name. */
@@ -73,7 +73,7 @@ export const GO: Functions = {
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Compares two numbers, or two texts. Go refuses an int beside a float; here they may meet. */
+/** Compares two numbers, or two texts. Go refuses to compare an int with a float; here that is allowed. */
 export function compared(a: Value, b: Value): number {
   const isNumber = [a, b].some((one) => typeof one === 'number' || typeof one === 'bigint');
   const [x, y] = isNumber ? [numberOf(a), numberOf(b)] : [printed(a), printed(b)];

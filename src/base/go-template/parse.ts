@@ -43,7 +43,7 @@ const ACTION = /\{\{(-(?=\s))?((?:"(?:[^"\\\n]|\\.)*"|`[^`]*`|\/\*[^]*?\*\/|(?!\
 const BEGIN_BLANKS = /^[ \t\r\n]+/;
 const END_BLANKS = /[ \t\r\n]+$/;
 
-/** Divides a text into plain parts and actions. `{{-` and `-}}` remove the blanks beside them. */
+/** Divides a text into plain parts and actions. `{{-` and `-}}` remove the adjacent whitespace. */
 function partsOf(text: string): Part[] {
   const parts: Part[] = [];
   let at = 0;
@@ -181,7 +181,7 @@ const TOKEN =
 interface Token {
   kind: 'text' | 'letter' | 'number' | 'variable' | 'set' | 'word' | 'field' | 'mark';
   text: string;
-  /** True when a blank stands before it. */
+  /** True when whitespace precedes it. */
   isApart: boolean;
 }
 const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', 'mark'] as const;

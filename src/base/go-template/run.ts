@@ -22,7 +22,7 @@ export interface Manner {
   depthMax: number;
   /** The most actions of one text: ranges inside each other would take too long. */
   stepsMax: number;
-  /** What a field is that a map lacks. */
+  /** The value of a field that a map lacks. */
   lacking: (map: object) => Value;
   /** What is written for an action without a value. */
   nothing: string;

@@ -2,22 +2,25 @@
  * A certificate authority that is asked by ACME (RFC 8555) and checks a name by a request to it over HTTP (HTTP-01). Every step names
  * the order by its URL, so that another node can continue where one has stopped.
  * Faults: ACME_REFUSED, when the authority says no: the same question gets the same answer. ACME_UNREACHABLE, when it may answer later;
- * `askedToWaitMs` tells when, if the authority said so.
+ * `askedToWaitMs` returns the delay, if the authority gave one.
  */
 
 /**
  * A certificate authority that is asked by ACME (RFC 8555) and checks a name by a request to it over HTTP (HTTP-01). Every step names
  * the order by its URL, so that another node can continue where one has stopped.
  * Faults: ACME_REFUSED, when the authority says no: the same question gets the same answer. ACME_UNREACHABLE, when it may answer later;
- * `askedToWaitMs` tells when, if the authority said so.
+ * `askedToWaitMs` returns the delay, if the authority gave one.
  */
 export interface AcmeSettings {
   /** URL of the authority's directory. */
   directory: string;
   accountKeyPem: string;
-  /** Told to the authority, which may write there. */
+  /** The contact address that is sent to the authority. */
   email?: string | undefined;
-  /** The account that people have with the authority itself; some give certificates to nobody else. `key` is in base64url. */
+  /**
+   * The user's existing account with the authority (external account binding); some authorities require one. `key` is in
+   * base64url.
+   */
   externalAccount?: { id: string; key: string } | undefined;
   /** The authority's own certificate is trusted by this one instead of by those that the system knows. */
   authorityPem?: string | undefined;
@@ -53,7 +56,7 @@ export interface AcmeRenewal {
   againMs: number;
 }
 
-/** The time for which an authority that is busy wants to be left alone; 0 if it has not said. */
+/** The delay that a busy authority asked for before a retry; 0 if it gave none. */
 export function askedToWaitMs(error: unknown): number {
   const cause = error instanceof Error ? error.cause : undefined;
   const found = typeof cause === 'object' && cause !== null && 'againMs' in cause ? Number(cause.againMs) : 0;

@@ -9,14 +9,14 @@ export interface Clock {
   /** Milliseconds from an arbitrary start; never goes back; for durations. */
   monotonicMs(): number;
   /**
-   * Whether `monotonicMs` also counts the time in which this machine stands still. No real machine's clock does: it stops
-   * while the machine is suspended or its virtual machine is paused, and no program on it can tell. So leases of consensus are
-   * for simulated time only.
+   * Whether `monotonicMs` also counts the time in which this machine is paused. No real machine's clock does: it stops while
+   * the machine is suspended or its virtual machine is paused, and no program on it can detect that. So leases of consensus
+   * are for simulated time only.
    */
   readonly neverStops?: true;
   /** The part of `monotonicMs` in which this thread worked and did not wait for events. Absent where work takes no time. */
   busyMs?(): number;
-  /** Milliseconds since the Unix epoch; may jump; for timestamps people read. */
+  /** Milliseconds since the Unix epoch; may jump; for displayed timestamps. */
   wallMs(): number;
   /** Timers fire in the order of (due time, creation). A delay of 0 fires in a later turn. */
   after(delayMs: number, fire: () => void): Timer;

@@ -1,6 +1,6 @@
 /**
- * Processes beside the node, each the same program with another command: a proxy for users' traffic never shares an event loop
- * with consensus, API or kubelet. Such a process ends when its node does.
+ * Companion processes of the node, each the same program with another command: a proxy for users' traffic never shares an
+ * event loop with consensus, API or kubelet. Such a process ends when its node does.
  */
 import type { Connection } from './http.ts';
 
@@ -13,7 +13,7 @@ export interface Companion {
 
 /** Without them a companion is as the node is. */
 export interface CompanionNeeds {
-  /** A folder of its own beside the node's data, in which it runs. */
+  /** Its working directory, next to the node's data. */
   folder?: string;
   /** It dies when its objects need more. */
   heapMbMax?: number;
@@ -30,7 +30,7 @@ export interface CompanionNeeds {
 }
 
 export interface Companions {
-  /** `command`: of this program. `ended` is called once, with what it said last. */
+  /** `command`: of this program. `ended` is called once, with its last output. */
   start(
     command: string,
     on: { message: (message: unknown) => void; ended: (why: string) => void },

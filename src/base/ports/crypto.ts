@@ -72,7 +72,7 @@ export interface Crypto {
    */
   generateToolKeyPair(): Promise<KeyPair>;
   issueCertificate(authority: Authority, spec: CertificateSpec): Promise<string>;
-  /** Faults: CERTIFICATE_INVALID, also when the request is not signed with its own key. */
+  /** Faults: CERTIFICATE_INVALID, including when the request is not signed with its own key. */
   signRequest(authority: Authority, spec: RequestSpec): Promise<string>;
   /** Faults: CERTIFICATE_INVALID. */
   describeCertificate(pem: string): CertificateFacts;
@@ -92,8 +92,8 @@ export interface Crypto {
   /** An ECDSA signature with P-256 and SHA-256 as JSON Web Tokens carry it: r ‖ s, 64 bytes (RFC 7518 §3.4). */
   sign(privateKeyPem: string, bytes: Uint8Array): Promise<Uint8Array>;
   /**
-   * Returns true if the owner of the key signed exactly these bytes. A certificate may stand for its key. Bytes that are no signature at
-   * all yield false.
+   * Returns true if the owner of the key signed exactly these bytes. A certificate may be given instead of its key. Bytes
+   * that are no signature at all yield false.
    */
   verifySignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
   /** ECDH with P-256: 32 bytes that the owner of the certificate gets too, from its key and ours. Faults: CERTIFICATE_INVALID. */

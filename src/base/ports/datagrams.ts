@@ -1,10 +1,10 @@
 /**
- * Short questions and answers, as DNS has them: UDP, and TCP beside it with a length before each message (RFC 1035 §4.2).
+ * Short queries and responses, as in DNS: UDP, and TCP with a length prefix on each message (RFC 1035 §4.2).
  * Real: drivers/datagrams/datagrams.ts; simulated: sim/transport.ts.
  */
 
 /**
- * Short questions and answers, as DNS has them: UDP, and TCP beside it with a length before each message (RFC 1035 §4.2).
+ * Short queries and responses, as in DNS: UDP, and TCP with a length prefix on each message (RFC 1035 §4.2).
  * Real: drivers/datagrams/datagrams.ts; simulated: sim/transport.ts.
  */
 export type DatagramWay = 'udp' | 'tcp';

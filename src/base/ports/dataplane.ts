@@ -8,11 +8,11 @@ export interface DataplaneCapabilities {
   mode: 'routed' | 'userspace' | 'sim';
   /** Sentences for a node condition, e.g. which Service ports moved to a high port. */
   limits: string[];
-  /** Pods can have IPv6 addresses beside those of IPv4. */
+  /** Pods can have IPv6 addresses in addition to IPv4. */
   ipv6: boolean;
   /** Networks in which this machine can answer for further addresses; absent: not known. */
   subnets?: string[];
-  /** The key of this machine's end of encrypted links; absent: it has none. */
+  /** The key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
   /** The UDP port on which this machine listens for encrypted packets. */
   wireguardPort?: number;
@@ -106,7 +106,7 @@ export interface ServicePort {
   internal?: { host: ServiceEndpoint[]; pods: { podCidr: string; endpoints: ServiceEndpoint[] }[] };
   /** externalTrafficPolicy Local: the endpoints for clients outside of the cluster, which keep their address. */
   outside?: ServiceEndpoint[];
-  /** UDP only: endpoints that get no new clients, such as ending ones, and go on serving those that they have. */
+  /** UDP only: endpoints that get no new clients, such as terminating ones, but keep serving their existing clients. */
   kept?: ServiceEndpoint[];
 }
 
@@ -142,7 +142,7 @@ export interface PolicyPort {
   to?: number;
 }
 
-/** What the owner of the data plane knows beside the Services. */
+/** The data plane owner's inputs other than the Services. */
 export interface ServiceSurroundings {
   /** The ranges of this machine's nodes; each gets a Service for its self-test. */
   podCidrs: readonly string[];
@@ -151,7 +151,7 @@ export interface ServiceSurroundings {
 }
 
 export interface NetworkTest {
-  /** The Service of the API; absent: it does not exist. */
+  /** The Service of the API; absent if it does not exist. */
   service?: { ip: string; port: number } | undefined;
   /** A name that the server at IP:PORT must resolve; absent: DNS is not tested. */
   dns?: { server: string; name: string } | undefined;

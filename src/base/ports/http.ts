@@ -17,7 +17,7 @@ export interface HttpClientIdentity {
   fingerprint?: string;
 }
 
-/** What a server shows, and by which it knows its clients. */
+/** The certificate that a server presents, and how it authenticates its clients. */
 export interface HttpServerIdentity {
   certificatePem: string;
   privateKeyPem: string;
@@ -105,7 +105,7 @@ export interface RawStream {
 /** A new connection, of which nothing has been read. Only drivers look into it. */
 export type Connection = object;
 
-/** Processes beside this one that take connections of a server, and pass on to it the requests that they do not answer. */
+/** Helper processes that accept a server's connections and forward to it the requests that they do not answer. */
 export interface HttpHelpers {
   /** Returns whether one of them takes this connection. */
   take(connection: Connection): boolean;

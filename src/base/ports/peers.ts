@@ -61,6 +61,6 @@ export interface Peers {
   /** Learn or change where a node is; undefined forgets it and closes its links. */
   setAddress(name: NodeName, address: string | undefined): void;
   states(): PeerState[];
-  /** A hint that a link to this node closed; silence is judged by timeouts, not by this. */
+  /** A hint that a link to this node closed; an unresponsive node is detected by timeouts, not by this. */
   onDisconnect(handle: (name: NodeName, reason: string) => void): void;
 }

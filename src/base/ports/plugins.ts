@@ -1,5 +1,5 @@
 /**
- * Programs beside a node that extend it, each behind a socket of its own: drivers of volumes (CSI) and of devices. They are found
+ * External programs that extend a node, each behind a socket of its own: drivers of volumes (CSI) and of devices. They are found
  * as Kubernetes' kubelet finds them, by sockets in the folder `plugins_registry`. Real: drivers/plugins/plugins.ts.
  * Faults of calls: PLUGIN_UNAVAILABLE (no answer within the time), PLUGIN_REFUSED (the plug-in's own words).
  */
@@ -15,8 +15,8 @@ export interface PluginInfo {
 
 export interface Plugins {
   /**
-   * Watches for plug-ins until the returned function is called. `register` is called for each plug-in that comes, also when it
-   * comes again. A plug-in is refused when `register` throws, and is told the error.
+   * Watches for plug-ins until the returned function is called. `register` is called for each plug-in that appears or
+   * reappears. A plug-in is refused when `register` throws, and is sent the error.
    */
   watch(handlers: { register: (plugin: PluginInfo) => Promise<void>; gone: (plugin: PluginInfo) => void }): () => void;
   /** `method`: `csi.v1.Node/NodeStageVolume`. */
@@ -24,7 +24,8 @@ export interface Plugins {
   /** A call that continues until it is ended by the returned function, or by the plug-in. Absent: no plug-in is listened to. */
   follow?(plugin: PluginInfo, method: string, followed: Followed): () => void;
   /**
-   * Serves these methods at a socket of the folder until the returned function is called. Other sockets beside it are removed.
+   * Serves these methods at a socket of the folder until the returned function is called. Other sockets in its folder are
+   * removed.
    */
   answer?(path: string, answers: PluginAnswers): () => void;
   readonly folder: PluginFolder;
@@ -43,7 +44,7 @@ export type PluginAnswers = Record<string, Record<string, (request: object) => P
 export interface PluginFolder {
   /** The path on this host of a path in the folder, for mounts of containers. */
   hostPath(path: string): string;
-  /** The real path for one that a Pod names: this folder stands for that of a Kubernetes kubelet. */
+  /** The real path for one that a Pod names: this folder replaces that of a Kubernetes kubelet. */
   ownPath(path: string): string;
   /** The path as this plug-in sees it: a plug-in in a Pod has the folder mounted where a Kubernetes kubelet has its own. */
   pathFor(plugin: PluginInfo, path: string): string;

@@ -43,9 +43,9 @@ export interface Ports {
   plugins?: Plugins;
   /** Absent: the logs of containers are found only through the API. */
   containerLogs?: ContainerLogs;
-  /** Absent: no process can run beside the node, and Ingresses lead nowhere. */
+  /** Absent if the node cannot run companion processes; Ingresses are then not served. */
   companions?: Companions;
-  /** Absent: this node carries no replicated volumes. */
+  /** Absent if this node carries no replicated volumes. */
   volumeProcess?: VolumeProcess;
   /** Absent: no certificates are asked for from here. */
   acme?: Acme;

@@ -1,6 +1,6 @@
 /** Failures that last. Each part of a node reports them through its log; the list is in `base/problems.ts`. */
 
-/** One way in which a part can fail. The object's identity tells sources apart, so define it once. */
+/** One way in which a part can fail. The object's identity distinguishes sources, so define it once. */
 export interface ProblemKind {
   /** A short, stable name: `service-rules`, `dns`, `telemetry`. */
   part: string;

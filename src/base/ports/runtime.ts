@@ -36,7 +36,7 @@ export interface SandboxSpec {
   fqdn?: string;
   /** The Pod's address, which the kubelet chooses from the node's podCIDR. Drivers that assign addresses themselves ignore it. */
   podIp?: string;
-  /** The Pod's address of the second family, beside `podIp`. */
+  /** The Pod's address of the second family, in addition to `podIp`. */
   secondIp?: string;
   dns?: DnsSpec;
   hostAliases?: { ip: string; hostnames: string[] }[];
@@ -56,7 +56,7 @@ export interface SandboxSpec {
   seLinux?: SeLinuxLabel;
   hostPorts?: HostPort[];
   /**
-   * The Pod consists of one container, beside ephemeral ones, and needs nothing that outlasts it: a driver may do without the
+   * The Pod consists of one container, apart from ephemeral ones, and needs nothing that outlasts it: a driver may do without the
    * process that otherwise holds a Pod's namespaces. Then the sandbox has a `netnsPath` only while a container runs.
    */
   isAlone?: boolean;
@@ -112,7 +112,7 @@ export interface ContainerMount {
   isWritten?: boolean;
   /** Mounts below this read-only one are read-only, too. `Enabled`: the container is refused if the engine cannot do that. */
   recursiveReadOnly?: 'IfPossible' | 'Enabled';
-  /** Tells which side sees the mounts that the other one makes later. */
+  /** Which side sees the mounts that the other one makes later. */
   propagation?: 'HostToContainer' | 'Bidirectional';
 }
 
@@ -138,7 +138,7 @@ export interface ContainerSpec {
   annotations?: Record<string, string>;
   /** The user of the container's programs; `name` is one that the image knows. */
   user?: { uid?: number; name?: string; gid?: number };
-  /** Groups beside those that the image gives its user. */
+  /** Groups in addition to those that the image gives its user. */
   supplementalGroups?: number[];
   readOnlyRootFilesystem?: boolean;
   capabilities?: { add: string[]; drop: string[] };
@@ -199,7 +199,7 @@ export interface ContainerState {
   /** The signal that asks the container to end; absent: SIGTERM. */
   stopSignal?: string;
   /**
-   * The file of this machine to which the engine writes the container's log; absent: there is none, or it is not known at the
+   * The file of this machine to which the engine writes the container's log; absent if there is none, or it is not known at the
    * moment.
    */
   logPath?: string;
@@ -296,7 +296,7 @@ export interface RegistryCredentials {
   registry: string;
   username: string;
   password: string;
-  /** The holder whose Pods may use images that were pulled with the login; absent: it is the node's own, and all Pods may. */
+  /** The holder whose Pods may use images that were pulled with the login; absent if it is the node's own, and all Pods may. */
   holder?: CredentialHolder;
 }
 
@@ -387,7 +387,7 @@ export interface Runtime {
   ): Promise<string[]>;
   /**
    * Remove the least recently used image among those that this node has pulled and that no container uses. Returns its name;
-   * undefined: there is none.
+   * undefined if there is none.
    */
   removeUnusedImage(): Promise<string | undefined>;
   /** The directory of this machine in which the engine keeps images and containers. Absent or undefined: unknown. */
@@ -399,7 +399,7 @@ export interface Runtime {
 }
 
 /**
- * The folders in which collectors of logs look on a machine: `/var/log/pods` and `/var/log/containers`. Each node has folders of
+ * The folders that log collectors read on a machine: `/var/log/pods` and `/var/log/containers`. Each node has folders of
  * its own, which its Pods find at these paths. Real: drivers/container-logs.ts.
  */
 export interface ContainerLog {
@@ -414,7 +414,7 @@ export interface ContainerLog {
 }
 
 export interface ContainerLogs {
-  /** A path of the host that a Pod names; undefined: it is none of these folders. */
+  /** A path of the host that a Pod names; undefined if it is none of these folders. */
   ownPath(path: string): string | undefined;
   /** Shows the logs of these containers in the folders, and no others. */
   show(logs: readonly ContainerLog[]): void;

@@ -31,7 +31,7 @@ export interface Link {
   bufferedBytes(): number;
   /** The bytes are valid only during the call unless copied. There is one handler; frames wait until it is set. */
   onFrame(handle: (frame: Uint8Array) => void): void;
-  /** Called once; `reason` is for people. */
+  /** Called once; `reason` is human-readable. */
   onClose(handle: (reason: string) => void): void;
   /** Called each time the buffer has drained after `bufferedBytes` exceeded 1 MiB. */
   onDrain(handle: () => void): void;
@@ -52,7 +52,7 @@ export type LinkKind = 'peer' | 'bulk';
 export interface Guests {
   /** All names of such servers end with this. */
   readonly suffix: string;
-  /** The identity of that server, and the authority of its clients. Undefined: there is no such server, and the link is refused. */
+  /** The identity of that server, and the authority of its clients. Undefined if there is no such server, and the link is refused. */
   identityFor(serverName: string): Promise<LinkIdentity | undefined>;
   accept(link: Link, kind: LinkKind, serverName: string): void;
 }

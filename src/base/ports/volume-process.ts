@@ -1,6 +1,6 @@
-/** The process beside a node that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
+/** The companion process that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
 
-/** The process beside a node that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
+/** The companion process that carries the bytes of replicated volumes (src/volumes/process). It outlives the node. */
 export interface VolumeProcessLink {
   send(message: object): void;
   /** The process continues. */
@@ -14,7 +14,7 @@ export interface Piece {
 }
 
 export interface VolumeProcess {
-  /** What a process says that was started by this program, and the command that starts one: after an upgrade it takes over. */
+  /** The id that a process started by this program reports, and the command that starts one: after an upgrade it takes over. */
   readonly program: { id: string; command: readonly string[] };
   /**
    * Connects to the process of this node, and starts it if there is none. `closed` is called once, when the process is gone. Faults:
@@ -22,8 +22,9 @@ export interface VolumeProcess {
    */
   connect(on: { message: (message: unknown) => void; closed: () => void }): Promise<VolumeProcessLink>;
   /**
-   * Asks for work with the content of volumes (src/volumes/process/content.ts): takes and gives pieces, and returns the result. Who reads slowly
-   * slows it down. Faults: those of the work; VOLUME_PROCESS when the process is not there, or ends meanwhile.
+   * Asks for work with the content of volumes (src/volumes/process/content.ts): takes and gives pieces, and returns the
+   * result. A slow reader applies backpressure. Faults: those of the work; VOLUME_PROCESS when the process is not running, or
+   * exits meanwhile.
    */
   exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;
   /** Free bytes of the disk with the copies. */

@@ -1,13 +1,14 @@
 /**
  * The volumes of Pods as directories of this machine, where the container engine finds them. Real: drivers/volumes, and a file
- * `volumes.ts` beside the driver of each engine; simulated: sim/runtime.ts.
+ * `volumes.ts` next to the driver of each engine; simulated: sim/runtime.ts.
  * Faults: RUNTIME_VOLUME, RUNTIME_PERMISSION, RUNTIME_UNSUPPORTED.
  */
 export interface VolumeFile {
   content: Uint8Array;
   mode: number;
   /**
-   * The only user that may read the file, beside the volume's fsGroup; absent: the node's. On a node without root all users may.
+   * The only user that may read the file, apart from the volume's fsGroup; absent: the node's. On a node without root all
+   * users may.
    */
   owner?: number;
 }
@@ -28,7 +29,7 @@ export interface VolumeName {
 
 export interface LeftVolume {
   hostPath: string;
-  /** The content of a file; undefined: there is none. */
+  /** The content of a file; undefined if there is none. */
   read(path: string): Uint8Array | undefined;
 }
 
@@ -44,12 +45,13 @@ export interface Volumes {
   write(
     volume: OwnedVolume & {
       files: Record<string, VolumeFile>;
-      /** The files should not reach a disk: they lie in memory where the machine allows it. */
+      /** The files should not reach a disk: they are kept in memory where the machine allows it. */
       isSecret?: boolean;
     },
   ): Promise<{ hostPath: string }>;
   /**
-   * A volume that `write` has made, maybe in an earlier process of this node; undefined: there is none. Absent: the driver cannot tell.
+   * A volume that `write` has made, maybe in an earlier process of this node; undefined if there is none. Absent if the
+   * driver cannot find that out.
    */
   left?(volume: VolumeName): Promise<LeftVolume | undefined>;
   makeEmptyDir(
@@ -70,7 +72,7 @@ export interface Volumes {
   remove(podUid: string): Promise<void>;
   /** Uids of the Pods that have volumes here. Absent: the driver does not know. */
   owners?(): Promise<string[]>;
-  /** Measures the file system with this path. Absent: it cannot be measured. */
+  /** Measures the file system with this path. Absent if it cannot be measured. */
   diskSpace?(hostPath: string): Promise<DiskSpace>;
 }
 

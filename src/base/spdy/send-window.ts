@@ -38,7 +38,7 @@ export class SendWindow {
     if (this.#leftBytes !== undefined) this.#leftBytes -= bytes;
   }
 
-  /** Lets senders that wait look again. */
+  /** Wakes the blocked senders, which check again. */
   wake(): void {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }

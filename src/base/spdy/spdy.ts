@@ -217,7 +217,7 @@ export class Connection implements SpdyConnection {
   #receiveData(frame: Extract<Frame, { type: 'data' }>): void {
     const stream = this.#streams.get(frame.streamId);
     if (stream === undefined) {
-      // If the stream was closed a moment ago, data on its way is dropped. If it was never opened, the other side is told.
+      // If the stream was closed a moment ago, data in flight is dropped. If it was never opened, the peer is notified.
       const isKnown = frame.streamId <= this.#lastPeerId || frame.streamId < this.#nextId;
       if (!isKnown) this.send({ type: 'rstStream', streamId: frame.streamId, status: STATUS.invalidStream });
       return;

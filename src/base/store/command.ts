@@ -26,7 +26,7 @@ export type Operation =
   | { type: 'deleteRange'; from: Key; to: Key; limit: number }
   /** counter += delta; the transaction fails when the sum would leave [0, max]. Counters have no history. */
   | { type: 'addBounded'; key: Key; delta: number; max: number }
-  /** Version 2. Fails when the lease is there already, or a bound of leases.ts is reached. */
+  /** Version 2. Fails when the lease already exists, or a bound of leases.ts is reached. */
   | { type: 'grantLease'; lease: LeaseId; ttlMs: number }
   /** Version 2. Fails ("not found") when there is no such lease. */
   | { type: 'keepAlive'; lease: LeaseId }
@@ -51,7 +51,7 @@ export type TransactionResult =
       ok: false;
       /** The first condition that failed, or the operation that could not happen (delete of an absent key, bound). */
       failed: { type: 'condition'; index: number } | { type: 'operation'; index: number };
-      /** The modRevision of the key concerned when the transaction was judged; 0 when the key was absent. */
+      /** The modRevision of the key concerned when the transaction was evaluated; 0 when the key was absent. */
       actualRevision: number;
     };
 
@@ -76,7 +76,7 @@ export type Command =
 export type CommandVersion = 1 | 2 | 3;
 
 /**
- * This key is there while values may be stored encrypted, which programs below command version 3 cannot read: the version does not
+ * This key exists while values may be stored encrypted, which programs below command version 3 cannot read: the version does not
  * go below 3 before it is deleted.
  */
 export const SEALED_KEY: Key = '/kontiki/sealed';
