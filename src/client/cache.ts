@@ -32,7 +32,7 @@ import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy } from './obj
 
 type NotHeld = 'only metadata is held: ask the cache for whole()';
 
-/** These members are not there; they are declared so that the compiler stops code that reads or casts them. */
+/** These members do not exist; they are declared so that the compiler stops code that reads or casts them. */
 export interface MetadataOnly extends KubeObject {
   readonly spec: NotHeld;
   readonly status: NotHeld;
@@ -60,9 +60,9 @@ const SHARED = {
 } as const satisfies Record<string, ResourceRef>;
 
 /**
- * The copies that every node has, agents too. Each method names its scope: an object that is missing in `podsOf` may run elsewhere,
- * and what `networkPods` gives of it is all that this node may see. The API itself tells the two apart: 404 for an object that is
- * not there, 403 for one that is not for this node (registry/node-view.ts).
+ * The copies that every node has, agents too. Each method names its scope: an object that is missing in `podsOf` may run
+ * elsewhere, and what `networkPods` gives of it is all that this node may see. The API distinguishes the two: 404 for an
+ * object that does not exist, 403 for one that is not for this node (registry/node-view.ts).
  */
 export interface NodeCache {
   shared<T extends KubeObject>(name: keyof typeof SHARED, options?: ViewOptions<T>): Informer<T>;
@@ -263,7 +263,7 @@ function withoutManagedFields(object: KubeObject): KubeObject {
   return { ...object, metadata };
 }
 
-/** The metrics of Secrets tell the time when one was made, and its type. */
+/** The metrics of Secrets report their creation time and type. */
 function metadataOnly({ apiVersion, kind, metadata = {}, type }: KubeObject & { type?: unknown }): KubeObject {
   const { name, namespace, uid, resourceVersion, ownerReferences, finalizers } = metadata;
   const { creationTimestamp, deletionTimestamp } = metadata;

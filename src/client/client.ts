@@ -1,7 +1,7 @@
 /**
  * The interface with which every component reads and writes the cluster: the verbs of the API without HTTP, for one identity.
  * Kubelet,
- * controllers, scheduler, proxy and DNS use only this, so that all writes go through one door. The registry implements it in
+ * controllers, scheduler, proxy and DNS use only this, so that all writes take one path. The registry implements it in
  * the same process. Every refusal is an ApiError with the fields of a Kubernetes Status.
  * Owns: the interface Client; in this folder also the node's cache, its informers and indices, and the recorder of Events.
  * Imports: std, ports, api. Never: the registry, the store, HTTP. Read next: cache.ts, informer.ts, event-recorder.ts.
@@ -84,7 +84,7 @@ export interface WriteOptions {
   term?: number;
   /** The size of the request's body: other work runs between the stages of a large write. */
   bodyBytes?: number;
-  /** The new objects are those of a release, which its tests have put through the rules: they are not judged again. */
+  /** The new objects ship with a release, whose tests have validated them, so they are not validated again. */
   isChecked?: boolean;
   /** The object comes from a backup. It is stored even if a rule or its schema has become stricter since; policies still apply. */
   isRestored?: boolean;

@@ -1,5 +1,5 @@
 /**
- * The settings of the whole cluster, and the place where they are. People write them into the only object of the kind Settings, which has a
+ * The settings of the whole cluster, and where they are stored. Users write them into the only object of the kind Settings, which has a
  * section for each subject (test/scripts/settings-kind.ts), or into ConfigMaps of kube-system, as in earlier releases. Pure, but for reading.
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -29,7 +29,7 @@ export interface ClusterSettings extends KubeObject {
 export interface SectionSettings {
   /** The object that they are from, for Events. */
   object: KubeObject & { apiVersion: string; kind: string };
-  /** Its name for people. */
+  /** Its display name. */
   place: string;
   /** They are as in the ConfigMap of the section. */
   data: Readonly<Record<string, string>>;
@@ -64,7 +64,7 @@ export function dataOf(section: Section, value: object): Record<string, string> 
 }
 
 /**
- * Reads a section where it counts: in the object if it is set there, otherwise in its ConfigMap. Undefined: it is in neither.
+ * Reads a section where it counts: in the object if it is set there, otherwise in its ConfigMap. Undefined if it is in neither.
  * Faults: ApiError when an object cannot be read now.
  */
 export async function readSettings(

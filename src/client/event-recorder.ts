@@ -1,6 +1,6 @@
 /**
- * Writes Events, which people read with `kubectl describe`. A repeated Event is one object with a count, a source that repeats
- * itself is cut off, and no Event delays another write: they wait in a bounded queue and are written as one batch.
+ * Writes the Events that `kubectl describe` shows. A repeated Event is one object with a count, a source that repeats
+ * itself is rate-limited, and no Event delays another write: they wait in a bounded queue and are written as one batch.
  * The scheduler, the kubelet and the control loops use it.
  * Imports: std, ports, api, the Client.
  */

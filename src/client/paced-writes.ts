@@ -1,15 +1,16 @@
 /**
- * Limits the writes that controllers and scheduler have under way together. Each write costs the leader's thread a plan, a log
- * entry and its watch events; without a limit a rollout fills every turn of the event loop, and consensus, node heartbeats and
- * other clients wait behind it. The limit follows the thread: it falls while writes wait for the thread's work, whoever has caused
- * that, and rises again when they do not. Time in which the thread waits for a disk or a link does not lower it.
+ * Limits the writes that controllers and scheduler have under way together. Each write costs the leader's thread a plan, a
+ * log entry and its watch events; without a limit a rollout fills every turn of the event loop, and consensus, node
+ * heartbeats and other clients wait behind it. The limit follows the thread: it falls while writes wait for the thread's
+ * work, whatever caused it, and rises again when they do not. Time in which the thread waits for a disk or a link does not
+ * lower it.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from './client.ts';
 
 /** A larger batch starts when nothing else is under way. */
 export const WRITES_UNDER_WAY_MAX = 128;
-/** So many always go, and so a rollout advances under any load. */
+/** This many are always allowed, so a rollout advances under any load. */
 export const WRITES_UNDER_WAY_MIN = 32;
 /** The work of this thread that a write should wait for at most. Another client's write waits for about as much. */
 export const BUSY_MS_WANTED = 15;

@@ -1,6 +1,7 @@
 /**
- * A client for work that looks at the same objects again and again. The leader confirms the first look at an object, and that of an object
- * that is not there. Each later look takes what this node has applied, which is never older than that. So an idle cluster sends nothing for it.
+ * A client for work that reads the same objects repeatedly. The leader confirms the first read of an object, and any read of
+ * a missing object. Later reads use what this node has applied, which is never older than that. So an idle cluster sends no
+ * messages for it.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';

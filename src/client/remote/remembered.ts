@@ -1,7 +1,7 @@
 /**
- * A client that remembers what an agent has read, so that its Pods go on, and start again, while no server answers. Lists and what
- * watches changed in them are also on disk, for the next start of the process. Secrets are remembered in memory only.
- * Nothing is remembered as proof: the kubelet removes no container before a server has answered (kubelet/pod-sync.ts).
+ * A client that remembers what an agent has read, so that its Pods keep running, and restart, while no server answers. Lists
+ * and what watches changed in them are also on disk, for the next start of the process. Secrets are remembered in memory
+ * only. Nothing is remembered as proof: the kubelet removes no container before a server has answered (kubelet/pod-sync.ts).
  */
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -14,7 +14,7 @@ const SAVE_MS = 10_000;
 /** Single objects that are remembered, such as the ConfigMaps of Pods. */
 const OBJECTS_MAX = 2000;
 
-/** Where lists lie between two lives of the process. */
+/** Where lists are kept across restarts of the process. */
 export interface ListStore {
   load(name: string): Promise<ObjectList | undefined>;
   save(name: string, list: ObjectList): Promise<void>;
@@ -101,7 +101,7 @@ export function rememberingClient(
       noteList(name, page, options.continue === undefined);
       return page;
     } catch (error) {
-      // What this process has listed once is followed by a watch, which goes on when a server answers.
+      // A resource that this process has listed is followed by a watch, which resumes when a server answers.
       const known = lists.get(name);
       if (!isWithoutServer(error) || known?.isOld === false) throw error;
       const kept = known ?? (await loaded(name));

@@ -1,6 +1,6 @@
 /**
  * Implements `Client` on a node that holds no state of its own: each verb is a request of the Kubernetes API that a server answers.
- * Owns: paths, queries, and what an answer means. Who is asked, and how, is decided by `ask`.
+ * Owns: paths, queries, and what an answer means. `ask` picks the server and sends the request.
  */
 import { ApiError, type StatusDetails, type StatusReason } from '#src/api/api-error.ts';
 import { findKind, KINDS } from '#src/api/kinds.ts';
@@ -55,7 +55,7 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
   async function call<T>(method: string, url: string, given: { body?: unknown; type?: string } = {}): Promise<T> {
     const headers = headersOf(identity);
     const body = given.body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(given.body));
-    // A server reserves the largest size for a body of unknown length, and has room for only 85 of those.
+    // A server reserves the largest size for a body of unknown length, and has capacity for only 85 of those.
     const about = { 'content-type': given.type ?? 'application/json', 'content-length': String(body?.length) };
     const answer = await ask(
       body ? { method, url, headers: { ...headers, ...about }, body } : { method, url, headers },
@@ -228,7 +228,7 @@ async function wholeOf(answer: HttpAnswer): Promise<Uint8Array> {
   return parts.length === 1 && only !== undefined ? only : Buffer.concat(parts);
 }
 
-/** The refusal that a Status tells. */
+/** The error that a Status describes. */
 function refusalIn(status: number, value: unknown): ApiError {
   const {
     code = status,
