@@ -1,5 +1,5 @@
 /**
- * The certificates that open the API for people and tools: each is recorded when it is made, and can be withdrawn. A withdrawn one
+ * The API client certificates of users and tools: each is recorded when it is made, and can be withdrawn. A withdrawn one
  * is refused by every node as soon as its store has the record. One from an earlier release is recorded when it is first used.
  * Read next: node/shared-parts.ts (refuses them).
  */
@@ -58,10 +58,10 @@ export interface AccessRecord {
   withdrawnMs?: number;
 }
 
-/** A kubeconfig that its node has replaced, and that nobody has used for so long since, is taken for gone. */
+/** A kubeconfig that its node has replaced, and that has been unused for this long since, is considered gone. */
 const GONE_MS = 30 * 86_400_000;
 
-/** Whether somebody may still want to use it. */
+/** Whether it may still be needed. */
 export function isInUse(
   { withdrawnMs, replacedMs, usedMs = 0, expiresMs = Infinity }: AccessRecord,
   nowMs: number,
@@ -231,10 +231,10 @@ export function parseAccessRequest(body: unknown): AccessRequest {
   };
 }
 
-/** A kubeconfig in a data directory is replaced so long before it ends. */
+/** A kubeconfig in a data directory is replaced this long before it expires. */
 const EARLY_MS = 90 * 86_400_000;
 
-/** Tells whether a kubeconfig of this cluster still works, and will. Pure. */
+/** Checks whether a kubeconfig of this cluster still works, and will keep working. Pure. */
 export interface Credentials {
   /** The serving authorities that the kubeconfig trusts. */
   authorityPem: string;
@@ -249,7 +249,7 @@ export function isOutdated(
   const { trust } = keys;
   const known = pemsIn(authorityPem).map((pem) => hashOf(crypto, pem));
   const [serving = '', ...others] = pemsIn(trust.serving).map((pem) => hashOf(crypto, pem));
-  // People may keep the kubeconfig of another cluster there.
+  // Users may keep the kubeconfig of another cluster there.
   if (!known.some((hash) => [serving, ...others, ...(trust.ended ?? [])].includes(hash))) return false;
   const { fingerprint, notAfterMs, issuerCommonName } = crypto.describeCertificate(certificatePem);
   return (

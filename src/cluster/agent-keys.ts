@@ -15,7 +15,7 @@ const DAY_MS = 86_400_000;
 const LIFE_MS = AGENT_DAYS * DAY_MS;
 const LEFT = 1 / 3;
 
-/** What an agent tells of its keys. */
+/** What an agent reports about its keys. */
 export interface AgentKeysView {
   /** The end of its certificate, wall clock. */
   endsMs: number;

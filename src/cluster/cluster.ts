@@ -222,7 +222,7 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const place = { clusterId, member, ranges, podCidr, ...(clientAddress === undefined ? {} : { clientAddress }) };
   if (role === 'agent') {
     // With the cluster's key an agent could open the private keys of the trust roots, and with a certificate of the API it could
-    // stand in for a server.
+    // impersonate a server.
     const own: Keys = {
       peer: await issueAgent(crypto, trust, member),
       serving: NO_LEAF,
@@ -336,7 +336,7 @@ export async function issueAdminFor(
   }: {
     name?: string;
     lifeDays?: number;
-    /** Whoever has it is in this group only, instead of being an administrator. */
+    /** Its holder is only in this group, instead of being an administrator. */
     group?: string;
     scope?: AccessScope;
     /** The node that keeps it. */

@@ -7,7 +7,7 @@ import { listOf } from './voters.ts';
 export interface Finding {
   /** A stable name: `disk-sync`, `clock`. */
   check: string;
-  /** `error`: the node cannot work like this. `warning`: it works, with the effect that is told. `unknown`: it was not measured. */
+  /** `error`: the node cannot work like this. `warning`: it works, with the stated effect. `unknown`: it was not measured. */
   level: 'ok' | 'warning' | 'error' | 'unknown';
   /** What was measured, with its unit. */
   measured: string;
@@ -35,12 +35,15 @@ export interface LinkFacts {
   late?: number;
 }
 
-/** Fewer answers tell nothing. */
+/** Fewer responses are inconclusive. */
 const ANSWERS_MIN = 20;
 /** Of a link that loses one packet in a hundred each way, one answer in fifty is late. */
 const LATE_PART = 1 / 20;
 
-/** Whether so many answers over a link are late that it loses packets, or one of the machines is too busy; undefined: too few. */
+/**
+ * Whether too many answers over a link are late that it loses packets, or one of the machines is too busy; undefined: too
+ * few.
+ */
 export function isPoorLink({ answers = 0, late = 0 }: LinkFacts): boolean | undefined {
   return answers < ANSWERS_MIN ? undefined : late > answers * LATE_PART;
 }

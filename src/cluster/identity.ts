@@ -23,7 +23,7 @@ export interface Identity {
   /** A random id that is made with the directory, and distinguishes it from a later directory of the same node. */
   incarnation: string;
   /**
-   * On agents: the cluster that goes on from `clusterId` since a recovery or a restore, and to which this node belongs now. Containers and
+   * On agents: the cluster that succeeds `clusterId` since a recovery or a restore, and to which this node belongs now. Containers and
    * packet rules of this machine keep the first id.
    */
   heir?: string;
@@ -32,7 +32,7 @@ export interface Identity {
   ranges: { pods: string; services: string };
   /** Addresses of peers by name, as known when this was written. A restarted node looks for the cluster there. */
   peers: Record<string, string>;
-  /** Where clients find the API, whichever servers live, as the cluster said when this node joined; absent: nowhere. */
+  /** Where clients find the API, whichever servers live, as the cluster reported when this node joined; absent: nowhere. */
   clientAddress?: string;
   /** On agents: HOST:PORT of the API of each server, by member. */
   apis?: Record<string, string>;

@@ -80,7 +80,7 @@ export function withAuthority(crypto: Crypto, token: string, servingAuthorityPem
   return formatToken(crypto, servingAuthorityPem, secret);
 }
 
-/** What stands in the settings in place of a token with which the node has joined. */
+/** Replaces the token in the settings once the node has joined with it. */
 export const USED_TOKEN = 'used';
 
 function parseToken(token: string): Proof {
@@ -187,7 +187,7 @@ interface Joining extends Required<Asking> {
   request: Omit<JoinRequest, 'secret' | 'nowMs'>;
 }
 
-/** What a token proves: the authority of the cluster to whoever comes, and who comes to the cluster. */
+/** What a token proves: the cluster's authority to the joining node, and that node's identity to the cluster. */
 interface Proof {
   authorityHash: string;
   secret: string;
@@ -204,8 +204,8 @@ export async function joinCluster(joining: Joining): Promise<JoinAnswer> {
 }
 
 /**
- * Asks a node of the cluster to connect to an address of this machine, where somebody listens. Returns why it could not, or
- * undefined when it could. Faults: as `joinCluster`; CLUSTER_JOIN_REFUSED also from a program that does not know the question.
+ * Asks a node of the cluster to connect to an address of this machine, that has a listener. Returns why it could not, or
+ * undefined when it could. Faults: as `joinCluster`; CLUSTER_JOIN_REFUSED also from a program that does not know the request.
  */
 export async function troubleFrom(joining: Omit<Joining, 'request'>, address: string): Promise<string | undefined> {
   const how = { path: '/cluster/v1/reach', body: { address }, timeoutMs: 2 * TIMEOUT_MS };

@@ -52,7 +52,7 @@ export async function operate(
     membership: Membership;
     records: Records;
     clock: Clock;
-    /** Whether this agent answers now; absent: it cannot be told. */
+    /** Whether this agent currently responds; absent if that is unknown. */
     isHeard?: (agent: string) => boolean;
   },
   { action, name: asked, force }: MemberRequest,
@@ -73,7 +73,7 @@ export async function operate(
   if (action === 'remove' && name === asked && !isMember(status, name)) {
     // The request was repeated because its answer was lost, perhaps on a link of the removed node.
     if (lastRemoved(status, nodeOf(name)) !== undefined) return removed(name);
-    // The node was admitted and never became a member. Its name must become free again, also when its disk is lost.
+    // The node was admitted and never became a member. Its name must become free again, even if its disk is lost.
     if (await records.release(name)) return removed(name);
   }
   requireMember(status, name);
@@ -154,7 +154,7 @@ function isMember({ voters, learners }: ReplicaStatus, name: string): boolean {
 }
 
 /**
- * Refuses while the member is still leaving: it votes on its own removal, and an operator who hears that it is removed may switch
+ * Refuses while the member is still leaving: it votes on its own removal, and an operator who reads that it is removed may switch
  * it off.
  */
 function requireStill({ leaving }: ReplicaStatus, asked: string): void {

@@ -1,6 +1,6 @@
 /**
  * How the cluster's own key is replaced while everything runs. The leader makes the next key and keeps it in its data directory; the
- * others ask for it. When every server has written it down, one transaction seals all private keys in the store anew:
+ * others ask for it. When every server has written it down, one transaction re-encrypts all private keys in the store:
  *
  *   wanted      an operator has asked; nobody has made the key
  *   spreading   the servers fetch it (node/own-certificates.ts) and report that they have it (rotation.ts)
@@ -49,7 +49,7 @@ export interface SealedPlace {
 export interface OwnKeyView {
   /** As in the header of a backup. */
   id: string;
-  /** Absent: nobody knows it any more. */
+  /** Absent if no longer known. */
   madeMs?: number;
   state: 'stable' | 'spreading';
   /** The servers that do not have the next key yet. */

@@ -18,7 +18,7 @@ const ID_DIGITS = 16;
 /** Earlier keys that a server keeps. */
 const FORMER_MAX = 8;
 
-/** How people name it beside the trust roots. */
+/** Its name in the list of trust roots that users see. */
 export const OWN_KEY_NAME = 'clusterKey';
 /** What can be replaced while everything runs. */
 export type Rotated = TrustName | typeof OWN_KEY_NAME;
@@ -41,7 +41,7 @@ export interface OwnKeyRecord {
   };
 }
 
-/** Names a key without telling anything of it. Backups name theirs in this way. */
+/** Identifies a key without revealing it. Backups identify theirs in this way. */
 export function keyIdOf(clusterKey: string): string {
   return toHex(sha256(new TextEncoder().encode(`kontiki backup key ${clusterKey}`))).slice(0, ID_DIGITS);
 }

@@ -1,6 +1,7 @@
 /**
- * Tells a slow disk or link from a busy thread. The replica times a write until it sees the answer, and on a busy server most of
- * that is the wait for its own thread. The meter sits between the replica and its clock and disk, and sets no timer of its own.
+ * Distinguishes a slow disk or link from a busy thread. The replica times a write until it sees the answer, and on a busy
+ * server most of that is the wait for its own thread. The meter sits between the replica and its clock and disk, and sets no
+ * timer of its own.
  * Read next: slow-leader.ts (who acts on the figures).
  */
 import type { Clock } from '#src/base/ports/clock.ts';

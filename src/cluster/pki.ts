@@ -45,7 +45,7 @@ export interface Trust {
   serving: Authority;
   frontProxy: Authority;
   serviceAccount: KeyPair;
-  /** The number of changes so far, which tells the newer of two states; absent: none. */
+  /** The number of changes so far, which identifies the newer of two states; absent: none. */
   changes?: number;
   rotations?: Partial<Record<Root, Rotation<Authority>>> & {
     serviceAccount?: Extract<Rotation<KeyPair>, { state: 'spreading' }>;
@@ -128,7 +128,7 @@ export async function createTrust(crypto: Crypto): Promise<Trust> {
 export const madeMsOf = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
-/** Makes the successor of a root. Each has a name of its own, so that a certificate tells which one has signed it. */
+/** Makes the successor of a root. Each has a distinct name, so that a certificate shows which one signed it. */
 export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<Authority> {
   const { commonName } = crypto.describeCertificate(trust[root].certificatePem);
   const number = Number(/-(\d+)$/.exec(commonName)?.[1] ?? 1) + 1;

@@ -30,8 +30,8 @@ export function requireReachable({ name, address, addresses }: Move): void {
 }
 
 /**
- * The check for a joining member. Faults: CLUSTER_LOOPBACK, also when the existing members have loopback addresses on another
- * machine.
+ * The check for a joining member. Faults: CLUSTER_LOOPBACK, including when the existing members have loopback addresses on
+ * another machine.
  */
 export function requireCompany(move: Move): void {
   requireReachable(move);
@@ -55,7 +55,7 @@ export function cutOff(
 ): string[] {
   const areLinked = (a: string, b: string): boolean => {
     const [ofA, ofB] = [links.get(a), links.get(b)];
-    // A member that did not report its links counts as linked, because the leader hears it.
+    // A member that did not report its links counts as linked, because the leader is in contact with it.
     return ofA === undefined || ofB === undefined || ofA.has(b) || ofB.has(a);
   };
   let left = [...voters];

@@ -11,7 +11,7 @@
  *   /kontiki/held/NAME          a member that the operator keeps as a standby
  *   /kontiki/decisions          the last changes of members, with their reasons
  *   /kontiki/podcidr/INDEX      taken Pod ranges, by number
- *   /kontiki/spent-tokens/…     logins and sessions of people that ended before their time (registry/tokens/person.ts)
+ *   /kontiki/spent-tokens/…     logins and sessions of users that ended before their time (registry/tokens/person.ts)
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
 import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
@@ -34,7 +34,7 @@ export const ATTEMPTS_MAX = 20;
 export interface ClusterRecord {
   clusterId: string;
   ranges: { pods: string; services: string };
-  /** The clusters from which this one goes on since a recovery or a restore, the last one first. Their agents may come back. */
+  /** The predecessors of this cluster through recoveries or restores, newest first. Their agents may come back. */
   former?: string[];
 }
 

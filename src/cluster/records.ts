@@ -86,7 +86,7 @@ export interface Records {
   localFacts(): MemberFacts;
   /** HOST:PORT of each node's API as far as it was reported, by the node's name, from the local state. Includes former members. */
   localApiAddresses(): Record<string, string>;
-  /** The clusters from which this one goes on, from the local state. */
+  /** The predecessors of this cluster, from the local state. */
   localFormer(): readonly string[];
   /** The agents that belong to the cluster, from the local state. */
   localAgents(): Agent[];
@@ -94,7 +94,7 @@ export interface Records {
   localAgent(node: string): Agent | undefined;
   /** The same as `localApiAddresses` for one node. */
   localApiAddress(node: string): string | undefined;
-  /** The starts of a member, from the local state; 0 when it never registered. `isPast`: it was removed, or its node has joined anew since. */
+  /** The starts of a member, from the local state; 0 when it never registered. `isPast`: it was removed, or its node has rejoined since. */
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
 

@@ -1,7 +1,7 @@
 /**
  * How a trust root is replaced while everything runs. First all nodes learn to trust the next one; then it signs, and all
  * certificates are renewed; at last the former one is not trusted any more. Each state is in the sealed record of the roots, so
- * that any leader goes on from it. Pure but for the making of keys and certificates.
+ * that any leader can resume from it. Pure but for the making of keys and certificates.
  * Read next: rotator.ts (takes the steps).
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -38,7 +38,7 @@ export interface CertificateReport {
   nextKey?: string;
 }
 
-/** What hangs on a rotation. */
+/** What depends on a rotation. */
 export interface RotationFacts {
   nowMs: number;
   /** The names of all nodes that are members. */
@@ -46,7 +46,7 @@ export interface RotationFacts {
   /** Those of agents, which have certificates for links only. */
   agents: readonly string[];
   reports: ReadonlyMap<string, CertificateReport>;
-  /** What works only with this authority, for people: kubeconfigs, and Pods that began when there was no other. */
+  /** Human-readable names of what works only with this authority: kubeconfigs, and Pods that started when there was no other. */
   dependents: (root: Root, authority: string) => string[];
 }
 

@@ -40,7 +40,7 @@ const NOT_ROTATED: ExpiringProblemKind = {
 };
 
 const LOOK_MS = 1000;
-/** A rotation that has waited for long is looked at less often: it may wait for weeks for people. */
+/** A rotation that has waited long is checked less often: it may wait weeks for an operator. */
 const LOOK_MAX_MS = 60_000;
 const PATIENCE = 1 / 30;
 /** Roots that are not being replaced are looked at this often: one may have become old. */
@@ -50,10 +50,10 @@ export interface RootView {
   name: TrustName;
   /** The authority that signs; of the ServiceAccount key its id. */
   subject: string;
-  /** Absent: it has no end. */
+  /** Absent if it has no end. */
   notAfterMs?: number;
   state: 'stable' | 'spreading' | 'signing';
-  /** What is trusted beside it: the next one, or former ones. */
+  /** The other trusted roots: the next one, or former ones. */
   others: string[];
   /** What the next step of the rotation waits for. */
   waitsFor: string[];
@@ -66,7 +66,7 @@ export interface CertificatesView {
   nodes: (CertificateView & { node: string })[];
   /** Nodes that report no certificates: they are off since they joined, or their program is older. */
   silent: string[];
-  /** The cluster's own key. Programs of earlier releases do not tell it. */
+  /** The cluster's own key. Programs of earlier releases do not report it. */
   clusterKey?: OwnKeyView;
 }
 
@@ -88,7 +88,7 @@ export function createRotator(options: {
   records: Records;
   membership: Pick<Membership, 'status'>;
   ownKey: OwnKeyRotation;
-  /** The running Pods that have read the serving authority before this time, for people. */
+  /** Human-readable names of the running Pods that read the serving authority before this time. */
   podsBefore: (startedMs: number) => Promise<string[]>;
 }): Rotator {
   const { crypto, clock, keys, records, membership, ownKey } = options;
@@ -116,7 +116,7 @@ export function createRotator(options: {
     return {
       nowMs: clock.wallMs(),
       nodes: [...new Set([...voters, ...learners].map(nodeOf))],
-      // One that was let in and never started gets its keys anew when it does.
+      // An agent that joined but never started gets new keys when it starts.
       agents: records.localAgents().flatMap(({ name, apiAddress }) => (apiAddress === undefined ? [] : [name])),
       reports: records.localReports(),
       dependents(root, authority) {
@@ -141,7 +141,7 @@ export function createRotator(options: {
       const next = nextStep(crypto, trust, name, known);
       if (!('step' in next)) continue;
       const { nowMs } = known;
-      // The state may have changed since: then the step is not one, and the next look decides anew.
+      // The state may have changed since: then the step does nothing, and the next check decides again.
       await change((now) => {
         if (next.step === 'distrust') return distrustFormer(crypto, now, name);
         return next.step === 'sign' ? signWithNext(crypto, now, name, nowMs) : beginRotation(crypto, now, name, nowMs);

@@ -38,13 +38,16 @@ type Pace = Pick<ReplicaStatus, 'self' | 'usualSyncMs' | 'roundTripMs' | 'isDisk
   stalled?: string | undefined;
 };
 
-/** The least that a write takes with this leader. Members of earlier releases do not tell their pace. */
+/** The least that a write takes with this leader. Members of earlier releases do not report their pace. */
 const writeMs = ({ usualSyncMs, roundTripMs = 0 }: Pace): number =>
   usualSyncMs === undefined ? NaN : Math.max(usualSyncMs, roundTripMs);
 
 const isSlow = (leader: Pace): boolean => writeMs(leader) >= SLOW_MS;
 
-/** The voter with which writes are fastest: instead of a full disk any that has room, else one that is much faster than this leader. */
+/**
+ * The voter with which writes are fastest: instead of a full disk any that has free space, else one that is much faster than
+ * this leader.
+ */
 function betterVoter(leader: Pace, others: readonly Pace[]): Pace | undefined {
   const [best] = others
     .filter((one) => one.isDiskFull !== true && one.stalled === undefined)
@@ -53,7 +56,7 @@ function betterVoter(leader: Pace, others: readonly Pace[]): Pace | undefined {
   return best;
 }
 
-/** Why leadership moves, for people. */
+/** The human-readable reason for the leadership transfer. */
 function reasonOf(leader: Pace, best: Pace): string {
   const change = `${nodeOf(best.self)} leads instead of ${nodeOf(leader.self)}`;
   if (leader.isDiskFull === true) return `${change}, whose disk is full`;

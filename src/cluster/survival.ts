@@ -18,7 +18,7 @@ export type Statement =
 type LeaderStatus = Pick<ReplicaStatus, 'self' | 'voters' | 'votersOutgoing' | 'learners' | 'progress'> &
   Partial<Pick<ReplicaStatus, 'commitIndex'>>;
 
-/** A member that knows so many committed entries less than the leader has just not heard of them. */
+/** A member whose commit index trails the leader's by at most this many entries has merely not been notified yet. */
 const CLOSE_ENTRIES = 64;
 
 /**
@@ -116,7 +116,7 @@ export function survivalNow(
 const hindering = ({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): Map<string, Trouble> =>
   new Map([...troubles].filter(([, its]) => its !== 'full' && (its !== 'cutOff' || !voters.includes(self))));
 
-/** A leader that hears no majority may be the one that is cut off, and the others may have elected another. */
+/** A leader without contact to a majority may be the one that is cut off, and the others may have elected another. */
 function doubtOf({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): string {
   const silent = voters.filter((id) => troubles.get(id) === 'silent');
   return 2 * silent.length >= voters.length && !troubles.has(self) ? `, or it is ${self} that is cut off` : '';

@@ -1,6 +1,6 @@
 /**
  * Join tokens in the store: who may join, until when, and how often. The store has only the hash of a token's secret.
- * A record without fields is a token for ever: that of the first node, and those of earlier releases.
+ * A record without fields never expires: that of the first node, and those of earlier releases.
  * Read next: join.ts (the form of a token), cluster.ts (a join).
  */
 import { Fault } from '#src/base/fault.ts';
@@ -22,7 +22,7 @@ export interface TokenTerms {
   expiresMs?: number;
   /** Only one node may join with it. */
   isOnce?: boolean;
-  /** Absent: it admits servers and agents. */
+  /** Absent if it admits servers and agents. */
   role?: 'agent';
 }
 
@@ -167,7 +167,7 @@ function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: 
   };
 }
 
-/** Reads the body of a request for a token. `lifeSeconds` 0 is a token for ever. Faults: CLUSTER_REQUEST. */
+/** Reads the body of a request for a token. `lifeSeconds` 0 means no expiry. Faults: CLUSTER_REQUEST. */
 export function parseTerms(body: unknown, nowMs: number): TokenTerms {
   const {
     lifeSeconds = LIFE_MS_DEFAULT / 1000,

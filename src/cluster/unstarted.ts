@@ -23,7 +23,7 @@ const NOT_REMOVED: ExpiringProblemKind = {
 export const UNSTARTED_MS = 10 * 60_000;
 const LOOK_MS = 30_000;
 
-/** Standbys that this leader has not heard for UNSTARTED_MS and whose process has never registered. */
+/** Standbys that have not contacted this leader for UNSTARTED_MS and whose process has never registered. */
 export function unstartedIn(
   { role, learners, progress }: Pick<ReplicaStatus, 'role' | 'learners' | 'progress'>,
   bootsOf: (member: string) => { boots: number; isPast: boolean },

@@ -1,6 +1,6 @@
 /**
  * Decides who votes: 1 → 3 → 5 as nodes join, an odd number, spread over zones. A standby replaces a lost voter.
- * The rule is pure; the loop acts on it, on the leader, one change at a time, and tells each decision with its reason:
+ * The rule is pure; the loop acts on it, on the leader, one change at a time, and records each decision with its reason:
  * in the log entry of the change, in the record of decisions, and in `status`.
  *
  * A change is made only when a majority of the present voters and a majority of the next ones answer: it can then
@@ -254,7 +254,7 @@ export function createVoterManager(options: {
     };
   }
 
-  /** Returns the pause until the next, where somebody may wait for it. */
+  /** Returns the delay until the next check, if something may be waiting for it. */
   async function check(): Promise<number | void> {
     const status = membership.status();
     noteOutage(status);
