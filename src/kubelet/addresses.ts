@@ -29,7 +29,7 @@ export function createAddresses(podCidr: string): Addresses {
   assert(size >= 4, `the Pod range ${podCidr} is too small`);
   const byPod = new Map<string, number>();
   const taken = new Set<number>();
-  /** Addresses are given out in a circle, so that a fresh Pod seldom gets one that others still remember. */
+  /** Addresses are assigned round-robin, so that a fresh Pod seldom gets one that others still remember. */
   let cursor = 2;
   return {
     take(podUid) {

@@ -32,7 +32,7 @@ const OS_LABEL = 'kubernetes.io/os';
 /** These resources are checked first, in this order, and then all others by name. */
 const FIRST = ['cpu', 'memory', 'ephemeral-storage'];
 
-/** The reason why the node does not take the Pod; undefined: it does. Pure. */
+/** The reason why the node does not take the Pod; undefined if it does. Pure. */
 export function refusalOfPod(pod: Pod, place: Place): Refusal | undefined {
   return (
     refusedForPressure(pod, place.pressures) ?? refusedSysctl(pod) ?? refusedSystem(pod) ?? refusedPlace(pod, place)

@@ -28,7 +28,7 @@ export function createAdmission(options: {
   config: KubeletConfig;
   pressures: () => { type: string }[];
   admitted: () => Pod[];
-  /** Makes room for a Pod that was taken although it does not fit. */
+  /** Preempts other Pods for a Pod that was admitted although it does not fit. */
   makeRoom: (pod: Pod, node: Node) => void;
 }): Admit {
   const { client, clock, config } = options;
@@ -46,7 +46,7 @@ export function createAdmission(options: {
     return false;
   }
 
-  /** The stored object has labels and taints that others wrote. Until it exists, the node's own settings stand in for it. */
+  /** The stored object has labels and taints that others wrote. Until it exists, the node's own settings are used instead. */
   async function ownNode(freshness: { resourceVersion?: string }): Promise<Node> {
     try {
       return await client.get<Node>(NODES, config.nodeName, freshness);
@@ -98,7 +98,7 @@ function presumedNode(config: KubeletConfig): Node {
   };
 }
 
-/** Returns true if the node accepts the Pod. It is also false when the API cannot tell yet; the question is asked again then. */
+/** Returns true if the node accepts the Pod. It is also false when the API cannot answer yet; admission is then retried. */
 export async function isTaken({ admit, log }: KubeletParts, worker: PodSide & Applicant): Promise<boolean> {
   try {
     const refusal = await admit(worker);

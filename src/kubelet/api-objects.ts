@@ -17,7 +17,7 @@ const ATTACH_POLL_MS = 250;
 export interface ApiObjects {
   /** `isLocal`: the state of this node will do, however old it is. */
   references(namespace: string, options?: { isLocal: boolean }): References;
-  /** The RuntimeClass of this name; undefined: there is none. */
+  /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
 }
 
@@ -48,7 +48,7 @@ export function createApiObjects(options: {
     }
   }
 
-  /** An attachment usually follows a moment later. If the Pod were told at once that it is missing, users would see a failure. */
+  /** An attachment usually follows a moment later. If it were reported as missing at once, users would see a failure. */
   async function waitForAttachment(name: string, isLocal: boolean): Promise<VolumeAttachment | undefined> {
     const endMs = clock.monotonicMs() + (isLocal ? 0 : ATTACH_WAIT_MS);
     for (;;) {

@@ -40,19 +40,19 @@ export interface KubeletConfig {
   limits: () => Promise<string[]>;
   /** Annotations of the Node object that other nodes read; absent: none. */
   annotations?: (() => Promise<Record<string, string>>) | undefined;
-  /** Returns why an agent may not connect to this port of a Pod; undefined: it may. */
+  /** Returns why an agent may not connect to this port of a Pod; undefined if it may. */
   refusalOfDial?: ((place: { namespace: string; pod: string; port: number }) => string | undefined) | undefined;
-  /** Returns true if Pods can reach the nodes' own DNS; absent: they can. */
+  /** Returns true if Pods can reach the nodes' own DNS; absent if they can. */
   answersNames?: (() => boolean) | undefined;
   /** The resolver of the Pods, if not at the address of kube-dns; absent: there. */
   nameServer?: (() => string | undefined | Promise<string | undefined>) | undefined;
   /** The free resources of the machine; absent: no Pod is evicted for a shortage. */
   room?: (() => Promise<HostRoom>) | undefined;
-  /** Logins beside those of a Pod's Secrets; absent: none. */
+  /** Logins in addition to those of a Pod's Secrets; absent: none. */
   logins?: RegistryLogins | undefined;
-  /** The files of static Pods, which run whatever the API says; absent: there are none. */
+  /** The files of static Pods, which run whatever the API says; absent if there are none. */
   staticPods?: (() => Promise<PodFile[]>) | undefined;
-  /** The node's own use of resources, beside or with its containers; absent: it cannot be measured. */
+  /** The node's own resource usage, with or without its containers; absent if it cannot be measured. */
   ownUsage?: (() => OwnUsage) | undefined;
 }
 
@@ -66,7 +66,7 @@ export interface PullingAccount {
   token(audience: string): Promise<string>;
 }
 
-/** `account`: that of the Pod; undefined: it has none. */
+/** `account`: that of the Pod; undefined if it has none. */
 export type RegistryLogins = (
   image: string,
   account?: () => Promise<PullingAccount | undefined>,

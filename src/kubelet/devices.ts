@@ -1,6 +1,6 @@
 /**
  * Devices that the claims of a Pod were given: the driver on this node makes them ready before the Pod's containers begin, and
- * is told when it needs them no more (KEP-4381). Containers get them by their names in the Container Device Interface.
+ * is called when the Pod no longer needs them (KEP-4381). Containers get them by their names in the Container Device Interface.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
@@ -114,7 +114,7 @@ export function createDeviceDrivers(options: {
     gone(plugin) {
       const { name, endpoint } = plugin;
       if (plugin.type === 'DevicePlugin') devicePlugins?.gone(plugin);
-      // A successor may have registered beside it, as in a rolling update.
+      // A successor may have registered in the meantime, as in a rolling update.
       if (drivers.get(name)?.endpoint === endpoint) drivers.delete(name);
     },
     async prepare(pod) {
@@ -191,7 +191,10 @@ async function reservedClaim(client: Client, pod: Pod, key: string | undefined):
 /** Takes all Pods that still have something to be taken back. */
 export type Sweeper = (podUids: ReadonlySet<string>) => void;
 
-/** Takes back what Pods have that are gone, one try at a time for each Pod. A reason is told once, however often it is tried. */
+/**
+ * Releases the resources of Pods that are gone, one attempt at a time per Pod. Each failure reason is reported once, however
+ * often it recurs.
+ */
 export function createSweeper(options: {
   log: Log;
   /** `a volume stays mounted`, for the log. */

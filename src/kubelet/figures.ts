@@ -1,4 +1,4 @@
-/** What the kubelet's pages of metrics say, without text: for the history of metrics, which asks often. */
+/** The values of the kubelet's metrics pages, without the text format: for the metrics history, which reads them often. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Figures } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';

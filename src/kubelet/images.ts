@@ -236,7 +236,7 @@ async function give(runtime: Runtime, image: string, stream: ByteStream): Promis
   stream.end();
 }
 
-/** Otherwise the other side, and its engine, would wait for ever. */
+/** Otherwise the other side, and its engine, would wait forever. */
 async function orCancel(stream: ByteStream, work: Promise<unknown>): Promise<void> {
   try {
     await work;
@@ -250,6 +250,6 @@ async function* chunksOf(stream: ByteStream): AsyncGenerator<Uint8Array, void, v
   for (let chunk = await stream.read(); chunk; chunk = await stream.read()) yield chunk;
 }
 
-/** No registry has judged: the network, the name or the registry itself is away. */
+/** No registry has answered: the network, DNS or the registry itself is unavailable. */
 export const isRegistryAway = (message: string): boolean =>
   ['name', 'network'].includes(registryFailureOf(message) ?? '');

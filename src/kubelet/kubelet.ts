@@ -77,7 +77,7 @@ export interface Kubelet {
   start(): void;
   /** Returns true if the Node object in the API says Ready. */
   isReady(): boolean;
-  /** The port of its own HTTP server (apiserver/kubelet), which the Node tells. */
+  /** The port of its own HTTP server (apiserver/kubelet), which the Node advertises. */
   servedAt(port: number): void;
   /** Writes the Node object now, since the node's problems have changed. */
   problemsChanged(): void;
@@ -101,11 +101,11 @@ export interface KubeletOptions {
   dataplane: Dataplane;
   peers: Peers;
   config: KubeletConfig;
-  /** The plug-ins of this machine; absent: there are no drivers of volumes here. */
+  /** The plug-ins of this machine; absent if there are no drivers of volumes here. */
   plugins?: Plugins | undefined;
-  /** The links to the containers' logs; absent: no program reads these logs beside the API. */
+  /** The links to the containers' logs; absent if only the API reads these logs. */
   containerLogs?: ContainerLogs | undefined;
-  /** The node's; absent: it has one of its own. */
+  /** The node's; absent if it has one of its own. */
   cache?: NodeCache;
 }
 
@@ -134,7 +134,7 @@ class NodeKubelet implements Kubelet {
   readonly #leftovers: Leftovers;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
-  /** The port of the HTTP server of this kubelet; undefined: it is not served yet. */
+  /** The port of the HTTP server of this kubelet; undefined if it is not served yet. */
   #port: number | undefined;
   readonly images: ImageExchange;
   readonly figures: KubeletFigures;
@@ -232,7 +232,7 @@ class NodeKubelet implements Kubelet {
     });
   }
 
-  /** A static Pod's status is told by its mirror. */
+  /** A static Pod's status is reported through its mirror Pod. */
   #createStatusWriter(): StatusWriter {
     const writer = createStatusWriter(this.#options);
     return {

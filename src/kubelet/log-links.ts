@@ -1,4 +1,4 @@
-/** Tells collectors of logs where the logs of this node's containers are. */
+/** Shows log collectors where the logs of this node's containers are. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerLog, ContainerLogs, ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
@@ -11,7 +11,7 @@ export interface LogLinks {
   clear(): void;
 }
 
-/** Tells collectors of logs where the logs of this node's containers are. */
+/** Shows log collectors where the logs of this node's containers are. */
 export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefined; clock: Clock }): LogLinks {
   const known = new Map<string, { log: ContainerLog; sinceMs: number }>();
   const note = (state: ContainerState): void => {

@@ -42,7 +42,7 @@ export function createNodeImageList(runtime: Pick<Runtime, 'listImages'>, clock:
           .map(shown);
         readAtMs = atMs;
       } catch {
-        // The condition Ready tells of an engine that does not answer.
+        // The Ready condition reports an engine that does not answer.
       }
       return known;
     },

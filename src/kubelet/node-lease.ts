@@ -34,7 +34,7 @@ export function createLeaseLoop(options: {
     log,
     retryMsMax: Math.max(RETRY_MS, leaseRenewMs * RETRY_SHARE_MAX),
     async look() {
-      // A request may hang at a server for longer than the grace time. It goes on, but the next one does not wait for it.
+      // A request may hang at a server for longer than the grace time. It keeps running, but the next one does not wait for it.
       const late = Promise.withResolvers<never>();
       const timer = clock.after(leaseRenewMs, () =>
         late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${leaseRenewMs} ms`, 'later')),

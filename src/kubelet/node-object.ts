@@ -62,7 +62,7 @@ export interface NodeKeeperOptions {
   /** The volumes of CSI drivers for `status.volumesInUse`. Undefined: not known yet. */
   volumesInUse: () => string[] | undefined;
   images: NodeImageList;
-  /** The port of the kubelet's own HTTP server; undefined: it has none. */
+  /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: () => number | undefined;
   /** The resources of device plug-ins; undefined: none can register here. */
   pluginResources: () => PluginResources | undefined;
@@ -154,7 +154,7 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   };
 }
 
-/** What the engine said last. One that hangs is asked nothing more, since the status would wait for the answer. */
+/** The engine's last response. A hung engine gets no further requests, since the status would wait for the answer. */
 interface EngineFacts {
   info?: RuntimeInfo;
   images: NodeFacts['images'];

@@ -15,7 +15,7 @@ export interface NodeFacts {
   images: NonNullable<NodeStatus['images']>;
   /** The volumes of CSI drivers. Undefined: not known yet. */
   volumesInUse: string[] | undefined;
-  /** The port of the kubelet's own HTTP server; undefined: it has none. */
+  /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: number | undefined;
   /** The resources of device plug-ins; undefined: none can register here. */
   plugged: PluginResources | undefined;
@@ -158,7 +158,7 @@ function isSameKeys(a: Record<string, string> = {}, b: Record<string, string> = 
   return Object.keys(a).toSorted().join() === Object.keys(b).toSorted().join();
 }
 
-/** Returns true if the stored Node `a` has all that `b` says beside the status. */
+/** Returns true if the stored Node `a` has all fields of `b` other than the status. */
 export function isSameBesideStatus(a: Node, b: Node): boolean {
   const isIn = (all: Record<string, string> | undefined, some: Record<string, string> = {}): boolean =>
     Object.entries(some).every(([key, value]) => all?.[key] === value);

@@ -55,12 +55,12 @@ export interface KubeletParts {
   config: KubeletConfig;
   /** The facts that the runtime reports when it first answers. */
   engine: Pick<RuntimeInfo, 'containers' | 'idScheme'>;
-  /** The RuntimeClass of this name; undefined: there is none. */
+  /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
-  /** The volumes of CSI drivers; absent: there are no drivers here. */
+  /** The volumes of CSI drivers; absent if there are no drivers here. */
   csi: CsiVolumes | undefined;
   devices: DeviceDrivers;
-  /** The devices of plug-ins; absent: there are no plug-ins here. */
+  /** The devices of plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
   folders: OwnFolders;
   shownVolumes: ShownVolumes;
@@ -73,7 +73,7 @@ export interface KubeletParts {
   workers: Neighbours;
   /** The sandboxes and containers that the runtime has for this node, as they are now or a moment later. */
   runtimeView(): Promise<RuntimeView>;
-  /** Decides if the node accepts a Pod that it has not begun yet; undefined: it does. */
+  /** Decides if the node accepts a Pod that it has not begun yet; undefined if it does. */
   admit: Admit;
 }
 
@@ -88,5 +88,5 @@ export interface Decision extends Refusal {
   isHeld: boolean;
 }
 
-/** Decides if the node takes a Pod; undefined: it does. */
+/** Decides if the node takes a Pod; undefined if it does. */
 export type Admit = (applicant: Applicant) => Promise<Decision | undefined>;

@@ -1,7 +1,7 @@
 /**
- * Compares again and again what the API, the files of static Pods and the runtime say: starts a worker for each new Pod, tells the
- * workers what changed, and ends what no Pod explains.
- * Removal needs proof: nothing is removed before a quorum has confirmed a list of this node's Pods in the life of this process.
+ * Reconciles the API, the static Pod files and the runtime: starts a worker for each new Pod, notifies the workers of
+ * changes, and stops what belongs to no Pod. Removal needs proof: nothing is removed before a quorum has confirmed a list of
+ * this node's Pods in the life of this process.
  * Read next: parts.ts (what is removed).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -29,12 +29,12 @@ const POD_FAILED: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-/** Runtime events are hints and may be lost; so often everything is compared. */
+/** Runtime events are hints and may be lost; a full resync runs at this interval. */
 const LOOK_MS = 10_000;
 const LOOK_RETRY_MS = 1000;
 /** Events of the runtime within this time cause one look. */
 const HINT_MS = 5;
-/** Static Pods wait so long for what the API remembers of them, and then start without it. */
+/** Static Pods wait this long for their state in the API, and then start without it. */
 const API_WAIT_MS = 2000;
 
 export interface PodSyncParts {

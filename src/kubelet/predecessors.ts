@@ -27,7 +27,7 @@ export function othersOf(
   };
 }
 
-/** The reason why the Pod has to wait, in words; undefined: it may begin. */
+/** The reason why the Pod has to wait, in words; undefined if it may begin. */
 export function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
   if (!isActive(pod)) return undefined;
   const claims = new Set(claimsOf(pod));

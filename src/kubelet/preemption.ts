@@ -1,5 +1,5 @@
 /**
- * Chooses the Pods that end for a critical one that the node has no room for. Kubernetes' way: those that are promised less go first, and
+ * Chooses the Pods to preempt for a critical one that does not fit on the node. As in Kubernetes, lower QoS classes go first, and
  * as few as possible. Pure.
  */
 import type { Node } from '#src/api/objects/node.ts';
@@ -20,7 +20,7 @@ const CLASSES = ['BestEffort', 'Burstable', 'Guaranteed'] as const;
 
 const needsOf = (pod: Pod): Amounts => ({ ...podRequests(pod), pods: 1 });
 
-/** Empty: there is room, or there would be none without all the others either. */
+/** Empty if the Pod fits, or would not fit even without all the others. */
 export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod[] {
   let missing = missingFor(pod, node, others);
   const candidates = others.filter((other) => !isCritical(other));

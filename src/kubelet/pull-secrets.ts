@@ -29,7 +29,7 @@ function loginsInSecret({ data = {} }: Secret): [string, Login][] {
   }
 }
 
-/** `auth` goes first, as in Kubernetes. If it cannot be read, the fields beside it count. */
+/** `auth` takes precedence, as in Kubernetes. If it cannot be read, the other fields are used. */
 function nameAndPassword({ auth, username, password }: Login): { username: string; password: string } | undefined {
   if (typeof auth === 'string' && auth !== '') {
     try {
@@ -44,7 +44,7 @@ function nameAndPassword({ auth, username, password }: Login): { username: strin
   return { username, password: typeof password === 'string' ? password : '' };
 }
 
-/** `*` and `?` stand for letters of one part of the name. */
+/** `*` and `?` match characters of one part of the name. */
 function isLike(part: string, pattern: string): boolean {
   if (!/[*?]/.test(pattern)) return part === pattern;
   const source = pattern

@@ -18,7 +18,7 @@ const NO_LOGIN: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** A pull that takes longer is told while it lasts. */
+/** A pull that takes longer is reported while it runs. */
 const PULL_REPORT_MS = 1000;
 
 export interface ImageWish {
@@ -61,7 +61,7 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
     return done;
   } catch (error) {
     if (policy !== 'Never') report();
-    // A registry that answers is heeded: it may have said that this Pod may not have the image.
+    // A response from the registry is final: it may have denied this Pod access to the image.
     if (!isFault(error, 'RUNTIME_IMAGE_PULL') || !isRegistryAway(messageOf(error))) throw error;
     const node = await kubelet.images.fetch(image, credentials);
     if (node === undefined) throw error;

@@ -334,7 +334,7 @@ async function runSession(stream: ByteStream, session: ExecSession, attach: bool
   await session.output.pump((chunk, name) => stream.write(frame(name === 'stdout' ? 1 : 2, chunk)));
   let status: object;
   try {
-    // A client that attached has watched the container: the Pod's status tells how it ended.
+    // A client that attached has watched the container: the Pod's status shows how it exited.
     const exitCode = attach ? 0 : (await session.exited).exitCode;
     status =
       exitCode === 0

@@ -91,7 +91,7 @@ interface StaticPodOptions {
   clock: Clock;
   log: Log;
   nodeName: string;
-  /** Reads the files of static Pods; absent: this node has none. */
+  /** Reads the files of static Pods; absent if this node has none. */
   files: (() => Promise<PodFile[]>) | undefined;
   /** The Pods of this node in the API. */
   stored: () => Pod[];

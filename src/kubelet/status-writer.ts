@@ -1,6 +1,6 @@
 /**
- * Pod statuses go to the API in waves, many in one batch, the newest of each Pod only (background writes stay few). One that tells of a
- * restarted container is written even if the container has ended since: who watches sees each new count with a container that runs.
+ * Pod statuses go to the API in waves, many in one batch, the newest of each Pod only (background writes stay few). One that reports a
+ * restarted container is written even if the container has ended since: a watcher sees each new count with a container that runs.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';

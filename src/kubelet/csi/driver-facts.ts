@@ -11,7 +11,7 @@ export interface Driver {
   readonly plugin: PluginInfo;
   readonly stages: boolean;
   readonly expands: boolean;
-  /** Tells a volume for one Pod from one for the Pods of a node. */
+  /** Distinguishes a volume for one Pod from one for the Pods of a node. */
   readonly supportsSinglePod: boolean;
   /** Mounts for a group, which then need not be given all files. */
   readonly takesGroup: boolean;

@@ -31,7 +31,7 @@ export function createDrivers(options: {
   const { plugins, client, clock, log, nodeName } = options;
   const drivers = new Map<string, Registered>();
   let isStopped = false;
-  /** Drivers that this process has not heard of yet may still register. */
+  /** Drivers that this process has not seen yet may still register. */
   let isComplete = false;
 
   /** The objects say what is registered. Tried until it is so. */
@@ -71,7 +71,7 @@ export function createDrivers(options: {
       showing.soon();
     },
     gone({ name, endpoint }) {
-      // A successor may have registered beside it.
+      // A successor may have registered in the meantime.
       if (drivers.get(name)?.plugin.endpoint !== endpoint) return;
       drivers.delete(name);
       showing.soon();

@@ -26,11 +26,11 @@ export interface GrownVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capabi
   secrets: Record<string, string>;
 }
 
-/** The time that Kubernetes, too, waits for one call. A driver that hangs holds up the Pods that use it for so long at a time. */
+/** The time that Kubernetes, too, waits for one call. A driver that hangs blocks the Pods that use it for this long at a time. */
 export const CALL_MS = 120_000;
 export const ALIVE_MS = 10_000;
 
-/** A mount as the file beside the mounts keeps it. */
+/** A mount as recorded in the file next to the mounts. */
 export interface MountNote {
   /** The two together name it. */
   podUid: string;
@@ -70,7 +70,7 @@ export function noteOf(volume: CsiVolume, driver: Driver, nodeName: string): Mou
 
 const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
 
-/** The group that gets the files of the volume; undefined: they stay as they are. */
+/** The group that gets the files of the volume; undefined if they stay as they are. */
 const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undefined =>
   capability.mount !== undefined && !isReadOnly ? fsGroup : undefined;
 

@@ -1,5 +1,5 @@
 /**
- * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is noted first, in a file beside the mounts: the next
+ * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is recorded first, in a file next to the mounts: the next
  * process of the node continues with it, and unmounts what belongs to no Pod any more.
  */
 import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
@@ -36,8 +36,8 @@ export interface CsiVolumes {
   /** Reads what an earlier process of this node had mounted. */
   recover(): Promise<void>;
   /**
-   * Mounts the volume and returns where it lies on this host. `isRunning`: its Pod runs on from an earlier process, and what is
-   * mounted stays as it is.
+   * Mounts the volume and returns its path on this host. `isRunning`: its Pod is still running from an earlier process, and
+   * what is mounted stays as it is.
    */
   publish(volume: CsiVolume, options: { isRunning: boolean }): Promise<string>;
   /** True if `publish` has returned this path, and a file system must be mounted there. Some drivers only fill a folder. */

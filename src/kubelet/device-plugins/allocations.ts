@@ -41,7 +41,7 @@ export interface Granted extends Pick<ContainerSpec, 'env' | 'mounts'> {
 
 export interface Allocations {
   list: () => Allocation[];
-  /** Called each time that a container is made. Undefined: it requests nothing that a plug-in has. Faults: KUBELET_DEVICES. */
+  /** Called each time that a container is made. Undefined if it requests nothing that a plug-in has. Faults: KUBELET_DEVICES. */
   grant(pod: Pod, container: Container): Promise<Granted | undefined>;
   release(podUid: string): Promise<void>;
   /** Release the devices of Pods that are gone. */
@@ -179,7 +179,7 @@ async function chooseDevices(from: {
   free: readonly string[];
   /** The number of devices to choose; at least as many are free. */
   count: number;
-  /** Asks the plug-in for its preference; undefined: it has none. */
+  /** Asks the plug-in for its preference; undefined if it has none. */
   prefer: ((available: string[], mustInclude: string[]) => Promise<string[]>) | undefined;
 }): Promise<string[]> {
   const { reused, free, count, prefer } = from;

@@ -1,4 +1,4 @@
-/** Tells programs that watch devices (DCGM exporter, Multus, …) which container of which Pod has which device. */
+/** Reports to device monitors (DCGM exporter, Multus, …) which container of which Pod has which device. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Allocation } from './allocations.ts';
@@ -6,7 +6,7 @@ import type { Resource } from './registry.ts';
 
 type Answers = Record<string, (request: object) => Promise<object>>;
 
-/** Tells programs that watch devices (DCGM exporter, Multus, …) which container of which Pod has which device. */
+/** Reports to device monitors (DCGM exporter, Multus, …) which container of which Pod has which device. */
 export function podResources(from: {
   pods: () => Pod[];
   allocations: () => Allocation[];

@@ -48,7 +48,7 @@ export interface PluginRegistry {
   /** Register a plug-in that was found by its own socket. */
   registerFound: (plugin: PluginInfo) => Promise<void>;
   gone: (plugin: PluginInfo) => void;
-  /** Remember the resources of earlier lives of this node: none of their devices is there now. */
+  /** Remember the resources of earlier runs of this node: none of their devices is present now. */
   recall(names: readonly string[]): void;
   find(name: string): Resource | undefined;
   list: () => Resource[];

@@ -46,7 +46,7 @@ export async function consumptionOf(
   return { worker, pod, used: 0, requested, message: '' };
 }
 
-/** Volumes lie with the node's data, containers with the images. Only the use of the disk that is short counts. */
+/** Volumes are on the node's data disk, containers on the image disk. Only the use of the disk that is under pressure counts. */
 async function diskBytesOf(
   worker: PodWorker,
   disk: 'disk' | 'imageDisk',

@@ -114,7 +114,7 @@ export function createEvictor(options: {
     if (first && !stopped) await evictOne(now, ...first);
   }
 
-  /** The next look tells whether that was enough. */
+  /** The next check shows whether that was enough. */
   async function evictOne(now: HostRoom, shortage: Shortage, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
@@ -167,7 +167,7 @@ export function createEvictor(options: {
   };
 }
 
-/** Removes unused images while the disk is narrow. Returns the room that there is then. */
+/** Removes unused images while disk space is low. Returns the resources that are free afterwards. */
 async function removeImages(measure: () => Promise<HostRoom>, runtime: Runtime, log: Log): Promise<HostRoom> {
   let now = await measure();
   for (let removed = 0; isDiskNarrow(now) && removed < IMAGES_MAX; removed += 1) {

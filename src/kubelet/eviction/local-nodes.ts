@@ -31,7 +31,7 @@ interface MachineMates {
   isTurnOf(rank: Rank, shortage: Shortage): Promise<boolean>;
 }
 
-/** `bootId` tells machines apart; '' is none. `bid`: undefined when this node is not short. */
+/** `bootId` distinguishes machines; '' is none. `bid`: undefined when this node is not under pressure. */
 export function createMachineMates(options: {
   peers: Peers;
   bootId: string;

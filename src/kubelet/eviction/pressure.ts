@@ -20,7 +20,7 @@ const PIDS_PART_MIN = 0.05;
 /** The free bytes below which Pods are evicted, for a disk of this size. */
 export const diskBytesMin = (bytes: number): number => Math.min(bytes * DISK_PART_MIN, DISK_BYTES_MIN);
 
-/** Unused images go before it comes to a shortage where they lie. On another disk that would free nothing. */
+/** Unused images are removed before their disk comes under pressure. For another disk that would free nothing. */
 export function isDiskNarrow({ disk, imageDisk = disk }: HostRoom): boolean {
   if (!imageDisk) return false;
   const { bytes, availableBytes, inodes, inodesFree } = imageDisk;

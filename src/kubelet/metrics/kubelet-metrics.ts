@@ -27,7 +27,7 @@ export interface KubeletMetrics {
   readonly probes: Metrics;
   /** A call to the engine. */
   operation<T>(type: string, work: () => Promise<T>): Promise<T>;
-  /** A look at all that the engine holds. */
+  /** One listing of everything in the container engine. */
   relist<T>(work: () => Promise<T>): Promise<T>;
   /** Measures work of a Pod's worker; returns when the work does. */
   pod<T>(type: 'create' | 'update' | 'sync', work: () => T): T;

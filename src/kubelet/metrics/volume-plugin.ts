@@ -13,7 +13,7 @@ const PLUGINS = {
   csi: 'csi',
 } as const satisfies Partial<Record<keyof Volume, string>>;
 
-/** The volume of a claim; only its PersistentVolume tells the plugin. */
+/** The volume of a claim; only its PersistentVolume identifies the plugin. */
 const CLAIM = 'persistent-claim';
 
 /** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */

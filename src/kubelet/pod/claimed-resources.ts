@@ -1,4 +1,4 @@
-/** Adds up what the containers of a node have of its processor and memory, and tells whether there is room for more. Pure. */
+/** Adds up the CPU and memory of a node's containers, and decides whether more fits. Pure. */
 import type { ResourceRequirements } from '#src/api/objects/container.ts';
 import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
 import type { Claimed } from '../parts.ts';
@@ -18,7 +18,7 @@ export function sumOf(claims: Claimed[]): Claimed {
   return sum;
 }
 
-/** Pure. Undefined: the node has room. `others`: what its other Pods have. */
+/** Pure. Undefined if the request fits on the node. `others`: the resources of its other Pods. */
 export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): ResizeView['pending'] {
   for (const [name, key] of [
     ['cpu', 'cpuMillis'],

@@ -1,4 +1,4 @@
-/** Decides what a Pod's containers do next: which begin, which are to end, and what the Pod's machine is told. Pure. */
+/** Decides what a Pod's containers do next: which start, which stop, and which events the Pod's machine gets. Pure. */
 import type { PodEvent } from '#actors/pod/pod.ts';
 import { isMain, isOver, type Tracked } from './tracked.ts';
 

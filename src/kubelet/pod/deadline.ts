@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
-/** A Pod that loses its sandbox just now is asked again after so long. */
+/** A Pod that is losing its sandbox is checked again after this long. */
 const AGAIN_MS = 1000;
 
 export const DEADLINE_EXCEEDED = {

@@ -1,6 +1,6 @@
 /**
  * A container runs on its volumes or not at all. The mounts of CSI drivers are checked before each start of a container and while it runs:
- * a container keeps the file system that it started with, also when that has failed and the volume was mounted again.
+ * a container keeps the file system that it started with, even if that has failed and the volume was mounted again.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';

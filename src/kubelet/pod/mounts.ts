@@ -27,7 +27,7 @@ export function volumeDevicesOf(
   });
 }
 
-/** `volumes`: where each lies on this host. Faults: KUBELET_CONFIG. */
+/** `volumes`: the path of each on this host. Faults: KUBELET_CONFIG. */
 export function mountsOf(
   pod: Pod,
   container: Container,

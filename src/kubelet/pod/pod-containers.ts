@@ -144,7 +144,7 @@ export class PodContainers {
   async #start(tracked: Tracked, attempt: number): Promise<void> {
     const sandbox = this.#sandbox.state;
     if (!sandbox) {
-      // Lost since the intent: all of the Pod starts over, or ends here if it was told to.
+      // Lost since the intent: all of the Pod starts over, or ends here if it is stopping.
       if (tracked.state.value === 'stopping') this.#pod.send(tracked, { type: 'FAILED', reason: '', message: '' });
       return;
     }
@@ -189,7 +189,7 @@ export class PodContainers {
     this.#take(tracked, hasEnded ? { ...result.state, state: 'running' } : result.state);
     tracked.applied = allocated;
     this.#pod.send(tracked, { type: 'STARTED', atMs: result.state.startedAtMs ?? this.#kubelet.clock.wallMs() });
-    // The state of the machine is read again: it may have been told to stop while this was under way.
+    // The state of the machine is read again: a stop may have been requested while this was under way.
     if (hasEnded) this.exited(tracked, result.state);
     else if (tracked.state.value === 'stopping') this.#stop(tracked, '');
     else if (tracked.state.value === 'running') this.#pod.tasks.run(() => this.#begin(tracked, result.state));
@@ -291,7 +291,7 @@ export class PodContainers {
 
   #stop(tracked: Tracked, why: string): void {
     const { current } = tracked;
-    // Being created: #start stops what comes of it, or tells that nothing came.
+    // Being created: #start stops the resulting container, or reports that none was created.
     if (current?.state !== 'running') {
       tracked.dismiss?.();
       return;

@@ -33,7 +33,7 @@ const TOKEN_STALE: ExpiringProblemKind = {
 };
 
 const VOLUME_REFRESH_MS = 20_000;
-/** An engine that cannot end a sandbox is asked again, not with every look at it. */
+/** If the engine fails to stop a sandbox, the stop is retried at this interval, not on every check. */
 const RETIRE_RETRY_MS = 10_000;
 /** A program that an earlier life of this node has started may wait for its network, for ten minutes at most. */
 const CONNECT_RETRY_MS = 1000;
@@ -82,7 +82,7 @@ export class PodSandbox {
     return this.#state?.state === 'ready';
   }
 
-  /** The engine has not said that it ended when the Pod had finished, and may be asked again. */
+  /** The engine did not confirm that it stopped when the Pod finished, and the stop may be retried. */
   get isLeft(): boolean {
     const sinceMs = this.#kubelet.clock.monotonicMs() - this.#retiredAtMs;
     return this.isReady && sinceMs >= RETIRE_RETRY_MS && sinceMs < Infinity;
@@ -202,7 +202,7 @@ export class PodSandbox {
     this.#timer?.cancel();
   }
 
-  /** False when it could not be made; that has been told. */
+  /** False if it could not be created; the failure has been reported. */
   async prepare(attempt: number): Promise<boolean> {
     const { runtime, addresses, config } = this.#kubelet;
     const { pod, uid } = this.#pod;
@@ -246,7 +246,7 @@ export class PodSandbox {
         node: config.nodeName,
         error: messageOf(error),
       });
-      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // Tried again by the next look at orphans.
+      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // Retried by the next sweep for orphans.
       this.#state = undefined;
       return false;
     }
@@ -329,7 +329,7 @@ export class PodSandbox {
     };
   }
 
-  /** End earlier sandboxes with all that still runs in them: beside a new one the Pod would run twice. */
+  /** Stops earlier sandboxes and all that still runs in them: together with a new one the Pod would run twice. */
   async #endEarlier(): Promise<void> {
     for (const one of this.#earlier) {
       if (one.isOver) continue;
@@ -339,8 +339,8 @@ export class PodSandbox {
   }
 
   /**
-   * Gives the network of a finished Pod back, as in Kubernetes; its address stays in the status as history. Failures are
-   * retried: the sandbox with a later look at this Pod, volumes and devices by the sweeps of the kubelet.
+   * Releases the network of a finished Pod, as in Kubernetes; its address stays in the status as history. Failures are
+   * retried: the sandbox by a later check of this Pod, volumes and devices by the sweeps of the kubelet.
    */
   async retire(): Promise<void> {
     const { runtime, dataplane, addresses, clock, log } = this.#kubelet;

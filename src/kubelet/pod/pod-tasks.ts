@@ -34,7 +34,7 @@ export class PodTasks {
     void making.then(() => this.#making.delete(making));
   }
 
-  /** Resolves when all that is being made now is there, or has failed. */
+  /** Resolves when everything that is being created exists or has failed. */
   async made(): Promise<void> {
     await Promise.all(this.#making);
   }

@@ -1,8 +1,8 @@
 /**
- * Leads one Pod: steps the machines of the Pod and its containers, performs their intents through the runtime, and answers with
+ * Manages one Pod: steps the machines of the Pod and its containers, performs their intents through the runtime, and answers with
  * events. All its state can be derived again from the Pod and from the runtime's containers.
  * Read next: pod-sandbox.ts, pod-containers.ts, pod-removal.ts (what is done), tracked.ts (which container comes next),
- * pod-side.ts (what is told).
+ * pod-side.ts (what is reported).
  */
 import { containerStepper, type ContainerEvent } from '#actors/container/container.ts';
 import {

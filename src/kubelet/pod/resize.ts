@@ -1,6 +1,6 @@
 /**
- * A change of the CPU and memory of running containers (KEP-1287): taken for the whole Pod when the node has room, then
- * given to what runs, or by a restart where the container's resizePolicy says so.
+ * A change of the CPU and memory of running containers (KEP-1287): accepted for the whole Pod if it fits on the node, then
+ * applied in place, or by a restart where the container's resizePolicy says so.
  */
 import { stateText } from '#src/base/state-texts.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -41,7 +41,7 @@ export class PodResize {
     return sumOf(this.#pod.containers.filter(counts).map(({ allocated }) => claimedBy(allocated)));
   }
 
-  /** The Pod may want something else; or there may be room now for what it wanted before. */
+  /** The Pod's desired resources may have changed, or an earlier request may fit now. */
   look(): void {
     const own = this.#pod.containers.filter(counts);
     const wants = own.filter(({ allocated, spec }) => !deepEqual(allocated, spec.resources ?? {}));
@@ -109,7 +109,7 @@ export interface WorkerView {
   transitions: Transition[];
 }
 
-/** The report about the worker of a Pod for people (`kontiki actors`). */
+/** The human-readable report of a Pod's worker (`kontiki actors`). */
 export function viewOf({ pod, uid, phase, containers }: PodSide, { transitions }: Journal): WorkerView {
   const waiting = containers.filter((tracked) => !['running', 'done'].includes(tracked.state.value));
   return {

@@ -1,4 +1,4 @@
-/** Making a container run: pull, create, start, each told in Kubernetes' words. */
+/** Starts a container: pull, create, start, each reported in Kubernetes' wording. */
 import { goDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -108,7 +108,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     if (made !== undefined && step === 'start') {
       const ended = await endedAtStart(kubelet, made, error);
       if (ended) return { ...failure(options, step, error), ended };
-      // The same attempt is tried again, so what has not started must not stand in its way, nor start after all.
+      // The same attempt is retried, so a container that did not start must neither block it nor start later.
       await discard(kubelet, made).catch(() => (leftover = made));
     }
     // The process runtime finds out only here that an image without a command is nothing to it.

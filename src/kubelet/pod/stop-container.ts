@@ -1,6 +1,5 @@
 /**
- * The end of one container: preStop, its turn, its stop signal, and SIGKILL when the grace is over. The end itself is
- * told by the runtime.
+ * Stops one container: preStop, its turn, its stop signal, and SIGKILL when the grace is over. The runtime reports the exit.
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -20,7 +19,7 @@ const NOT_STOPPED: ExpiringProblemKind = {
 /** preStop and waiting count against the grace; at least this long is left after the stop signal (as in Kubernetes). */
 const SIGNAL_MIN_MS = 2000;
 const SIGNAL_DEFAULT = 'SIGTERM';
-/** An engine that was away when it was told to end a container is told again. */
+/** A stop request is retried after this long if the engine was unavailable. */
 const AGAIN_MS = 2000;
 
 interface StopOptions {

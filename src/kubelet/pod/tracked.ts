@@ -87,7 +87,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   const isEphemeral = role === 'ephemeral';
   const own = seen.containers
     .filter((state) => state.name === spec.name)
-    // A container that cannot be inspected just now still exists, and must not run twice: a later look tells its state.
+    // A container that cannot be inspected just now still exists, and must not run twice: a later check finds its state.
     .map((state) => (state.state === 'unknown' ? { ...state, state: 'running' as const } : state))
     .toSorted((a, b) => b.createdAtMs - a.createdAtMs || b.attempt - a.attempt);
   // An ephemeral container runs once, in whichever sandbox.
@@ -112,7 +112,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
       !mayRestart(restartPolicy, remembered.exitCode ?? 0, rules));
   const current = found ?? (isKept ? remembered : undefined);
-  // The resources that were granted last; a spec that has changed since is judged again.
+  // The resources that were granted last; a spec that has changed since is evaluated again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // A restart of the node changes nothing of it: a Service keeps its endpoint until a probe says otherwise.
   const reported = isTheSameRun(stored, current) ? stored : undefined;

@@ -25,7 +25,7 @@ function configured({ spec }: Pod): DnsServers | undefined {
 }
 
 /**
- * The DNS settings of a Pod; undefined: it uses the host's resolvers. In a cluster without a DNS server these also serve
+ * The DNS settings of a Pod; undefined if it uses the host's resolvers. In a cluster without a DNS server these also serve
  * ClusterFirst, the default. `address`: the address of the nodes' own DNS, if it is not that of its Service.
  */
 export function dnsOf(

@@ -18,7 +18,7 @@ export interface References extends ClaimReferences, CsiReferences {
 
 export interface PodFacts {
   podIp: string | undefined;
-  /** The Pod's address of the second family; absent: it has none. */
+  /** The Pod's address of the second family; absent if it has none. */
   secondIp?: string | undefined;
   hostIp: string;
   nodeName: string;

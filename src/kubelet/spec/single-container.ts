@@ -27,8 +27,7 @@ export function isAlone({ spec }: Pod): boolean {
 }
 
 /**
- * The container starts with a program of the node, which waits for the network: nothing of the container's own may stand in the way
- * of that.
+ * The container starts with a program of the node, which waits for the network: nothing of the container's own may prevent that.
  */
 function canWait(
   { securityContext: shared }: NonNullable<Pod['spec']>,

@@ -13,7 +13,7 @@ const DISK_FRESH_MS = 60_000;
 
 export interface VolumeStats {
   name: string;
-  /** The name of its PersistentVolumeClaim; undefined: it has none. */
+  /** The name of its PersistentVolumeClaim; undefined if it has none. */
   claim: string | undefined;
   space: DiskSpace;
   /** The bytes used; for a volume with a file system of its own, all that are in use there. */
@@ -124,7 +124,7 @@ export interface HostRoom {
   memoryAvailableBytes: number;
   /** The disk with the node's data. */
   disk?: DiskRoom;
-  /** The disk with the engine's images and containers; absent: it is the same one, or unknown. */
+  /** The disk with the engine's images and containers; absent if it is the same one, or unknown. */
   imageDisk?: DiskRoom;
   pids?: { max: number; used: number };
 }

@@ -13,9 +13,9 @@ export interface ContainerStats {
 export interface PodStats {
   pod: Pod;
   containers: ContainerStats[];
-  /** The traffic of the Pod's network; undefined: it has the network of the host, or none. */
+  /** The traffic of the Pod's network; undefined if it has the network of the host, or none. */
   network: InterfaceTraffic[] | undefined;
-  /** The disk space of the Pod; absent: it was not requested. */
+  /** The disk space of the Pod; absent if it was not requested. */
   disk?: PodDisk;
 }
 

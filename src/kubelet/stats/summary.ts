@@ -48,7 +48,7 @@ const usedPart = (time: string, room: DiskSpace | undefined, usedBytes: number):
   usedBytes,
 });
 
-/** Containers lie with the engine's images, logs and volumes with the node's data. */
+/** Containers are on the engine's image disk, logs and volumes on the node's data disk. */
 function podDisk({ disk: own, imageDisk }: NodeStats, { pod, disk }: PodStats): object {
   if (disk === undefined) return {};
   const time = formatTime(disk.atMs);

@@ -109,7 +109,7 @@ function addUsage(text: Figures, labels: Labels, usages: readonly ContainerUsage
   text.add(PROCESSES, labels, sum(usages.map(({ processes }) => processes)));
 }
 
-/** The numbers by device, as dashboards select them; in one sum where the engine tells no more. */
+/** The numbers by device, as dashboards select them; one total if the engine gives no breakdown. */
 function addDisk(text: Figures, labels: Labels, usages: readonly ContainerUsage[]): void {
   const all = usages.flatMap(({ devices = [] }) => devices);
   const names = [...new Set(all.map(({ device }) => device))];
@@ -153,7 +153,7 @@ function addTraffic(text: Figures, labels: Labels, interfaces: readonly Interfac
 
 const NOBODY = { container: '', image: '', name: '', namespace: '', pod: '' };
 
-/** The id is that of the Pod's cgroup in Kubernetes, by which dashboards tell a Pod from its containers. */
+/** The id is that of the Pod's cgroup in Kubernetes, by which dashboards distinguish a Pod from its containers. */
 function podLabels(pod: Pod): Labels {
   const { namespace = '', name = '', uid = '' } = pod.metadata;
   const qos = qosClassOf(pod).toLowerCase();

@@ -1,6 +1,6 @@
 /**
- * Volumes of claims: directories of this host that outlive their Pods. Volumes of the class local-path lie beside those of Pods,
- * under the volume's name in place of a Pod's uid, and are removed with the volume.
+ * Volumes of claims: directories of this host that outlive their Pods. Volumes of the class local-path are stored next to
+ * those of Pods, under the volume's name in place of a Pod's uid, and are removed with the volume.
  */
 import { RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';

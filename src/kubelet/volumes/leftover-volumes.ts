@@ -5,7 +5,7 @@
 import type { Volume } from '#src/api/objects/volume.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 
-/** Undefined: there is none, or it is of no use any more. */
+/** Undefined if there is none, or it is of no use any more. */
 export async function leftVolume(
   volumes: Volumes,
   { at, volume, nowMs }: { at: VolumeName; volume: Volume; nowMs: number },

@@ -1,6 +1,6 @@
 /**
  * Folders of a machine that belong to one node: of several nodes on a machine each has its own. A Pod that mounts such a folder
- * from its host is given that of its node, and one that mounts what lies above it finds the node's own in its place.
+ * from its host is given that of its node, and one that mounts a parent folder finds the node's own in its place.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -28,7 +28,7 @@ const plain = (path: string): string =>
 export interface OwnFolders {
   /** The path at which this node has a folder that a Pod names by its path on the host. */
   pathOf(path: string): string;
-  /** The mounts of a container, with those that are to lie over its others. */
+  /** The mounts of a container, including those that overlay its others. */
   cover(mounts: ContainerMount[]): Promise<ContainerMount[]>;
 }
 

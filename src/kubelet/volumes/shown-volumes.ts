@@ -24,8 +24,8 @@ interface Note {
 
 export interface ShownVolumes {
   /**
-   * `paths`: where each volume lies on this host. Resolves at once, except for a backup agent: what is mounted after its start, it may
-   * not see. A failure is reported, and is no reason to end the Pod.
+   * `paths`: the path of each volume on this host. Resolves at once, except for a backup agent: what is mounted after its
+   * start, it may not see. A failure is reported, and is no reason to end the Pod.
    */
   show(pod: Pod, paths: ReadonlyMap<string, string>): Promise<void>;
   hide(podUid: string): Promise<void>;
@@ -74,7 +74,7 @@ export function createShownVolumes(options: {
       const place = source === undefined ? undefined : await placeOf(pod, volume, references(namespace));
       const note: Note = { shownPodUid: uid, target: `pods/${uid}/volumes/${place}` };
       if (source === undefined || place === undefined || all.has(note.target)) continue;
-      // An emptyDir lies there unless it is of an earlier release.
+      // An emptyDir is located there unless it is of an earlier release.
       if (source === folder?.hostPath(note.target)) continue;
       await folder?.save(nameOf(note), note);
       all.set(note.target, note);
@@ -133,7 +133,7 @@ export function createShownVolumes(options: {
   };
 }
 
-/** The path that Kubernetes' kubelet gives the volume; undefined: it has none, or its driver has mounted it there. */
+/** The path that Kubernetes' kubelet gives the volume; undefined if it has none, or its driver has mounted it there. */
 async function placeOf(pod: Pod, volume: Volume, references: ClaimReferences): Promise<string | undefined> {
   if (volume.emptyDir) return `kubernetes.io~empty-dir/${volume.name}`;
   const claimName = claimNameOf(pod, volume);

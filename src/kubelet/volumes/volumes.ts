@@ -131,11 +131,11 @@ export interface VolumeSources {
   references: References;
   tokens: PodTokens;
   client: Client;
-  /** The volumes of CSI drivers; absent: there are no drivers here. */
+  /** The volumes of CSI drivers; absent if there are no drivers here. */
   csi?: CsiVolumes | undefined;
   /** The node's own folders; absent: the Pod gets each path of the host as it is. */
   folders?: Pick<OwnFolders, 'pathOf'>;
-  /** The Pods of this node with what is mounted for them, by volume; absent: they are not known. */
+  /** The Pods of this node with what is mounted for them, by volume; absent if they are not known. */
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
   /** Brings an image to this node for the Pod. */
   getImage?: (image: string, policy: 'Always' | 'IfNotPresent' | 'Never') => Promise<unknown>;
