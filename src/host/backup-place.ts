@@ -1,10 +1,16 @@
-/** Where a directory for backups lies: one on the disk of the data is lost with it, and a share that is not mounted is an empty directory there. */
+/**
+ * Finds the file system of a backup directory: one on the disk of the data is lost with it, and a share that is not mounted
+ * is an empty directory there.
+ */
 import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { HostFacts } from '#src/node/options.ts';
 
-/** Where a directory for backups lies: one on the disk of the data is lost with it, and a share that is not mounted is an empty directory there. */
+/**
+ * Finds the file system of a backup directory: one on the disk of the data is lost with it, and a share that is not mounted
+ * is an empty directory there.
+ */
 export const placeOf =
   (data: string): NonNullable<HostFacts['placeOf']> =>
   async (path) => {

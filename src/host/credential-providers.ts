@@ -1,6 +1,6 @@
 /**
  * Asks programs for logins to registries (KEP-2133), also for single ServiceAccounts (KEP-4412): `credential-providers.yaml` in a
- * node's data directory is a CredentialProviderConfig of Kubernetes, and the programs lie in `credential-providers/` beside it.
+ * node's data directory is a CredentialProviderConfig of Kubernetes, and the programs are in `credential-providers/` next to it.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Reads the dashboard's files. A package carries them. In a checkout another process builds them when somebody opens the page and a
+ * Reads the dashboard's files. A package carries them. In a checkout another process builds them when a user opens the page and a
  * source has changed (.ci/page.ts); until then nothing is read or built.
  */
 import { execFile } from 'node:child_process';
@@ -19,7 +19,7 @@ const CACHE = '.cache/dashboard';
 const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
 const BUILDER = join(ROOT, '.ci/page.ts');
 const BUILD_MS_MAX = 60_000;
-/** Between two looks whether a source has changed. */
+/** The interval between checks for changed sources. */
 const LOOK_MS = 2_000;
 /** Without folders: nothing outside of the built page can be named. */
 const FILE_NAME = /^[\w-]+(\.[\w-]+)+$/;

@@ -1,7 +1,7 @@
 /**
- * Adds to a node of an experiment on real processes the rules and settings that are tried, and ports that can fail. Only `kontiki
- * lab` starts such nodes. It sets a variable in their environment, and the same text must be in a file beside their data, because
- * processes that do not belong to the experiment may inherit the variable. No other node can be given faults.
+ * Adds to a node of an experiment on real processes the rules and settings that are tried, and ports that can fail. Only
+ * `kontiki lab` starts such nodes. It sets a variable in their environment, and the same text must be in a file next to their
+ * data, because processes that do not belong to the experiment may inherit the variable. No other node can be given faults.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

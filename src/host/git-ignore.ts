@@ -5,7 +5,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 export const GIT_IGNORE = '.gitignore';
 const EVERYTHING = "# Kontiki's data directory holds the keys of a cluster.\n*\n";
 
-/** Writes a `.gitignore` for everything in the directory. One that is there stays, unless a power cut left it empty. */
+/** Writes a `.gitignore` for everything in the directory. An existing one is kept, unless a power cut left it empty. */
 export function ignoreDirectory(directory: string): void {
   const file = join(directory, GIT_IGNORE);
   try {
@@ -37,7 +37,7 @@ export function excludeStandardOutput(): void {
   try {
     if (fstatSync(1).isFile()) excludeFile(readlinkSync('/proc/self/fd/1'));
   } catch {
-    // Other systems do not tell the name of the file.
+    // Other systems do not report the file name.
   }
 }
 

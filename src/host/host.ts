@@ -1,6 +1,6 @@
 /**
  * One server on a real machine: a process with real drivers, from its start to its end.
- * Owns: the drivers that only servers get, and files that a node keeps beside its data.
+ * Owns: the drivers that only servers get, and files that a node keeps next to its data.
  * Never imports src/cli: the commands start nodes, find them and end them.
  * Read next: world.ts (the other drivers), running.ts (signals and exit codes), agent.ts, cluster-files.ts, compiled.ts.
  */
@@ -27,13 +27,13 @@ import { runToEnd } from './running.ts';
 import { spareMemory } from './spare-memory.ts';
 import { type HostOptions, worldOf, writerOf } from './world.ts';
 
-/** A leader that has run for so long has executed all its code at least once. */
+/** A leader that has run for this long has executed all its code at least once. */
 const SETTLED_SECONDS = 8;
 
 /** Nothing waits long for a processor. */
 const isCalm = (): boolean => loadavg()[0]! < availableParallelism();
 
-/** Others elect another leader when this node stands still for too long. */
+/** Others elect another leader when this node is paused for too long. */
 function isFollowed(node: Pick<Node, 'inspect'>): boolean {
   const status = node.inspect()?.members.status();
   return status?.role === 'leader' && status.voters.length > 1;

@@ -1,6 +1,6 @@
 /**
- * Runs the telemetry of an agent within the agent's own process: a process beside it would take half as much memory as the agent has. In
- * return its long work is done in slices. A mistake in it ends telemetry alone, which then starts anew, as a process does that dies.
+ * Runs the telemetry of an agent within the agent's own process: a separate process would take half as much memory as the agent has. In
+ * return its long work is done in slices. A bug in it stops only telemetry, which then restarts like a crashed process.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The kubeconfig in a node's data directory: lists its API servers, and updates them as members join, leave and move. Changes
- * that people have made stay. Pure; host.ts reads and writes the file.
+ * The kubeconfig in a node's data directory: lists its API servers, and updates them as members join, leave and move. The
+ * user's changes are kept. Pure; host.ts reads and writes the file.
  */
 import { type Document, isMap, isSeq, parse, parseDocument, type YAMLMap } from 'yaml';
 

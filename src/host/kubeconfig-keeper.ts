@@ -15,7 +15,7 @@ import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
 import { writeOutput } from './output-file.ts';
 
 const LOOK_MS = 2000;
-/** The time between two looks at the certificates, which have to be decoded for it. */
+/** The interval between checks of the certificates, each of which decodes them. */
 const RENEWAL_LOOK_MS = 10_000;
 
 /** `own` is HOST:PORT of this node's API. The file is updated until the process ends. */

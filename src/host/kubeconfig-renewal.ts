@@ -1,6 +1,6 @@
 /**
- * Replaces the certificate in the kubeconfig of a data directory when it was withdrawn or comes to its end. Who can read the data
- * directory is an administrator in any case, so on a server's machine there is always a kubeconfig that works.
+ * Replaces the certificate in the kubeconfig of a data directory when it was withdrawn or is about to expire. Anyone who can
+ * read the data directory is an administrator in any case, so on a server's machine there is always a kubeconfig that works.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -48,7 +48,7 @@ export function createKubeconfigRenewal({
       await write(own, withCredentials(mine.text, credentials));
       if (existsSync(admin)) await write(admin, `${JSON.stringify(credentials)}\n`);
     }
-    // A local cluster has one for all, beside the directories of its nodes.
+    // A local cluster has one for all, next to the directories of its nodes.
     const common = existsSync(join(above, 'cluster.json')) ? read(shared) : undefined;
     if (common?.credentials !== undefined && node.isOutdated(common.credentials))
       await write(shared, withCredentials(common.text, credentials));

@@ -1,7 +1,7 @@
 /**
- * Keys of a data directory that the operator locks with a key of his own. The files below have the node's private keys and the
+ * Keys of a data directory that the operator locks with a separate key. The files below have the node's private keys and the
  * cluster's key, which opens the Secrets in log, snapshots and backups. Without such a key they are readable for the node's user, so
- * that a machine starts unattended; with one, whoever has only the disk has nothing that opens them.
+ * that a machine starts unattended; with one, the disk alone is not enough to decrypt them.
  *
  * The operator's key is the content of the file that KONTIKI_KEY_FILE names, or the systemd credential `kontiki-key`.
  */
@@ -14,7 +14,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 
-/** `birth.json` is there until a new cluster has its first objects. */
+/** `birth.json` exists until a new cluster has its first objects. */
 const LOCKED = ['pki.json', 'birth.json'];
 const MAGIC = new TextEncoder().encode('kontiki-locked-1\n');
 const CONTEXT = 'kontiki locked file v1';

@@ -37,8 +37,8 @@ function files(): File[] {
 }
 
 /**
- * The same objects as lines of JSON. A package has its manifests in this form, and a checkout keeps them beside the joined program:
- * reading YAML is a tenth of the first start of a cluster.
+ * The same objects as lines of JSON. A package has its manifests in this form, and a checkout keeps them next to the joined
+ * program: reading YAML is a tenth of the first start of a cluster.
  */
 export function linesOf(yaml: string): string {
   const objects = yaml.split(DOCUMENT_END).map((text) => parse(text) as KubeObject | null);

@@ -11,7 +11,7 @@ import { open } from 'node:fs/promises';
 
 export const PROBLEMS_FILE = 'problems.json';
 const LOOK_MS = 2000;
-/** The file is padded to this size, so that a full disk has room for the news that it is full. */
+/** The file is padded to this size, so that a full disk can still record that it is full. */
 const RESERVED_BYTES = 8192;
 
 /** Call it once the node holds the lock of the directory. The file is updated until the process ends. */

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
-/** Reads the module anew each time. Faults: LAB_RULES. */
+/** Reloads the module each time. Faults: LAB_RULES. */
 export async function rulesFrom(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
   if (path === undefined) return undefined;
   const refuse = (why: string): never => {

@@ -1,6 +1,6 @@
 /**
- * The life of a node's process: SIGTERM and SIGINT stop it cleanly (containers go on); a fault that makes going on unsafe ends the
- * process with exit code 1 and one clear line.
+ * The life of a node's process: SIGTERM and SIGINT stop it cleanly (containers keep running); a fault that makes it unsafe to
+ * continue ends the process with exit code 1 and one clear line.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -18,8 +18,8 @@ const HAND_OVER_MS = 4000;
 /** Some MB, written once for each release. */
 const KEEP_CODE_MS = 5000;
 /**
- * Containers of any user read files that the node writes, so the umask of whoever started it must not count. The processes beside
- * the node inherit this one. Private files name their own mode.
+ * Containers of any user read files that the node writes, so the umask of whoever started it must not count. The companion
+ * processes inherit this one. Private files name their own mode.
  */
 const UMASK = 0o022;
 const CONFIG_EXIT_CODE = 2;
@@ -34,13 +34,13 @@ export interface Running {
   beginStop?: () => Promise<void>;
   /** Called when the node has stopped. */
   stopped?: () => Promise<void>;
-  /** Called with an exception that nobody has caught. Returns true when it has ended one part, and the others may go on. */
+  /** Called with an uncaught exception. Returns true if it stopped only one part, and the others may continue. */
   isSpared?: (error: unknown) => boolean;
 }
 
 /**
  * Runs the node until it has ended. Its open sockets and files would keep the process alive, so the process is ended here. `make`
- * gets what the node calls when it cannot go on.
+ * gets what the node calls when it cannot continue.
  */
 export async function runToEnd(
   log: Log,
@@ -56,7 +56,7 @@ export async function runToEnd(
     })),
   };
   stopOnSignals(running, finished.resolve);
-  // After a mistake of ours the state is one that nobody has thought of: stopping is safer than going on.
+  // After a bug the state is unknown, so stopping is safer than continuing.
   process.on('uncaughtException', (error) => {
     if (running.isSpared?.(error)) return;
     log.error(`internal error, the node stops: ${error.stack ?? error.message}`);
@@ -133,7 +133,7 @@ const SYSTEMD = '/run/systemd/system';
 
 /**
  * Finds out whether the whole machine is shutting down or only this program.
- * Without systemd the answer is false, and containers go on, as after every stop of a node.
+ * Without systemd the answer is false, and containers keep running, as after every stop of a node.
  */
 async function isGoingDown(): Promise<boolean> {
   // Starting a program is expensive here, because it copies the page tables of this large process.

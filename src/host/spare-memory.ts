@@ -8,7 +8,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import { giveBackMemory } from './release-memory.ts';
 
-/** A start leaves about 20 MB of garbage. It is collected as soon as the process was idle for so long. */
+/** A start leaves about 20 MB of garbage. It is collected as soon as the process has been idle for this long. */
 const FIRST_LOOK_MS = 2500;
 /** Long enough for the first lists and for Pods that were adopted. Then all is collected once more. */
 const SETTLED_MS = 60_000;
@@ -20,7 +20,7 @@ const ALL_MS = 10 * 60_000;
 const AFTER_WORK_MS = 60_000;
 /** The part of a core that an idle process uses at most. V8 collects the garbage of a busy one often enough by itself. */
 const IDLE_USE_MAX = 0.1;
-/** The process stands still while all objects are collected, for about 70 ms with a heap of half this size. */
+/** The process pauses during a full collection, for about 70 ms with a heap of half this size. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024;
 /** With a heap of this size it takes a moment, so that work that was much is followed by a collection soon. */
 const SMALL_HEAP_BYTES = 24 * 1024 * 1024;

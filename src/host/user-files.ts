@@ -1,4 +1,4 @@
-/** Reads files that people write or edit. Every command and the node use it, so that all accept the same forms. */
+/** Reads files that users write or edit. Every command and the node use it, so that all accept the same forms. */
 import { readFileSync } from 'node:fs';
 import { isPair, isScalar, visit } from 'yaml';
 import { Fault, messageOf } from '#src/base/fault.ts';

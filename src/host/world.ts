@@ -1,4 +1,4 @@
-/** The real machine of a node, server or agent: its drivers, and what the node is told of it. */
+/** The real machine of a node, server or agent: its drivers, and the facts about it that the node gets. */
 import { readdir } from 'node:fs/promises';
 import { cpus, freemem, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -63,7 +63,7 @@ export interface HostOptions {
   keepCode?: KeepCode | undefined;
 }
 
-/** The drivers that every node gets, and what it is told of its machine. */
+/** The drivers that every node gets, and the facts about its machine. */
 export async function worldOf(
   options: HostOptions,
   log: Log,

@@ -9,7 +9,7 @@ const BLOCK_BYTES = 4096;
 /** On a slow disk there are fewer. */
 const SYNCS_MS_MAX = 1500;
 const FILE = '.examination';
-/** The election timeout has room for four of the slowest syncs (src/consensus/replica/consensus/ticker.ts). */
+/** The election timeout allows for four of the slowest syncs (src/consensus/replica/consensus/ticker.ts). */
 const SYNCS_IN_ELECTION = 4;
 /** Nobody wants to wait longer for the next leader: such a disk has to be replaced. */
 const ELECTION_MS_MAX = 3000;

@@ -17,7 +17,7 @@ import { mtuFinding, networkFinding, reachFinding } from './network.ts';
 const PART_MS = 5000;
 /** In a large cluster each node tries the ways to some others only. */
 const NEIGHBOURS_MAX = 8;
-/** Who asks again so soon gets the same answer. */
+/** A repeated request within this time gets the same result. */
 const FRESH_MS = 5000;
 
 export interface Examined {

@@ -7,10 +7,10 @@ const PACKETS = 40;
 const INTERVAL_S = 0.025;
 /** One packet may be lost by chance. */
 const LOST_MAX = 1;
-/** The election timeout of 300 ms has room for ten round trips of 30 ms; beyond this it is stretched a lot. */
+/** The election timeout of 300 ms allows for ten round trips of 30 ms; beyond this it is stretched a lot. */
 const ROUND_TRIP_MS_MAX = 100;
 
-/** Undefined for a member that shares this machine, and where nothing comes back: its ports tell more. */
+/** Undefined for a member that shares this machine, and where nothing comes back: its ports are more informative. */
 export async function linkFinding({ name, peer, link = {} }: Neighbour): Promise<Finding | undefined> {
   const ping = findProgram('ping');
   const host = peer.slice(0, peer.lastIndexOf(':'));

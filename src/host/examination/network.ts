@@ -100,7 +100,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
   });
 }
 
-/** The largest packet on the way to another machine; undefined for one that shares this machine, or where nothing can be told. */
+/** The path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
 export async function mtuFinding({ name, peer }: Neighbour): Promise<Finding | undefined> {
   const ip = findProgram('ip');
   const path = ip === undefined ? undefined : await createPaths(ip).to(peer.slice(0, peer.lastIndexOf(':')));
