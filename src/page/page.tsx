@@ -1,6 +1,6 @@
 /**
  * The dashboard: a program for browsers. It is a client of the API like any other, and has the rights of its user.
- * Owns: everything that people see at /ui. Text from objects never becomes markup.
+ * Owns: everything that users see at /ui. Text from objects never becomes markup.
  * Imports: preact; the types of the node's answers (../peer-link.ts). The editor and the terminal are loaded when they are needed.
  * Read next: route.ts (the views), cluster/ (requests to the cluster), styles/ (colours and sizes).
  */
@@ -177,7 +177,7 @@ function KeyList({ close }: { close: () => void }): JSX.Element {
   );
 }
 
-/** Views that are loaded when somebody first opens them. */
+/** Views that are loaded when the user first opens them. */
 const LATER: Readonly<Record<string, () => Promise<ComponentType<object>>>> = {
   clusters: async () => (await import('./views/clusters.tsx')).ClustersView,
   access: async () => (await import('./access/access.tsx')).AccessView,
@@ -232,7 +232,7 @@ function KindsView(): JSX.Element {
     ({ verbs, kind, resource, group }) =>
       verbs.includes('list') && `${kind} ${resource} ${group}`.toLowerCase().includes(word),
   );
-  // Those that somebody has added come first: the menu has most of the others.
+  // Those that users have added come first: the menu has most of the others.
   const isAdded = ({ group }: Kind): boolean => group.includes('.') && !group.endsWith('.k8s.io');
   const groups = Map.groupBy(
     shown.toSorted((a, b) => Number(isAdded(b)) - Number(isAdded(a))),
@@ -290,7 +290,7 @@ function SignIn(): JSX.Element {
   );
 }
 
-/** `isBeside`: in another tab, since this one has what somebody has typed. */
+/** `isBeside`: in another tab, since this one has what the user has typed. */
 function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element | null {
   const [issuer, setIssuer] = useState<string>();
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** The addresses of the page's views. They are behind the #, so that people can send each other a link to what they see. */
+/** The addresses of the page's views. They are behind the #, so that users can send each other a link to what they see. */
 import { Store } from './parts/store.ts';
 
 export interface Route {

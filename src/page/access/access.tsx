@@ -1,4 +1,4 @@
-/** Answers who may do something, and what somebody may do, from the roles and bindings that the user may read. */
+/** Answers who may do something, and what a subject may do, from the roles and bindings that the user may read. */
 import type { JSX } from 'preact';
 import { Notice } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
@@ -36,7 +36,7 @@ function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>
 
 const MASTERS = 'system:masters';
 
-/** What may somebody do? Each rule with the binding and the role that give it. */
+/** What may a subject do? Each rule with the binding and the role that give it. */
 function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => void }): JSX.Element {
   const { query } = useStore(route);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;

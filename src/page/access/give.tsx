@@ -1,4 +1,4 @@
-/** Gives somebody a role, in one namespace or in all: what `kubectl create rolebinding` does. */
+/** Grants a subject a role, in one namespace or in all: what `kubectl create rolebinding` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { kindOf } from '../cluster/kinds.ts';
@@ -9,7 +9,7 @@ import { Later } from '../parts/lazy.tsx';
 import { useStore } from '../parts/store.ts';
 import type { Named, Roles } from './who-may.ts';
 
-/** The roles for people that every cluster has, in the words of what they allow. */
+/** The user-facing roles that every cluster has, in the words of what they allow. */
 const USUAL = [
   { role: 'view', title: 'view everything except Secrets' },
   { role: 'edit', title: 'create and edit workloads' },

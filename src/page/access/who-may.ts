@@ -1,4 +1,4 @@
-/** Finds out who may do something, and what somebody may do, by the rules of RBAC. Pure. */
+/** Finds out who may do something, and what a subject may do, by the rules of RBAC. Pure. */
 
 export interface Named {
   kind: string;
@@ -37,9 +37,9 @@ export interface Question {
   group: string;
   /** The resource with its subresource: pods/log. */
   resource: string;
-  /** The namespace; '' stands for any. */
+  /** The namespace; '' means any. */
   namespace: string;
-  /** The name of the object; '' stands for any. */
+  /** The name of the object; '' means any. */
   name: string;
   /** Its objects are in no namespace, so that a RoleBinding gives no right on them. A Namespace is in itself. */
   isEverywhere?: boolean;
@@ -57,7 +57,7 @@ export interface Grant {
 
 /** Lists and watches answer with whole objects. */
 const READING = ['get', 'list', 'watch'];
-/** Whoever may make or change one of these decides what its Pods mount. */
+/** Anyone who may create or change one of these decides what its Pods mount. */
 const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly string[] }[] = [
   { group: '', resource: 'pods', verbs: ['create'] },
   ...[
@@ -146,7 +146,7 @@ function asAccount(subject: Named): Named {
   return name === undefined ? subject : { kind: 'ServiceAccount', namespace, name };
 }
 
-/** The groups that a subject is in without being told so. */
+/** The groups that a subject belongs to implicitly. */
 function groupsOf({ kind, namespace = '' }: Named): string[] {
   if (kind === 'Group') return [];
   const accounts = ['system:serviceaccounts', `system:serviceaccounts:${namespace}`];

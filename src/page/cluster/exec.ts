@@ -55,8 +55,8 @@ function tokenProtocol(): string[] {
 }
 
 /**
- * Runs a command to its end, and returns what it wrote.
- * @throws Error with what the command said, or with the reason why it did not run
+ * Runs a command to completion, and returns what it wrote.
+ * @throws Error with the command's error output, or with the reason why it did not run
  */
 export function runIn(
   place: ContainerPlace,

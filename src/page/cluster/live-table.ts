@@ -56,7 +56,7 @@ const RETRY_MS_MAX = 10_000;
 const GONE = 410;
 /** The answer to a watch of a kind that can only be listed, such as the metrics of nodes. */
 const NOT_WATCHED = 405;
-/** A list that is not shown any more stays for this time, since people often go back to it. */
+/** A list that is not shown any more stays for this time, since users often go back to it. */
 const UNUSED_MS = 20_000;
 
 export class LiveTable {

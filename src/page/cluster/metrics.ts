@@ -1,7 +1,7 @@
 /** Asks the metrics that the cluster keeps, in PromQL (docs/metrics.md). */
 import { ask, Refusal } from './request.ts';
 
-/** This path is not there, or not for this user. */
+/** This path does not exist, or is forbidden for this user. */
 export const isClosed = (error: unknown): boolean => error instanceof Refusal && [403, 404].includes(error.status);
 
 export async function askFirst<T>(

@@ -7,7 +7,7 @@ export interface Owner {
   controller?: boolean;
 }
 
-/** An object of any kind. Code that knows the kind reads the fields beside `metadata`. */
+/** An object of any kind. Code that knows the kind reads the fields other than `metadata`. */
 export interface KubeObject {
   apiVersion?: string;
   kind?: string;

@@ -94,8 +94,8 @@ export const isFinal = (error: unknown): boolean =>
   error instanceof Refusal && error.status < 500 && error.status !== TOO_MANY;
 
 /**
- * Tries what somebody waits for a few times: a phone or laptop that changes its network loses what it was just loading, and a cluster
- * that elects a leader answers soon. What the cluster refuses stays refused.
+ * Retries a request that the user is waiting for: a phone or laptop that changes its network loses what it was just loading,
+ * and a cluster that elects a leader answers soon. A refusal by the cluster is not retried.
  */
 export async function persistently<T>(work: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {

@@ -56,7 +56,7 @@ async function readRules(namespace: string): Promise<void> {
   const path = '/apis/authorization.k8s.io/v1/selfsubjectrulesreviews';
   try {
     const { status = {} } = await ask<{ status?: Rules }>(path, { method: 'POST', body });
-    // Meanwhile somebody else may have signed in.
+    // Meanwhile another user may have signed in.
     if (asked.get(namespace) === nowMs) rules.set(new Map([...rules.value, [namespace, status]]));
   } catch {
     // Without rules every action stays possible, and the cluster refuses what is not allowed.

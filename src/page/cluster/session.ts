@@ -49,7 +49,7 @@ export async function openSession(): Promise<void> {
   session.set(user === undefined ? { state: 'out' } : { state: 'in', user });
 }
 
-/** Where somebody was when their session ended: `kontiki ui` opens another tab, and they continue there. */
+/** Where the user was when their session ended: `kontiki ui` opens another tab, and they continue there. */
 const LEFT = 'kontiki-left';
 const LEFT_MS_MAX = 12 * 3_600_000;
 
@@ -61,7 +61,7 @@ function goOn(): void {
   if (isOwn && Date.now() - left.atMs < LEFT_MS_MAX) go(left.href, { isSame: true });
 }
 
-/** The host of the company's login; undefined: there is none. */
+/** The host of the company's login; undefined if there is none. */
 export async function companyLogin(): Promise<string | undefined> {
   const answer = await fetch('openid', { cache: 'no-store' });
   return ((await answer.json()) as { issuer: string | null }).issuer ?? undefined;

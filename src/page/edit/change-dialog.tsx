@@ -33,7 +33,7 @@ export function ChangeDialog(props: {
   steps: readonly Step[];
   /** The label of the button that writes. */
   act: string;
-  /** What somebody reads afterwards, beside the offer to undo it: 'Restarted'. */
+  /** The confirmation shown afterwards, next to the offer to undo: 'Restarted'. */
   done: string;
   children?: ComponentChildren;
   /** The label of the button that leaves all as it is. */
@@ -161,7 +161,7 @@ export function ChangeDialog(props: {
   );
 }
 
-/** Names the fields in which somebody's change would replace that of another. */
+/** Lists the fields in which the user's change would overwrite another change. */
 export function Conflicts({ fields }: { fields: readonly string[] }): JSX.Element | null {
   if (fields.length === 0) return null;
   return (

@@ -37,7 +37,7 @@ type Values = Record<string, string> | undefined;
 /** Values of Secrets are shown as texts, and only those that change; bytes that are no text by their number. */
 function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
   const isSecret = after.kind === 'Secret';
-  // What Helm keeps of a release is for programs.
+  // Helm's release records are not meant for users to read.
   const isRecord = String(after['type']).startsWith('helm.sh/');
   const field = isSecret ? 'data' : 'binaryData';
   if (!isSecret && after.kind !== 'ConfigMap') return [before, after];
@@ -55,7 +55,7 @@ function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
 const shownValue = (base64: string, isRecord: boolean): string =>
   (isRecord ? undefined : textIn(base64)) ?? `${bytesText((base64.length * 3) / 4)} (${markOf(base64)})`;
 
-/** Tells two values of the same length apart (FNV-1a). */
+/** Distinguishes two values of the same length (FNV-1a). */
 function markOf(text: string): string {
   let hash = 0x811c9dc5;
   for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);

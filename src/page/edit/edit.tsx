@@ -1,5 +1,5 @@
 /**
- * Shows an object as text to read and edit. If somebody else has changed the object meanwhile, both changes are merged; if they
+ * Shows an object as text to read and edit. If another writer has changed the object meanwhile, both changes are merged; if they
  * touch the same field, the page asks.
  */
 import type { JSX } from 'preact';

@@ -30,7 +30,7 @@ const COLOURS = HighlightStyle.define([
 export function openEditor(
   place: HTMLElement,
   of: {
-    /** Tells which kind of object the text around the cursor describes. */
+    /** Finds which kind of object the text around the cursor describes. */
     kindAt: (before: string, after: string) => Kind | undefined;
     text: string;
     isReadOnly: boolean;

@@ -27,7 +27,7 @@ const bytesIn = (base64: string): number => (base64.length / 4) * 3 - (/=*$/.exe
 
 export const decoded = (base64: string): Uint8Array<ArrayBuffer> => Uint8Array.fromBase64(base64);
 
-/** Undefined if the bytes are no text that somebody could edit. */
+/** Undefined if the bytes are not editable text. */
 export function textIn(base64: string): string | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(decoded(base64));
@@ -64,7 +64,7 @@ export function withEntry(object: KubeObject, name: string, bytes: Uint8Array<Ar
 export const asBefore = (typed: string, before: string): string =>
   before.includes('\r\n') && !/(^|[^\r])\n/.test(before) ? typed.replaceAll('\n', '\r\n') : typed;
 
-/** Returns why the cluster would refuse this name; undefined: it does not. */
+/** Returns why the cluster would refuse this name; undefined if it does not. */
 export function nameTrouble(name: string, entries: readonly Entry[]): string | undefined {
   if (entries.some((entry) => entry.name === name)) return `The key ${name} already exists.`;
   if (name.length > 253 || !/^[-._a-zA-Z0-9]+$/.test(name) || name === '.' || name.startsWith('..'))

@@ -20,7 +20,7 @@ type Schemas = Record<string, Schema>;
 const REFERENCE = '#/components/schemas/';
 const NAME = /^(\s*(?:- )*)([\w.-]*)$/;
 
-/** `kindAt` tells which kind of object the text at the cursor describes. */
+/** `kindAt` finds which kind of object the text at the cursor describes. */
 export function fieldsOf(kindAt: (context: CompletionContext) => Kind | undefined): CompletionSource {
   const schemas = new Map<string, Promise<Schemas>>();
   return async (context) => {

@@ -1,4 +1,4 @@
-/** What people make most, from a few answers: a web site, a database, a nightly job. Pure. */
+/** Builds common objects from a few answers: a web site, a database, a nightly job. Pure. */
 import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 
 export interface Field {
@@ -23,7 +23,7 @@ export interface Form {
   title: string;
   fields: readonly Field[];
   objects: (values: Values, namespace: string) => object[];
-  /** What somebody wants to know next. */
+  /** What the user wants to know next. */
   says: (values: Values, namespace: string) => string;
 }
 

@@ -1,4 +1,4 @@
-/** Merges the changes that two people have made to one object. Pure. */
+/** Merges two concurrent changes to one object. Pure. */
 
 type Fields = Record<string, unknown>;
 

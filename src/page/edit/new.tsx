@@ -50,11 +50,11 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
   const [problem, setProblem] = useState('');
   const [steps, setSteps] = useState<readonly Step[]>();
   const latestTry = useRef<() => void>(undefined);
-  /** The text that the form has written, and whether somebody has changed it since. */
+  /** The text that the form has written, and whether the user has changed it since. */
   const written = useRef('');
   const [isLeft, setLeft] = useState(false);
   const [isWhole, setWhole] = useState(true);
-  // At once, for a file that somebody opens goes into it.
+  // At once, for a file that the user opens goes into it.
   useLayoutEffect(() => {
     if (place.current === null) return undefined;
     const text = form === undefined ? beginningOf(kind, ns || 'default') : written.current;
@@ -145,7 +145,7 @@ const job = {
   template: { spec: { restartPolicy: 'Never', containers: [{ name: NAME, image: 'busybox', command: ['date'] }] } },
 };
 
-/** The fields beside the metadata, with the fewest that make a working object. */
+/** The fields other than the metadata, with the fewest that make a working object. */
 const FIELDS: Readonly<Record<string, object>> = {
   Pod: { spec: template.spec },
   Deployment: { spec: { replicas: 1, selector: { matchLabels: labels }, template } },
@@ -173,7 +173,7 @@ const FIELDS: Readonly<Record<string, object>> = {
   },
 };
 
-/** The text with which somebody begins a new object. */
+/** The text with which the user begins a new object. */
 function beginningOf(kind: Kind | undefined, namespace: string): string {
   if (kind === undefined) return '';
   const apiVersion = kind.group === '' ? kind.version : `${kind.group}/${kind.version}`;
@@ -246,14 +246,14 @@ function claimChecks({ kind, namespace, name, does }: Step): Step[] {
   });
 }
 
-/** A form whose answers become objects while somebody types. */
+/** A form whose answers become objects while the user types. */
 function FormView(props: {
   form: Form;
   /** The one with which it begins. */
   namespace: string;
   /** Takes the text of the objects at each change; undefined while an answer is missing or wrong. */
   write: (text: string | undefined) => void;
-  /** Somebody has changed the text by hand, which the form would overwrite. */
+  /** The user has changed the text by hand, which the form would overwrite. */
   isLeft: boolean;
 }): JSX.Element {
   const { form, write, isLeft } = props;

@@ -1,9 +1,9 @@
-/** Puts somebody's changes on top of what others have written meanwhile. */
+/** Puts the user's changes on top of what others have written meanwhile. */
 import type { KubeObject } from '../cluster/live-object.ts';
 import { merge } from './merge.ts';
 import { LAST_APPLIED, readable } from './yaml-text.ts';
 
-/** `base` is the state that somebody began with, `mine` what they made of it, and `newest` what the cluster has now. */
+/** `base` is the state that the user began with, `mine` what they made of it, and `newest` what the cluster has now. */
 export function proposalOf(of: { base: KubeObject; mine: KubeObject; newest: KubeObject }): {
   object: KubeObject;
   conflicts: string[];

@@ -34,7 +34,7 @@ export interface Step {
     | { by: 'merge' | 'json'; patch: object; subresource?: 'scale' }
     /** The whole object, made from the state `before`. */
     | { by: 'replace'; object: KubeObject; before: KubeObject }
-    /** The object becomes what it was, beside what others have changed since. `isMade`: also if it is gone. */
+    /** The object becomes what it was, keeping what others have changed since. `isMade`: also if it is gone. */
     | { by: 'back'; before: KubeObject; after: KubeObject; isMade?: true }
     | { by: 'create'; object: KubeObject }
     | { by: 'delete'; uid: string | undefined };

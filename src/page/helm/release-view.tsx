@@ -151,13 +151,13 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
   );
 }
 
-/** An archive that somebody has chosen. */
+/** An archive that the user has chosen. */
 interface Opened {
   archive: File;
   named?: string;
 }
 
-/** The repositories are outside of the cluster, so they are asked only when somebody wants to know. */
+/** The repositories are outside of the cluster, so they are asked only when the user wants to know. */
 function FromRepositories({ chart, open }: { chart: string; open: (opened: Opened) => void }): JSX.Element {
   const [found, setFound] = useState<readonly ChartRepository[]>();
   const [chosen, setChosen] = useState(0);

@@ -1,4 +1,4 @@
-/** The revisions of releases, as the labels of Helm's records tell them, and the records themselves. */
+/** The revisions of releases, as the labels of Helm's records describe them, and the records themselves. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import type { Row } from '../cluster/live-table.ts';
@@ -26,7 +26,7 @@ export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revisio
   status: labels['status'] ?? '',
 });
 
-/** Records that are read to tell the versions of charts; each may have a megabyte. */
+/** Records that are read to find the chart versions; each may have a megabyte. */
 const READ_MAX = 200;
 const AT_ONCE = 4;
 

@@ -98,7 +98,7 @@ function shownOf(results: Results): ResultsShown {
 
 const areTexts = (values: readonly unknown[]): boolean => values.every((value) => typeof value === 'string');
 
-/** The page draws each step without another look at it. */
+/** The page draws each step without checking it again. */
 function isStep(step: Step | null): boolean {
   if (typeof step !== 'object' || step === null || typeof step.atMs !== 'number') return false;
   if (step.type === 'fault') return areTexts([step.text]);

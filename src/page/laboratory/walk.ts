@@ -64,7 +64,7 @@ export function stepBy(rows: readonly Row[], at: number, key: string): number | 
   return undefined;
 }
 
-/** The trace of a failed run opens at its verdict, any other where all members have told their first state. */
+/** The trace of a failed run opens at its verdict, any other where all members have reported their first state. */
 export function firstStep(rows: readonly Row[]): number {
   const verdict = rows.findLastIndex(isVerdict);
   if (verdict !== -1) return verdict;

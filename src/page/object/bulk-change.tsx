@@ -10,7 +10,7 @@ import { plural } from '../parts/words.ts';
 import { DeleteDialog } from './delete.tsx';
 import { RESTARTED } from './patches.ts';
 
-/** Somebody who still types is not asked about each letter. */
+/** The delay after typing, so that not every keystroke causes a request. */
 const TYPED_MS = 400;
 
 export type Together = 'delete' | 'restart' | 'scale' | 'label';

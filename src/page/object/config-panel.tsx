@@ -1,4 +1,4 @@
-/** The entries of a ConfigMap or Secret, edited like files. A Secret's values are shown only when somebody asks, one at a time. */
+/** The entries of a ConfigMap or Secret, edited like files. A Secret's values are shown only when the user asks, one at a time. */
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { pathOf, type Kind } from '../cluster/kinds.ts';
@@ -28,7 +28,7 @@ interface Proposal {
 
 export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
   useStore(rightsStore);
-  /** The object as it was when somebody began to edit, and as they want it. */
+  /** The object as it was when the user began to edit, and as they want it. */
   const base = useRef(object);
   const [edited, setEdited] = useState<KubeObject>();
   const [proposal, setProposal] = useState<Proposal>();

@@ -83,7 +83,7 @@ export function commandText({ command = [], args = [] }: Container): string | un
   return command.length === 0 ? `… ${words}` : words;
 }
 
-/** The value of a variable as far as the Pod itself tells it, and where it comes from. */
+/** The value of a variable as far as the Pod itself determines it, and where it comes from. */
 export function variableOf(
   { name, value, valueFrom }: Variable,
   pod: KubeObject,

@@ -74,7 +74,7 @@ const usedBy = (top: Top | undefined, container: string): { cores: number; bytes
 };
 
 const coresText = (cores: number): string => (cores < 1 ? `${Math.round(cores * 1000)}m` : cores.toFixed(2));
-/** So much of its limit is worth a look. */
+/** Usage above this fraction of the limit is highlighted. */
 const TIGHT = 0.85;
 
 function Amount(props: {
@@ -126,7 +126,7 @@ type Variable = ReturnType<typeof variableOf>;
 /** Variables that are named while the list is closed. */
 const NAMED = 4;
 
-/** Values from ConfigMaps are read when somebody opens the list; those of Secrets are not read. */
+/** Values from ConfigMaps are read when the user opens the list; those of Secrets are not read. */
 function Variables(props: { container: Container; pod: KubeObject; namespace: string }): JSX.Element | null {
   const {
     container: { env = [], envFrom = [] },

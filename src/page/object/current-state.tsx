@@ -123,7 +123,7 @@ function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
 
 function Labels({ object }: { object: KubeObject }): JSX.Element {
   const { labels = {}, annotations: all = {}, ownerReferences = [], namespace } = object.metadata;
-  // A copy of the whole object: of a Secret it has the values that people must ask for.
+  // A copy of the whole object: of a Secret it has the values that users must ask for.
   const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = all;
   return (
     <section class="card">
@@ -164,7 +164,7 @@ function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> 
 
 const EVERY_MS = 5_000;
 
-/** The free room on a node, and its Pods. */
+/** The free capacity of a node, and its Pods. */
 function NodePanel({ node }: { node: KubeObject }): JSX.Element {
   const { name } = node.metadata;
   const { value } = usePolled<ObjectsNow>('/ui/api/overview', EVERY_MS);

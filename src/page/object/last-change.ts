@@ -1,4 +1,4 @@
-/** The last change that this page made, so that it can be taken back where somebody sees its effect. */
+/** The last change that this page made, so that it can be taken back where the user sees its effect. */
 import type { Kind } from '../cluster/kinds.ts';
 import { request } from '../cluster/request.ts';
 import type { Outcome, Step } from '../edit/steps.ts';
@@ -12,7 +12,7 @@ export interface LastChange {
   of: readonly Pick<Outcome, 'step' | 'before' | 'after'>[];
   /** What takes it back; empty if that is not possible. */
   back: readonly Step[];
-  /** What was said tells all, so that it is taken back at once. */
+  /** The summary describes the whole change, so it is undone at once. */
   isQuick: boolean;
   /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
   release?: string;

@@ -35,7 +35,7 @@ export interface Line {
 export interface Feed {
   lines: readonly Line[];
   problems: readonly string[];
-  /** Whether all that these containers have said is here, and they say nothing more for now. */
+  /** Whether all output of these containers has been read, and no more is coming for now. */
   isEnd: boolean;
 }
 
@@ -113,7 +113,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
       } catch (error) {
         if (signal.aborted) return;
         const status = error instanceof Refusal ? error.status : 0;
-        // A Pod that is gone says nothing more, and what it said stays.
+        // A deleted Pod logs nothing more; its lines are kept.
         if (status === 404 && reached.has(source)) ended.add(source);
         else problems.set(source, sentenceOf(error, { isPrevious, hasBegun: reached.has(source) }));
         changed();

@@ -26,11 +26,11 @@ const NUMBERS: readonly [from: number, level: Level][] = [
   [30, 'info'],
   [0, 'debug'],
 ];
-/** A level is named at the start, beside the time. */
+/** A level is named at the start, next to the time. */
 const START_CHARACTERS = 120;
 /** `level=warn`, `"severity":"ERROR"`, `"level":40` */
 const NAMED = /["']?\b(?:level|lvl|severity|loglevel)["']?\s*[:=]\s*["']?(\w+)/i;
-/** In capitals, or in brackets: people write of errors in small letters, too. */
+/** In capitals, or in brackets: lower-case "error" also occurs in ordinary messages. */
 const ALONE =
   /(?:^|[\s[(|])(EMERG|ALERT|CRIT|CRITICAL|FATAL|PANIC|ERROR|ERR|WARNING|WARN|NOTICE|INFO|DEBUG|TRACE)(?=$|[\s\]):|])|[[(](emerg|alert|crit|critical|fatal|panic|error|warning|warn|notice|info|debug|trace)[\])]/;
 
@@ -48,7 +48,7 @@ export function levelOf(text: string): Level | undefined {
   return WORDS[(capitals ?? bracketed ?? '').toLowerCase()];
 }
 
-/** The fields of a line that is JSON, or ends with it. Undefined: it is plain text. */
+/** The fields of a line that is JSON, or ends with it. Undefined if it is plain text. */
 export function fieldsOf(text: string): { before: string; fields: [name: string, value: string][] } | undefined {
   const from = text.indexOf('{');
   if (from === -1 || !text.trimEnd().endsWith('}')) return undefined;

@@ -175,7 +175,7 @@ function Older(props: { namespace: string; pod: string | undefined; labels: stri
 
 const NOTHING: Feed = { lines: [], problems: [], isEnd: false };
 
-/** `choice` is what somebody has chosen: then all is read again. Pods that come later are added to those that are read. */
+/** `choice` is what the user has chosen: then all is read again. Pods that come later are added to those that are read. */
 function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean): Feed {
   const [feed, setFeed] = useState(NOTHING);
   const open = useRef<OpenFeed>(undefined);
@@ -190,7 +190,7 @@ function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean
   return feed;
 }
 
-/** Lines that are drawn together, so that new ones cost nothing for those that are there. */
+/** Lines that are drawn together, so that new ones cost nothing for existing ones. */
 const PART_LINES = 200;
 const COLOURS = 8;
 
@@ -199,7 +199,7 @@ interface Part {
   element: JSX.Element;
 }
 
-/** The lines of a log. Somebody who opens one sees it whole, and JSON as fields. */
+/** The lines of a log. An expanded line is shown whole, and JSON as fields. */
 function LogLines(props: {
   lines: readonly Line[];
   /** Each line begins with the name of its Pod, in the colour of that Pod. */
@@ -219,7 +219,7 @@ function LogLines(props: {
     return id === undefined ? undefined : lines.find((line) => line.id === Number(id));
   };
   const click = (event: MouseEvent): void => {
-    // Somebody marks a text to copy it.
+    // The user is selecting text to copy.
     if (getSelection()?.isCollapsed === false) return;
     // The log continues while no line has the focus.
     ref.current?.focus({ preventScroll: true });

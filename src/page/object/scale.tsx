@@ -39,7 +39,7 @@ export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () =
             max={REPLICAS_MAX}
             value={text}
             autoFocus
-            // What somebody types first takes the place of the old number.
+            // What the user types first takes the place of the old number.
             onFocus={({ currentTarget }) => currentTarget.select()}
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />

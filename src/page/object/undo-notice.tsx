@@ -9,7 +9,7 @@ import { useStore } from '../parts/store.ts';
 import { Age, now } from '../parts/time.tsx';
 import { lastChange, scale, type LastChange } from './last-change.ts';
 
-/** Later, somebody who looks at the object has other things in mind. */
+/** After this long the undo is no longer offered: the user has moved on. */
 const OFFERED_MS = 15 * 60_000;
 
 /** The page that offers Undo: that of a Helm release, of one object (`uid`), or a list of a kind. */

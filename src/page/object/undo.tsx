@@ -68,7 +68,7 @@ const imagesOf = (set: KubeObject): string =>
     .map(({ image }) => image)
     .join(', ');
 
-/** Returns the template without the label that tells versions apart, since the Deployment sets it again. */
+/** Returns the template without the label that distinguishes revisions, since the Deployment sets it again. */
 function templateOf(set: KubeObject): object {
   const template = structuredClone(at(set, 'spec', 'template')) as { metadata?: { labels?: Record<string, string> } };
   delete template.metadata?.labels?.[HASH];

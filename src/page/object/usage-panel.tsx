@@ -54,7 +54,7 @@ function Chart(props: {
         cursor: { show: false },
         scales: { y: { range: (_chart, _min, max) => [0, Math.max(max * 1.15, Number.MIN_VALUE)] } },
         axes: [{ show: false }, { show: false }],
-        // Read at each drawing, since people change between light and dark.
+        // Read at each drawing, since users change between light and dark.
         series: [
           {},
           {

@@ -1,4 +1,4 @@
-/** Formats numbers for people. */
+/** Formats numbers for display. */
 
 const STEP = 1024;
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB'];
@@ -13,7 +13,7 @@ export function bytesText(bytes: number): string {
   return `${value >= 100 || unit === 0 ? Math.round(value) : value.toFixed(1)} ${UNITS[unit]}`;
 }
 
-/** Formats thousandths of a core as cores. */
+/** Formats millicores as cores. */
 export const coresText = (millis: number): string => (millis / 1000).toFixed(millis % 1000 === 0 ? 0 : 1);
 
 export function countText(count: number, one: string, many = `${one}s`): string {

@@ -1,13 +1,13 @@
-/** Keeps a box at its end while text is added, until somebody scrolls up to read. */
+/** Keeps a box at its end while text is added, until the user scrolls up to read. */
 import type { RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 
-/** Closer to the end than this, somebody wants to see what comes. */
+/** Within this distance of the end, the box follows new text. */
 const NEAR_PX = 24;
 
 /**
- * Returns a function for the box's scroll events. Those come late, when more text may be there already, so that the distance from the
- * end tells nothing: only who scrolls up leaves it.
+ * Returns a function for the box's scroll events. Those arrive late, when more text may have been added, so the distance from
+ * the end is unreliable: only scrolling up stops following.
  */
 export function useAtEnd(ref: RefObject<HTMLElement | null>, content: unknown, isOn = true): () => void {
   const isAtEnd = useRef(true);
@@ -15,7 +15,7 @@ export function useAtEnd(ref: RefObject<HTMLElement | null>, content: unknown, i
   const follow = (): void => {
     const box = ref.current;
     if (box === null || !isOn || !isAtEnd.current) return;
-    // Somebody reads or uses what has the focus.
+    // The user is reading or using the focused element.
     if (box !== document.activeElement && box.contains(document.activeElement)) return;
     box.scrollTop = box.scrollHeight;
     top.current = box.scrollTop;

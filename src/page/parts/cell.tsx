@@ -20,7 +20,7 @@ export const isState = (column: string): boolean => STATES.includes(column);
 
 export const textIn = ({ cells }: Row, at: number): string => (cells[at] ?? '').replace(NONE, '');
 
-/** When that happened of which a cell tells the age; undefined if it tells none. */
+/** The timestamp behind a cell that shows an age; undefined if it shows none. */
 export function sinceMsOf({ sentMs, cells }: Row, column: string, text: string): number | undefined {
   const isRunning = column === 'Duration' && cells.includes('Running');
   const ageMs = AGES.includes(column) || isRunning ? durationMsOf(text) : undefined;

@@ -57,7 +57,7 @@ export interface TabLink {
   href: string;
 }
 
-/** The parts of a view, as links, so that people can send each other one of them. */
+/** The parts of a view, as links, so that users can send each other one of them. */
 export function Tabs({
   label,
   tabs,

@@ -1,4 +1,4 @@
-/** A button that lets somebody choose files. */
+/** A button that lets the user choose files. */
 import type { ComponentChildren, JSX } from 'preact';
 
 export function FileButton(props: {
@@ -22,7 +22,7 @@ export function FileButton(props: {
         multiple={isMany}
         onChange={({ currentTarget }) => {
           const files = [...(currentTarget.files ?? [])];
-          // Otherwise the browser says nothing when the same file is chosen again, after somebody has written it again.
+          // Otherwise the browser says nothing when the same file is chosen again, after the user has written it again.
           currentTarget.value = '';
           open(files);
         }}

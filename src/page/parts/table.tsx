@@ -9,7 +9,7 @@ import { reachable } from './reachable.ts';
 
 export interface Column<T> {
   title: string;
-  /** What stands above the column in place of its title. */
+  /** The column's header, in place of its title. */
   head?: ComponentChildren;
   hint?: string;
   /** The rows can be sorted by it. Without `cell`, it is also what is shown. */
@@ -20,7 +20,7 @@ export interface Column<T> {
   isNumber?: boolean;
   /** Its cells name their rows. */
   isName?: boolean;
-  /** A text, which continues in the next line where names and amounts stay in one piece; a wide one gets some room. */
+  /** A text, which continues in the next line where names and amounts stay in one piece; a wide one gets more space. */
   isText?: boolean | 'wide';
   /** The width in characters, which a long table has to know. */
   width?: number;
@@ -239,7 +239,7 @@ class Places {
 /** Has a height of its own, and creates the visible rows. `columns` must stay the same object until they differ. */
 export function LongTable<T>(
   props: TableProps<T> & {
-    /** Shows the last rows, also new ones, unless somebody has scrolled up or has a row in the focus. */
+    /** Shows the last rows, also new ones, unless the user has scrolled up or has a row in the focus. */
     endsFirst?: boolean;
     /** Long texts continue in the next line. */
     wraps?: boolean;

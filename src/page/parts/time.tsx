@@ -1,4 +1,4 @@
-/** Shows times as people say them, with the exact time in the title. */
+/** Shows times in everyday wording, with the exact time in the title. */
 import type { JSX } from 'preact';
 import { Store, useStore } from './store.ts';
 

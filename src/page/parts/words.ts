@@ -1,6 +1,9 @@
 /** Shortens messages of Kubernetes by the parts that only programs read. */
 
-/** Matches "back-off 5m0s restarting failed container=web pod=web-1_default(282600bb-…)": the page names the object beside it. */
+/**
+ * Matches "back-off 5m0s restarting failed container=web pod=web-1_default(282600bb-…)": the page names the object next to
+ * it.
+ */
 const BACK_OFF = /back-off (\d+\w*) restarting failed container=\S+ pod=[^;\s]+/g;
 /** Matches the part in which the scheduler explains why preemption would not help either. */
 const PREEMPTION = / (?:no new claims to deallocate, )?preemption: .*$/;
@@ -8,7 +11,7 @@ const PREEMPTION = / (?:no new claims to deallocate, )?preemption: .*$/;
 export const plainWords = (text: string): string =>
   text.replace(BACK_OFF, 'next restart after $1').replace(PREEMPTION, '');
 
-/** Whether an Event's message says no more than the state beside it. */
+/** Whether an Event's message says no more than the state next to it. */
 export const isEmptyWarning = (text: string): boolean => text.startsWith('Back-off restarting failed container');
 
 /** Returns the plural of a kind's name: Ingresses, NetworkPolicies. */

@@ -1,4 +1,4 @@
-/** What differs between two moments in the whole cluster: what people have changed first, then what followed from it. */
+/** What differs between two moments in the whole cluster: what users have changed first, then what followed from it. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChangedField, ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';

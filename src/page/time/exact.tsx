@@ -1,4 +1,7 @@
-/** The objects of a kind as they were, and what has become of each. The store has the last minutes; older ones are kept beside it. */
+/**
+ * The objects of a kind as they were, and what has become of each. The store has the last minutes; older ones are kept
+ * outside it.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { kinds, pathOf, type Kind } from '../cluster/kinds.ts';
@@ -52,7 +55,7 @@ export const thenPath = (of: {
   return `/ui/api/then?${new URLSearchParams({ at: new Date(atMs).toISOString(), ...place }).toString()}`;
 };
 
-/** `instead`: what is shown when nobody knows the objects of then. */
+/** `instead`: what is shown when the objects at that time are unknown. */
 export function Exact(props: {
   query: Query;
   atMs: number;

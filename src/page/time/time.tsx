@@ -312,7 +312,7 @@ function Slider(props: {
   );
 }
 
-/** People remember round hours. */
+/** Users remember round hours. */
 function momentsToAsk(nowMs: number): { title: string; ms: number }[] {
   const hour = new Date(nowMs).setMinutes(0, 0, 0);
   return [

@@ -23,7 +23,7 @@ interface Look {
   nodes: number;
   ready: number;
   pods: number;
-  /** What needs somebody; undefined where the cluster does not tell it. */
+  /** The number of problems that need attention; undefined if the cluster does not report it. */
   troubles?: number;
 }
 
@@ -152,7 +152,7 @@ function Kubeconfig({ name }: { name: string }): JSX.Element {
   return <a href={objectHref(secrets, { namespace: KEPT.namespace, name })}>kubeconfig</a>;
 }
 
-/** Clusters of Kontiki tell all at once; of others the nodes and Pods are counted. */
+/** Kontiki clusters report everything in one response; for others the nodes and Pods are counted. */
 async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
   const asked = { signal, isHome: true };
   try {

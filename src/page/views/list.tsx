@@ -191,7 +191,7 @@ function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
   ];
 }
 
-/** People look for these first, though the server counts them among the further columns. */
+/** Users look for these first, though the server counts them among the further columns. */
 const isAsked = (kind: Kind, column: string): boolean => kind.kind === 'Pod' && column === 'Node';
 
 function columnsOf(kind: Kind, table: LiveTable, of: { isEverywhere: boolean; isWide: boolean }): Column<Row>[] {

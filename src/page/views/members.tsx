@@ -156,7 +156,10 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
   );
 }
 
-/** Whether the other nodes have room for a node's Pods. The Pods are replaced there once the node was silent for its grace time. */
+/**
+ * Whether the other nodes have capacity for a node's Pods. The Pods are replaced there once the node was silent for its grace
+ * time.
+ */
 function moveText(room: readonly NodeRoom[] | undefined, name: string): string {
   const lost = room?.find((node) => node.name === name);
   if (room === undefined || lost === undefined) return '';
@@ -187,7 +190,7 @@ function electionText(nodes: readonly MemberStatus[], without: string): string {
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
 const WIDTH = 460;
-/** With two other members all three stand in one line. */
+/** With two other members all three are drawn in one line. */
 const HEIGHT = { line: 96, ring: 260 };
 const RADIUS = { x: 165, y: 92 };
 

@@ -1,4 +1,4 @@
-/** The first page: troubles, recent changes, free room, and which failures the cluster survives. */
+/** The first page: problems, recent changes, free capacity, and which failures the cluster survives. */
 import type { JSX } from 'preact';
 import type { Change, MembersNow, NodeRoom, ObjectsNow, Room, Trouble } from '#src/dashboard/answers.ts';
 import { bytesText, coresText, countText } from '../parts/amounts.ts';
@@ -84,7 +84,7 @@ export function OverviewView(): JSX.Element {
   );
 }
 
-/** What can be said while nothing is wrong. It claims nothing of what this user may not see. */
+/** The summary shown while nothing is wrong. It claims nothing of what this user may not see. */
 function calmOf({ counts, hidden }: ObjectsNow): { title: string; state: string; tone: Tone; says: string } {
   const isSeen = (resource: string): boolean => !hidden.includes(resource);
   const sees = counts.pods + counts.nodes + counts.workloads > 0;

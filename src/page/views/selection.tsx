@@ -1,4 +1,4 @@
-/** Rows that somebody has chosen in a list, and what can be done with all of them. */
+/** Rows that the user has chosen in a list, and what can be done with all of them. */
 import type { Together } from '../object/bulk-change.tsx';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
